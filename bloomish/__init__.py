@@ -231,7 +231,7 @@ if TYPE_CHECKING:
         timer,
     )
     from bloomish.notation.terms import either, not_, when
-    from bloomish.readers.sql.embed import sql
+    from bloomish.readers.sql.embedded_views import sql
 
 if TYPE_CHECKING:
     from bloomish.analysis.coordinate import coordinate
@@ -325,7 +325,7 @@ _WORDS = {
     "bloomish.notation.foreign_keys": "reference",
     "bloomish.notation.terms": "either not_ when",
     "bloomish.notation.or_zero": "or_zero",
-    "bloomish.readers.sql.embed": "sql",
+    "bloomish.readers.sql.embedded_views": "sql",
 }
 """Modules, and the words of the language that they define."""
 _HOMES = _TOOLS | {word: module for module, words in _WORDS.items() for word in words.split()}

@@ -18,7 +18,7 @@ from bloomish.analysis.sql.project import JudgedStatement, SqlProject
 from bloomish.analysis.sql.write_statements import WriteAnalysis
 from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence
 from bloomish.ir.walk import variables_of
-from bloomish.readers.sql.clauses import Clause
+from bloomish.readers.sql.clause_effects import BlamedClause
 from bloomish.readers.sql.scalar import sql_value
 
 _ORDER = "the order in which rows arrive"
@@ -84,7 +84,7 @@ class ClauseBlame:
         for item in project.items:
             if item.target and item.collection:
                 self._fillers.setdefault(item.target, []).append(item)
-        self.found: dict[int, tuple[Clause, ...]] = {}
+        self.found: dict[int, tuple[BlamedClause, ...]] = {}
         """Maps the `id()` of an item to the clauses to blame for it, the worst first."""
         before = None
         while self.found != before:  # a table may depend on itself
@@ -124,7 +124,7 @@ class ClauseBlame:
         made = self.project.collections
         return tuple(name for name in self.project.assumed if made.get(name) in found)
 
-    def _blamed_clauses(self, item: JudgedStatement) -> tuple[Clause, ...]:
+    def _blamed_clauses(self, item: JudgedStatement) -> tuple[BlamedClause, ...]:
         """Return the clauses to blame for an item, given what is known of the others."""
         found = (
             self._why_collection_changes(item.collection, item.target) if item.collection else []
@@ -132,14 +132,14 @@ class ClauseBlame:
         if item.write is not None:
             found = self._write_reasons(item, item.write, found)
         order = [*DEPENDS, *TAKES_BACK]
-        worst: dict[tuple[ir.Span, str], Clause] = {}
+        worst: dict[tuple[ir.Span, str], BlamedClause] = {}
         for clause in sorted(found, key=lambda clause: order.index(clause.kind)):
             worst.setdefault((clause.span, clause.kind if clause.span == item.span else ""), clause)
         return tuple(worst.values())
 
     def _write_reasons(
-        self, item: JudgedStatement, write: WriteAnalysis, found: list[Clause]
-    ) -> list[Clause]:
+        self, item: JudgedStatement, write: WriteAnalysis, found: list[BlamedClause]
+    ) -> list[BlamedClause]:
         """Return the reasons of a statement that stores the rows of its query."""
         kinds = {clause.kind for clause in found}
         taken = kinds & TAKES_BACK.keys() - {"merge"}
@@ -152,11 +152,11 @@ class ClauseBlame:
         if write.how == "once" and self.mode(item.collection) is not CONST:
             what = "CREATE TABLE ... AS keeps the rows that exist when it runs"
             fix = "make it a view, which follows its query"
-            found.append(Clause("moment", what, item.span, fix))
+            found.append(BlamedClause("moment", what, item.span, fix))
         elif taken and write.how != "refresh":
             if write.how != "replace" or "repeat" not in [clause.kind for clause in write.clauses]:
                 what = f"{item.name} keeps rows that the query would not give any more"
-                found.append(Clause("latch", what, item.span))
+                found.append(BlamedClause("latch", what, item.span))
         found += write.clauses
         if write.otherwise is not None and not any(clause.kind in DEPENDS for clause in found):
             found.append(write.otherwise)
@@ -169,13 +169,13 @@ class ClauseBlame:
 
     # ------------------------------------------------------------------- rules
 
-    def _why_collection_changes(self, collection: str, target: str) -> list[Clause]:
+    def _why_collection_changes(self, collection: str, target: str) -> list[BlamedClause]:
         """Return why a collection changes; `target` is the table that the statement fills.
 
         If a clause only counts or negates the rows of an inner clause, the inner clause matters
         only if it depends on time, order or chance.
         """
-        found: list[Clause] = []
+        found: list[BlamedClause] = []
         seen: set[tuple[str, bool]] = set()
         pending = [(collection, True)]
         while pending:
@@ -213,8 +213,8 @@ class ClauseBlame:
         return case.effective[use.index] not in (CONST, GROW)
 
     def _clause_to_blame(
-        self, clause: Clause, unit: RuleNode, use: BodyAtom, target: str
-    ) -> Clause | None:
+        self, clause: BlamedClause, unit: RuleNode, use: BodyAtom, target: str
+    ) -> BlamedClause | None:
         """Return the clause to blame: `clause`, or a condition that tests the value of `clause`.
 
         Return None if the real cause is a table that loses the tested rows.
@@ -227,7 +227,7 @@ class ClauseBlame:
         span = tests[0].span
         if target and target in self._collections_read_for(use.atom.collection):
             what = f"only rows with {span.text} are added, so rows that arrive late are lost"
-            return Clause("late", what, span, self._anti_join_advice(unit, target))
+            return BlamedClause("late", what, span, self._anti_join_advice(unit, target))
         below = (
             self.builder.clauses.get(source)
             for source in self._collections_read_for(use.atom.collection)
@@ -237,7 +237,7 @@ class ClauseBlame:
             for lower_clause in below
         ):
             return None
-        return Clause("threshold", f"{span.text} can turn false again", span)
+        return BlamedClause("threshold", f"{span.text} can turn false again", span)
 
     def _anti_join_advice(self, unit: RuleNode, target: str) -> str:
         """Return the advice to select the missing rows, instead of only the new ones."""

@@ -19,11 +19,11 @@ from bloomish.analysis.sql.write_statements import (
     judge_key_conflicts,
     without_not_exists_test,
 )
-from bloomish.readers.sql.builder import Builder
-from bloomish.readers.sql.clauses import Clause, determined
-from bloomish.readers.sql.dbt.model import Model
+from bloomish.readers.sql.builder import RuleBuilder
+from bloomish.readers.sql.clause_effects import BlamedClause, determination_test
+from bloomish.readers.sql.dbt.model import DbtModel
 from bloomish.readers.sql.model import OTHERS, SqlRelation
-from bloomish.readers.sql.script import Statement
+from bloomish.readers.sql.script import SqlStatement
 
 _AS_TABLE = "materialize it as a table"
 _FIXED = {
@@ -38,7 +38,7 @@ _FIXED = {
 
 
 def judge_incremental_model(
-    found: SqlRelation, model: Model, statement: Statement, target: str, builder: Builder
+    found: SqlRelation, model: DbtModel, statement: SqlStatement, target: str, builder: RuleBuilder
 ) -> tuple[SqlRelation, WriteAnalysis]:
     """Judge how dbt stores the rows of a query, like `write_statements.judge_key_conflicts`."""
     storage = model.storage
@@ -46,7 +46,7 @@ def judge_incremental_model(
     tree = statement.tree
     if storage.strategy in _FIXED:
         kind, what, fix = _FIXED[storage.strategy]
-        return found, WriteAnalysis("refresh", (Clause(kind, what, span, fix),))
+        return found, WriteAnalysis("refresh", (BlamedClause(kind, what, span, fix),))
     key = _unique_key_columns(storage.key, found, tree, builder)
     tests = [without_not_exists_test(row, target, builder) for row in found.rows]
     removed = {literal for row in found.rows for literal in row.body} - {
@@ -73,12 +73,12 @@ def judge_incremental_model(
         write = _judge_replace(write, found, key, model, span, target, builder)
     if reads_stored:
         what = "the query reads rows that earlier runs have stored"
-        write = replace(write, otherwise=Clause("repeat", what, span, _AS_TABLE))
+        write = replace(write, otherwise=BlamedClause("repeat", what, span, _AS_TABLE))
     return rows, write
 
 
 def _unique_key_columns(
-    written: list[str], found: SqlRelation, tree: exp.Expr, builder: Builder
+    written: list[str], found: SqlRelation, tree: exp.Expr, builder: RuleBuilder
 ) -> tuple[str, ...]:
     """Return the columns in the expressions of a key."""
     names: list[str] = []
@@ -95,7 +95,7 @@ def _unique_key_columns(
 
 
 def _judge_append(
-    write: WriteAnalysis, model: Model, span: ir.Span, missing: bool, filters: bool
+    write: WriteAnalysis, model: DbtModel, span: ir.Span, missing: bool, filters: bool
 ) -> WriteAnalysis:
     """Judge the strategy `append`.
 
@@ -111,12 +111,12 @@ def _judge_append(
     if missing or filters:
         return write
     what = "each run appends all rows of the query again"
-    return replace(write, clauses=(*write.clauses, Clause("repeat", what, span, keyed)))
+    return replace(write, clauses=(*write.clauses, BlamedClause("repeat", what, span, keyed)))
 
 
 def _judge_replace(
-    write: WriteAnalysis, found: SqlRelation, key: tuple[str, ...], model: Model, span: ir.Span,
-    target: str, builder: Builder,
+    write: WriteAnalysis, found: SqlRelation, key: tuple[str, ...], model: DbtModel, span: ir.Span,
+    target: str, builder: RuleBuilder,
 ) -> WriteAnalysis:  # fmt: skip
     """Judge a strategy that replaces stored rows."""
     storage = model.storage
@@ -126,23 +126,23 @@ def _judge_replace(
     if storage.strategy != "merge":
         for row in found.rows:
             row, denied = without_not_exists_test(row, target, builder)
-            covers = determined(found.columns(row, key), row.body, builder.keys)
+            covers = determination_test(found.columns(row, key), row.body, builder.keys)
             if denied and (storage.coarse or not all(map(covers, denied))):
                 what = (
                     f"{storage.strategy} deletes the stored rows {group}, but the query leaves "
                     "them out"
                 )
-                clauses.append(Clause("partial", what, span, whole))
+                clauses.append(BlamedClause("partial", what, span, whole))
             elif denied and storage.strategy == "insert_overwrite":
                 what = (
                     "a stored partition is never written again, so rows that arrive late are lost"
                 )
-                clauses.append(Clause("late", what, span, whole))
+                clauses.append(BlamedClause("late", what, span, whole))
     if storage.some_rows:
         what = (
             "a stored row outside `incremental_predicates` is not replaced, and so it is repeated"
         )
-        clauses.append(Clause("repeat", what, span, "remove the predicates"))
+        clauses.append(BlamedClause("repeat", what, span, "remove the predicates"))
     fixes = {"latch": _AS_TABLE} | ({} if storage.strategy == "merge" else {"late": whole})
     how = "append" if storage.some_columns else write.how  # the other columns keep old values
     assumes = () if clauses else write.assumes

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from bloomish.ir.errors import BloomishError
-from bloomish.readers.text import read_standard_input, read_text, suffix
+from bloomish.readers.text_decoding import lowercase_suffix, read_standard_input, read_text
 
 _UNDOES = re.compile(r"(^|.*[._])down\.sql|U\d[\d._]*__.*", re.I)
 """The names of migrations that undo another migration."""
@@ -16,9 +16,9 @@ _UNDOES = re.compile(r"(^|.*[._])down\.sql|U\d[\d._]*__.*", re.I)
 def is_sql(target: str) -> bool:
     """Return whether a target is SQL: a .sql file, standard input, or a folder with such files."""
     path = Path(target)
-    if target == "-" or (suffix(path) == ".sql" and not path.is_dir()):
+    if target == "-" or (lowercase_suffix(path) == ".sql" and not path.is_dir()):
         return True
-    return path.is_dir() and any(suffix(file) == ".sql" for file in path.rglob("*"))
+    return path.is_dir() and any(lowercase_suffix(file) == ".sql" for file in path.rglob("*"))
 
 
 def read_sql_files(targets: Sequence[str]) -> list[tuple[str, str]]:
@@ -43,26 +43,35 @@ def _files_in(folder: Path) -> list[Path]:
 
     Leave out a dbt project's macros, tests and packages, and the files that dbt has written.
     """
-    from bloomish.readers.sql.dbt.layout import PROJECT, Layout, absolute
+    from bloomish.readers.sql.dbt.project_layout import PROJECT, ProjectLayout, absolute_path
 
     inside = [path for path in folder.rglob("*") if path.is_file()]
-    roots = [absolute(path.parent) for path in inside if path.name == PROJECT]
-    roots += [parent for parent in absolute(folder).parents if (parent / PROJECT).is_file()][:1]
+    roots = [absolute_path(path.parent) for path in inside if path.name == PROJECT]
+    roots += [parent for parent in absolute_path(folder).parents if (parent / PROJECT).is_file()][
+        :1
+    ]
     others: set[Path] = set()
     models: set[Path] = set()
     for root in sorted(roots):
         if others.isdisjoint(root.parents):
-            layout = Layout(root)
-            others |= {*layout.without_models()} - {absolute(folder), *absolute(folder).parents}
-            models |= {*layout.models()}
+            layout = ProjectLayout(root)
+            others |= {*layout.non_model_folders()} - {
+                absolute_path(folder),
+                *absolute_path(folder).parents,
+            }
+            models |= {*layout.model_files()}
     names = {path.name.lower() for path in inside}
 
     def is_wanted(file: Path) -> bool:
-        if absolute(file) in models:
-            return others.isdisjoint(absolute(file).parents)
+        if absolute_path(file) in models:
+            return others.isdisjoint(absolute_path(file).parents)
         forward = re.sub(r"down(?=\.sql$)", "up", re.sub(r"^u(?=\d)", "v", file.name.lower()))
         undoes = _UNDOES.fullmatch(file.name) and forward in names
-        return suffix(file) == ".sql" and others.isdisjoint(absolute(file).parents) and not undoes
+        return (
+            lowercase_suffix(file) == ".sql"
+            and others.isdisjoint(absolute_path(file).parents)
+            and not undoes
+        )
 
     return sorted(filter(is_wanted, inside), key=_migration_sort_key)
 

@@ -11,7 +11,7 @@ from bloomish.analysis.sql.clause_blame import DEPENDS, TAKES_BACK
 from bloomish.analysis.sql.text_report import verdict_text
 from bloomish.analysis.sql.verdicts import SqlReport, SqlVerdict
 from bloomish.deprecated import json_keys
-from bloomish.readers.sql.clauses import Clause
+from bloomish.readers.sql.clause_effects import BlamedClause
 
 VERSION = 2
 """Increased when a field is removed or changes its meaning."""
@@ -65,7 +65,7 @@ def _sarif_rule_id(kind: str) -> str:
     return f"sql-{kind.replace(' ', '-')}"
 
 
-def _sarif_result(verdict: SqlVerdict, clause: Clause) -> dict[str, Any]:
+def _sarif_result(verdict: SqlVerdict, clause: BlamedClause) -> dict[str, Any]:
     level = "warning" if verdict.verdict == "needs coordination" else "note"
     level = "error" if clause.kind == "not analysed" else level
     lines = [

@@ -28,15 +28,21 @@ from bloomish.analysis.sql.write_statements import (
     parse_upsert,
 )
 from bloomish.ir.errors import ProgramError
-from bloomish.readers.sql.builder import Builder
-from bloomish.readers.sql.clauses import Clause
-from bloomish.readers.sql.dbt.model import Model
-from bloomish.readers.sql.declarations import SqlColumn, Table
+from bloomish.readers.sql.builder import RuleBuilder
+from bloomish.readers.sql.clause_effects import BlamedClause
+from bloomish.readers.sql.clause_positions import TokenizedSql
+from bloomish.readers.sql.dbt.model import DbtModel
 from bloomish.readers.sql.model import OTHERS, SqlRelation
-from bloomish.readers.sql.places import Clauses
-from bloomish.readers.sql.queries import defined, query
-from bloomish.readers.sql.script import Script, Statement, declares, filled_columns, plain_name
-from bloomish.readers.sql.tables import table
+from bloomish.readers.sql.queries import translate_definition, translate_query
+from bloomish.readers.sql.script import (
+    SqlScript,
+    SqlStatement,
+    insert_columns,
+    is_declaration_only,
+    normalized_table_name,
+)
+from bloomish.readers.sql.table_definitions import SqlColumn, Table
+from bloomish.readers.sql.tables import declare_table
 
 _CHANGES = (exp.Delete, exp.Update, exp.TruncateTable)
 StatementKind = OneOf["view", "query", "table", "insert", "merge", "delete", "update", "statement"]
@@ -51,7 +57,7 @@ class JudgedStatement:
     span: ir.Span
     collection: str = ""
     write: WriteAnalysis | None = None
-    gaps: tuple[Clause, ...] = ()
+    gaps: tuple[BlamedClause, ...] = ()
     target: str = ""
     """The collection that a statement fills."""
     reads: tuple[str, ...] = ()
@@ -62,7 +68,7 @@ class JudgedStatement:
 class SqlProject:
     """The program of some texts, and the items in it that get a verdict."""
 
-    def __init__(self, scripts: Sequence[Script], unasked: Container[str] = ()) -> None:
+    def __init__(self, scripts: Sequence[SqlScript], unasked: Container[str] = ()) -> None:
         """Read some scripts.
 
         The scripts of the files in `unasked` get no verdicts of their own.
@@ -75,17 +81,17 @@ class SqlProject:
         """Tables that no file declares, and where they are read first."""
         self.collections: dict[str, str] = {}
         """Maps the name of each table to the name of its collection."""
-        self.builder = Builder(Clauses(""), False, query, self.find_relation)
+        self.builder = RuleBuilder(TokenizedSql(""), False, translate_query, self.find_relation)
         self.dropped: list[str] = []
         """Views that get no verdict, because a later statement drops them."""
         self._relations: dict[str, SqlRelation] = {}
         self._filled: set[str] = set()
         self._several = len(scripts) > 1
         self._unasked = unasked
-        self._changing: dict[str, Clause] = {}
+        self._changing: dict[str, BlamedClause] = {}
         """The tables that also lose rows, each with the clause that shows it."""
         self._deletions: dict[int, exp.Expr] = {}
-        self._incremental: dict[int, Model] = {}
+        self._incremental: dict[int, DbtModel] = {}
         """Maps the `id()` of a statement to the incremental dbt model whose table it fills."""
         models = [script.model for script in scripts if script.model]
         self._keys = {name: keys for model in models for name, keys in model.keys.items() if keys}
@@ -105,10 +111,10 @@ class SqlProject:
         for statement in statements:
             if id(statement) in names:
                 self._translate_with_dependencies(names[id(statement)])
-            elif not declares(statement) and id(statement) not in self.schema.replaced:
+            elif not is_declaration_only(statement) and id(statement) not in self.schema.replaced:
                 self._judge_catching_errors("", statement, self._judge_statement)
 
-    def _add_definitions(self, script: Script) -> None:
+    def _add_definitions(self, script: SqlScript) -> None:
         """Add the definitions of a script. The only query of a file is a model with its name."""
         queries = [
             statement for statement in script.statements if isinstance(statement.tree, exp.Query)
@@ -124,18 +130,20 @@ class SqlProject:
                 self._filled.add(name)
                 self.schema.names.add(name)
             else:
-                self.schema.apply(statement, name if is_model and not declares(statement) else "")
+                self.schema.apply(
+                    statement, name if is_model and not is_declaration_only(statement) else ""
+                )
 
-    def _record_written_table(self, statement: Statement) -> None:
+    def _record_written_table(self, statement: SqlStatement) -> None:
         """Note which table a statement fills or changes."""
         tree = statement.tree
         if isinstance(tree, exp.Insert | exp.Merge):
-            self._filled.add(self._resolve_name(plain_name(tree.this)))
-            self.schema.names.add(self._resolve_name(plain_name(tree.this)))
+            self._filled.add(self._resolve_name(normalized_table_name(tree.this)))
+            self.schema.names.add(self._resolve_name(normalized_table_name(tree.this)))
         elif isinstance(tree, _CHANGES) and not self._is_full_refresh(tree):
             name = self._resolve_name(changed_table(tree))
             what = f"{tree.key.upper()[:8]} changes rows of {name}"
-            self._changing[name] = Clause("changing table", what, statement.span)
+            self._changing[name] = BlamedClause("changing table", what, statement.span)
             self.schema.names.add(name)
 
     def _is_full_refresh(self, tree: exp.Expr) -> bool:
@@ -152,7 +160,7 @@ class SqlProject:
         meant = self.schema.names.resolve(name)
         return name if name in self._sources and meant in self._models else meant
 
-    def find_relation(self, name: str, node: exp.Expr, builder: Builder) -> SqlRelation:
+    def find_relation(self, name: str, node: exp.Expr, builder: RuleBuilder) -> SqlRelation:
         """Return a table or view. A table that no file declares is assumed to only gain rows."""
         written, name = name, self._resolve_name(name)
         self._translate_with_dependencies(name)
@@ -161,16 +169,16 @@ class SqlProject:
             if declared is None:
                 declared = Table(name, (SqlColumn(OTHERS),), said="const" * (name == "dual"))
                 if name not in self._filled and name != "dual":
-                    self.assumed.setdefault(name, builder.places.of(node))
-            found = table(declared, builder, self._changing.get(name))
+                    self.assumed.setdefault(name, builder.places.span_of(node))
+            found = declare_table(declared, builder, self._changing.get(name))
             keys = self._keys.get(name) or self._keys.get(written, [])
-            self._relations[name] = reduce(builder.keyed, keys, found)
+            self._relations[name] = reduce(builder.with_key, keys, found)
             if name not in self._sources:
                 self.schema.names.add(name)
             self.collections[name] = found.rows[0].body[0].collection  # type: ignore[union-attr]
         return self._relations[name]
 
-    def _target_collection(self, name: str, node: exp.Expr, builder: Builder) -> str:
+    def _target_collection(self, name: str, node: exp.Expr, builder: RuleBuilder) -> str:
         """Return the collection for the target table `name`, or "" if the table has none."""
         body = self.find_relation(name, node, builder).rows[0].body
         return next((literal.collection for literal in body if isinstance(literal, ir.Atom)), "")
@@ -182,7 +190,7 @@ class SqlProject:
 
         This uses a loop, because the chain may be too long for recursion.
         """
-        pending: list[tuple[str, Statement | None]] = [(name, None)]
+        pending: list[tuple[str, SqlStatement | None]] = [(name, None)]
         while pending:
             name, statement = pending.pop()
             if statement is not None:
@@ -194,15 +202,17 @@ class SqlProject:
                     (read_name, None) for read_name in self._relations_read_by(statement)[::-1]
                 ]
 
-    def _relations_read_by(self, statement: Statement) -> list[str]:
+    def _relations_read_by(self, statement: SqlStatement) -> list[str]:
         """Return the tables and views that a statement names."""
         tree = statement.tree
         tree = tree.expression or tree if isinstance(tree, exp.Create) else tree
-        names = (plain_name(table_node) for table_node in tree.find_all(exp.Table, bfs=False))
+        names = (
+            normalized_table_name(table_node) for table_node in tree.find_all(exp.Table, bfs=False)
+        )
         return [*dict.fromkeys(map(self._resolve_name, names))]
 
     def _judge_catching_errors(
-        self, name: str, statement: Statement, judge: Callable[[Statement], None]
+        self, name: str, statement: SqlStatement, judge: Callable[[SqlStatement], None]
     ) -> None:
         """Judge a statement.
 
@@ -213,34 +223,34 @@ class SqlProject:
                 raise statement.error
             judge(statement)
         except ProgramError as error:
-            gap = Clause("not analysed", error.what, error.span, error.fix)
+            gap = BlamedClause("not analysed", error.what, error.span, error.fix)
             self._add_item(
                 statement, JudgedStatement(name, "statement", statement.span, gaps=(gap,))
             )
 
-    def _judge_view(self, name: str, statement: Statement) -> None:
+    def _judge_view(self, name: str, statement: SqlStatement) -> None:
         tree = statement.tree
-        builder = self.builder.within(statement, name or "query")
+        builder = self.builder.for_statement(statement, name or "query")
         what: StatementKind = "view"
         if isinstance(tree, exp.Create):
             what = "table" if tree.kind == "TABLE" else "view"
-            found = defined(tree, builder)
+            found = translate_definition(tree, builder)
         else:
             what = "query"
-            found = query(tree, None, builder)
-        stored = builder.stored(found, builder.view)
+            found = translate_query(tree, None, builder)
+        stored = builder.materialize(found, builder.view)
         anew = name.split(" at line ")[0] in self.schema.remade
         anew = anew or bool(tree.args.get("replace") or tree.args.get("refresh"))
         made = WriteAnalysis("once") if what == "table" and not anew else None
         if not builder.gaps:  # otherwise it is a table about which nothing is known
             found = stored if what == "table" else found
-            self._relations[name] = reduce(builder.keyed, self._keys.get(name, ()), found)
+            self._relations[name] = reduce(builder.with_key, self._keys.get(name, ()), found)
         gone = what == "view" and name in self.schema.dropped and not self.schema.is_read(name)
         self.dropped += [name] * gone
         item = JudgedStatement(name, what, statement.span, builder.view, made, tuple(builder.gaps))
         self._add_item(statement, replace(item, shown=not gone))
 
-    def _judge_statement(self, statement: Statement) -> None:
+    def _judge_statement(self, statement: SqlStatement) -> None:
         """Judge a statement that is no view."""
         tree = statement.tree
         span = statement.span
@@ -261,33 +271,35 @@ class SqlProject:
             name = changed_table(tree)
             verb: StatementKind = "update" if isinstance(tree, exp.Update) else "delete"
             what = f"{verb.upper()} only sees the rows that are there when it runs"
-            moment = WriteAnalysis("append", (Clause("moment", what, span),))
-            target = self._target_collection(name, tree, self.builder.within(statement, name))
+            moment = WriteAnalysis("append", (BlamedClause("moment", what, span),))
+            target = self._target_collection(
+                name, tree, self.builder.for_statement(statement, name)
+            )
             self._add_item(
                 statement, JudgedStatement(name, verb, span, write=moment, target=target)
             )
         elif not isinstance(tree, exp.Insert):
             words = " ".join(span.text.split()[:2]).upper()
-            gap = Clause("not analysed", f"{words} is not supported, or not SQL", span)
+            gap = BlamedClause("not analysed", f"{words} is not supported, or not SQL", span)
             self._add_item(statement, JudgedStatement("", "statement", span, gaps=(gap,)))
 
-    def _judge_write(self, statement: Statement, deletion: exp.Expr | None) -> None:
+    def _judge_write(self, statement: SqlStatement, deletion: exp.Expr | None) -> None:
         """Judge INSERT ... SELECT and MERGE."""
         tree = statement.tree
         assert isinstance(tree, exp.Insert | exp.Merge)
-        name = plain_name(tree.this)
+        name = normalized_table_name(tree.this)
         table = self.tables.get(self._resolve_name(name))
-        builder = self.builder.within(statement, f"insert_{name}")
+        builder = self.builder.for_statement(statement, f"insert_{name}")
         made = parse_upsert(tree, table.key if table is not None else ())
         if table is not None and table.said == "const":
             builder.gap(tree.this, f"{name} is declared `bloomish: const`, but this fills it")
         target = self._target_collection(name, tree.this, builder)
-        found = query(made.query, None, builder)
+        found = translate_query(made.query, None, builder)
         if isinstance(tree, exp.Insert) and OTHERS not in found.names:
             declared = (
                 [column.name for column in table.columns if column.name != OTHERS] if table else ()
             )
-            found = found.named(filled_columns(tree) or declared)
+            found = found.with_column_names(insert_columns(tree) or declared)
         if table is not None and table.continuous:
             # A continuous table also loses the rows that the query takes back.
             write = WriteAnalysis("refresh")
@@ -295,7 +307,7 @@ class SqlProject:
             write = judge_full_refresh(deletion or tree, statement.span)
         else:
             found, write = judge_key_conflicts(found, made, target, statement.span, builder)
-        builder.stored(found, builder.view)
+        builder.materialize(found, builder.view)
         what: StatementKind = "merge" if isinstance(tree, exp.Merge) else "insert"
         gaps = tuple(builder.gaps)
         self._add_item(
@@ -303,21 +315,21 @@ class SqlProject:
             JudgedStatement(name, what, statement.span, builder.view, write, gaps, target),
         )
 
-    def _judge_incremental(self, statement: Statement, model: Model) -> None:
+    def _judge_incremental(self, statement: SqlStatement, model: DbtModel) -> None:
         """Judge an incremental model of dbt, or a snapshot."""
         name = model.name
         span = statement.span
-        builder = self.builder.within(statement, f"insert_{name}")
+        builder = self.builder.for_statement(statement, f"insert_{name}")
         target = self._target_collection(name, statement.tree, builder)
-        found = query(statement.tree, None, builder)
+        found = translate_query(statement.tree, None, builder)
         found, write = judge_incremental_model(found, model, statement, target, builder)
-        builder.stored(found, builder.view)
+        builder.materialize(found, builder.view)
         gaps = tuple(builder.gaps)
         self._add_item(
             statement, JudgedStatement(name, "insert", span, builder.view, write, gaps, target)
         )
 
-    def _add_item(self, statement: Statement, item: JudgedStatement) -> None:
+    def _add_item(self, statement: SqlStatement, item: JudgedStatement) -> None:
         if statement.said != "ignore":
             # The verdicts of the table's readers will list what they assume about it.
             if item.gaps and item.target:

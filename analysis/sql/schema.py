@@ -14,10 +14,23 @@ from dataclasses import replace
 
 from sqlglot import exp
 
-from bloomish.readers.names import unique
-from bloomish.readers.sql.declarations import IF, Key, Table, changed, extended
-from bloomish.readers.sql.script import Statement, plain_name
-from bloomish.readers.sql.words import Words, after, items, named, position, without
+from bloomish.readers.names import unique_name
+from bloomish.readers.sql.script import SqlStatement, normalized_table_name
+from bloomish.readers.sql.table_definitions import (
+    IF,
+    Table,
+    UniqueKey,
+    split_alter_table,
+    with_added_definitions,
+)
+from bloomish.readers.sql.token_tree import (
+    Words,
+    keyword_index,
+    skip_phrases,
+    split_at_commas,
+    split_leading_name,
+    words_after,
+)
 
 _NO_KEY = re.compile(r"(^|_)(fk|fkey|foreign|ck|chk|check|df|default|not_null|idx|ix)(\d*$|_)")
 """Names of constraints and indexes that are no keys."""
@@ -53,7 +66,7 @@ class SqlSchema:
 
     def __init__(self) -> None:
         self.tables: dict[str, Table] = {}
-        self.views: dict[str, Statement] = {}
+        self.views: dict[str, SqlStatement] = {}
         """The statements that define views, models, and tables by a query."""
         self.names = QualifiedNames()
         self.remade: set[str] = set()
@@ -67,25 +80,25 @@ class SqlSchema:
         stands in, or ""."""
         self._older: set[str] = set()
 
-    def apply(self, statement: Statement, model: str = "") -> None:
+    def apply(self, statement: SqlStatement, model: str = "") -> None:
         """Let a statement change the schema. A query that is a model defines a view."""
         tree = statement.tree
         found = statement.words
         defines = isinstance(tree, exp.Create) and isinstance(tree.expression, exp.Query)
-        name = model or (self.names.resolve(plain_name(tree.this)) if defines else "")
+        name = model or (self.names.resolve(normalized_table_name(tree.this)) if defines else "")
         if name or not found:
             self._note_readers(tree, name if model or tree.args.get("kind") == "VIEW" else "")
         if statement.table is not None:
             self._create_table(statement.table, any(word.key == "EXISTS" for word in found[:8]))
         elif name:
             self._define_view(name, statement)
-        elif (altered := changed(found)) is not None:
+        elif (altered := split_alter_table(found)) is not None:
             self._alter(self.names.resolve(altered[0]), altered[1], statement)
-        elif (dropped := after(found, "DROP")) is not None:
-            self._drop(without(dropped, "MATERIALIZED", "TEMPORARY", "FOREIGN", "EXTERNAL"))
-        for pair in items(after(found, "RENAME TABLE") or ()):
-            old, rest = named(pair)
-            self._rename(self.names.resolve(old), named(rest[1:])[0])
+        elif (dropped := words_after(found, "DROP")) is not None:
+            self._drop(skip_phrases(dropped, "MATERIALIZED", "TEMPORARY", "FOREIGN", "EXTERNAL"))
+        for pair in split_at_commas(words_after(found, "RENAME TABLE") or ()):
+            old, rest = split_leading_name(pair)
+            self._rename(self.names.resolve(old), split_leading_name(rest[1:])[0])
 
     def is_read(self, name: str) -> bool:
         """Return whether `name` has been used by any statement other than a view's definition."""
@@ -100,7 +113,7 @@ class SqlSchema:
             self.tables[table.name] = table
             self.names.add(table.name)
 
-    def _define_view(self, name: str, statement: Statement) -> None:
+    def _define_view(self, name: str, statement: SqlStatement) -> None:
         args = statement.tree.args
         exists = name in self.views and name not in self.dropped
         if exists and args.get("exists"):
@@ -121,12 +134,12 @@ class SqlSchema:
         self.dropped.discard(name)
         if old is None:
             return
-        is_view = isinstance(old, Statement) and old.tree.args.get("kind") == "VIEW"
+        is_view = isinstance(old, SqlStatement) and old.tree.args.get("kind") == "VIEW"
         if replaces and is_view and not self.is_read(name):
             self.replaced.add(id(self.views.pop(name)))
         else:
             self._rename_with_uses(
-                name, unique(f"{name} at line {old.span.line}", self._older), not replaces
+                name, unique_name(f"{name} at line {old.span.line}", self._older), not replaces
             )
 
     def _rename(self, old: str, new: str) -> None:
@@ -154,56 +167,71 @@ class SqlSchema:
     def _note_readers(self, tree: exp.Expr, view: str) -> None:
         own = {cte.alias.lower() for cte in tree.find_all(exp.CTE)}
         for node in (tree.expression if isinstance(tree, exp.Create) else tree).find_all(exp.Table):
-            if isinstance(node.this, exp.Identifier) and (name := plain_name(node)) not in own:
+            if (
+                isinstance(node.this, exp.Identifier)
+                and (name := normalized_table_name(node)) not in own
+            ):
                 self._readers[name.split(".")[-1]].append((node, view))
 
     def _references_to(self, name: str) -> list[tuple[exp.Table, str]]:
         found = self._readers[name.split(".")[-1]]
         return [
-            candidate for candidate in found if self.names.resolve(plain_name(candidate[0])) == name
+            candidate
+            for candidate in found
+            if self.names.resolve(normalized_table_name(candidate[0])) == name
         ]
 
     def _drop(self, found: Words) -> None:
-        names = [named(item)[0] for item in items(without(found[1:], *IF))]
-        if after(found, "INDEX") is not None:
-            on = position(found, "ON")
-            tables = [self.names.resolve(named(found[on + 1 :])[0])] if on else [*self.tables]
+        names = [
+            split_leading_name(item)[0] for item in split_at_commas(skip_phrases(found[1:], *IF))
+        ]
+        if words_after(found, "INDEX") is not None:
+            on = keyword_index(found, "ON")
+            tables = (
+                [self.names.resolve(split_leading_name(found[on + 1 :])[0])]
+                if on
+                else [*self.tables]
+            )
             for table in filter(self.tables.__contains__, tables):
                 for name in names:
                     self._drop_key(table, name.split(".")[-1], guess=bool(on))
-        elif after(found, "TABLE", "VIEW") is not None:
+        elif words_after(found, "TABLE", "VIEW") is not None:
             names = [*map(self.names.resolve, names)]
             for name in names:
                 self.remade.add(name)
-                if name not in self.dropped and position(found, "CASCADE"):
+                if name not in self.dropped and keyword_index(found, "CASCADE"):
                     names += [view for _, view in self._references_to(name) if view]
                 self.dropped.add(name)
 
     # ------------------------------------------------------------- ALTER TABLE
 
-    def _alter(self, name: str, found: Words, statement: Statement) -> None:
-        for action in items(found if after(statement.words, "ALTER") is not None else ()):
-            if new := after(action, "RENAME TO", "RENAME AS"):
-                self._rename(name, named(new)[0])
+    def _alter(self, name: str, found: Words, statement: SqlStatement) -> None:
+        for action in split_at_commas(
+            found if words_after(statement.words, "ALTER") is not None else ()
+        ):
+            if new := words_after(action, "RENAME TO", "RENAME AS"):
+                self._rename(name, split_leading_name(new)[0])
             elif name not in self.tables:
                 continue
-            elif gone := after(
+            elif gone := words_after(
                 action, "DROP CONSTRAINT", "DISABLE CONSTRAINT", "DROP INDEX", "DROP KEY"
             ):
-                self._drop_key(name, named(without(gone, *IF))[0], guess=True)
-            elif after(action, "DROP PRIMARY KEY", "DROP UNIQUE") is not None:
+                self._drop_key(name, split_leading_name(skip_phrases(gone, *IF))[0], guess=True)
+            elif words_after(action, "DROP PRIMARY KEY", "DROP UNIQUE") is not None:
                 primary = action[1].key == "PRIMARY"
                 self._filter_keys(name, lambda key, primary=primary: key.primary != primary)  # type: ignore[misc]
-            elif gone := after(action, "DROP COLUMN", "DROP"):
-                self._change_column(name, named(without(gone, *IF))[0], "")
-            elif (both := after(action, "RENAME COLUMN", "RENAME")) and both[2:]:
+            elif gone := words_after(action, "DROP COLUMN", "DROP"):
+                self._change_column(name, split_leading_name(skip_phrases(gone, *IF))[0], "")
+            elif (both := words_after(action, "RENAME COLUMN", "RENAME")) and both[2:]:
                 self._change_column(name, both[0].name, both[2].name)
-            elif (both := after(action, "CHANGE COLUMN", "CHANGE")) and both[1:]:
+            elif (both := words_after(action, "CHANGE COLUMN", "CHANGE")) and both[1:]:
                 self._change_column(name, both[0].name, both[1].name)
         if (table := self.tables.get(name)) is not None:
-            self.tables[name] = extended(table, statement.tree, statement.words, statement.places)
+            self.tables[name] = with_added_definitions(
+                table, statement.tree, statement.words, statement.places
+            )
 
-    def _filter_keys(self, name: str, stays: Callable[[Key], bool]) -> None:
+    def _filter_keys(self, name: str, stays: Callable[[UniqueKey], bool]) -> None:
         table = self.tables[name]
         self.tables[name] = replace(table, keys=tuple(filter(stays, table.keys)))
 

@@ -10,7 +10,7 @@ from bloomish.analysis.sql.clause_blame import DEPENDS, FIXES
 from bloomish.analysis.sql.verdicts import SqlReport, SqlVerdict
 from bloomish.ir import Span
 from bloomish.ir.control_characters import escape_control_characters
-from bloomish.readers.sql.clauses import Clause
+from bloomish.readers.sql.clause_effects import BlamedClause
 
 MOST_REASONS = 3
 WIDEST_NAME = 70
@@ -73,12 +73,12 @@ def _report_lines(report: SqlReport, explain: bool) -> Iterator[str]:
     yield ", ".join([f"{len(found)} checked", *parts])
 
 
-def _start_position(located: SqlVerdict | Clause) -> tuple[int, int]:
+def _start_position(located: SqlVerdict | BlamedClause) -> tuple[int, int]:
     return located.span.line, located.span.column
 
 
 def _is_own_clause(
-    reason: Clause, verdict: SqlVerdict, files: Mapping[str, list[SqlVerdict]]
+    reason: BlamedClause, verdict: SqlVerdict, files: Mapping[str, list[SqlVerdict]]
 ) -> bool:
     """Return whether a clause belongs to this statement, or to a model that is not shown."""
     if reason.kind == "changing table":
@@ -88,7 +88,7 @@ def _is_own_clause(
 
 
 def _inherited_problem_lines(
-    reasons: Sequence[Clause], others: Sequence[SqlVerdict]
+    reasons: Sequence[BlamedClause], others: Sequence[SqlVerdict]
 ) -> Iterator[str]:
     """Yield a line for each table or view from which a statement inherits its problems."""
     for reason in reasons:
@@ -129,7 +129,7 @@ def _label(verdict: SqlVerdict) -> str:
     return f"{verb}{verdict.name}" if verdict.name else f"line {verdict.span.line}"
 
 
-def _reason_lines(reason: Clause) -> Iterator[str]:
+def _reason_lines(reason: BlamedClause) -> Iterator[str]:
     yield f"    {_location_text(reason.span)}: {reason.what}"
     if reason.span.text:
         yield f"        {_truncate(reason.span.text)}"

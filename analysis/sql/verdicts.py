@@ -12,12 +12,12 @@ from bloomish.analysis.sql.clause_blame import DEPENDS, ClauseBlame
 from bloomish.analysis.sql.project import JudgedStatement, SqlProject, StatementKind
 from bloomish.ir import Span
 from bloomish.ir.errors import ProgramError
-from bloomish.readers.places import sql_refusal as refusal
-from bloomish.readers.sql.clauses import Clause
-from bloomish.readers.sql.dbt.process import rendered
-from bloomish.readers.sql.declarations import Table
+from bloomish.readers.source_positions import sql_refusal as refusal
+from bloomish.readers.sql.clause_effects import BlamedClause
+from bloomish.readers.sql.dbt.render_subprocess import render_templates
 from bloomish.readers.sql.limits import deep_recursion
-from bloomish.readers.sql.script import Script, known_dialect, read_script
+from bloomish.readers.sql.script import SqlScript, read_script, validate_dialect
+from bloomish.readers.sql.table_definitions import Table
 
 SqlVerdictWord = OneOf["append-only", "retracting", "needs coordination", "not analysed"]
 
@@ -35,8 +35,8 @@ class SqlVerdict:
     verdict: SqlVerdictWord
     mode: str
     span: Span
-    reasons: tuple[Clause, ...] = ()
-    gaps: tuple[Clause, ...] = ()
+    reasons: tuple[BlamedClause, ...] = ()
+    gaps: tuple[BlamedClause, ...] = ()
     assumes: tuple[str, ...] = ()
     assumed: tuple[str, ...] = ()
     reads: tuple[str, ...] = ()
@@ -82,7 +82,7 @@ def check_sql(text: str, filename: str = "", dialect: str = "") -> SqlReport:
 def check_sql_texts(texts: Iterable[tuple[str, str]], dialect: str = "") -> SqlReport:
     """Judge several texts, given with their file names, as one."""
     texts = list(texts)
-    models = rendered(texts, dialect and known_dialect(dialect))
+    models = render_templates(texts, dialect and validate_dialect(dialect))
     unasked = dict.fromkeys(sorted(models.keys() - dict(texts).keys()), "")
     scripts = []
     unread = []
@@ -95,7 +95,7 @@ def check_sql_texts(texts: Iterable[tuple[str, str]], dialect: str = "") -> SqlR
             elif name not in unasked:
                 left_out.append((model.name, "disabled"))
         except ProgramError as error:  # the other texts still get their verdicts
-            gaps = (Clause("not analysed", error.what, error.span, error.fix),)
+            gaps = (BlamedClause("not analysed", error.what, error.span, error.fix),)
             shown = model.name if model else name
             verdict = SqlVerdict(shown, "statement", "not analysed", "", error.span, gaps=gaps)
             unread += [verdict] * (name not in unasked)
@@ -124,7 +124,7 @@ def check_sql_texts(texts: Iterable[tuple[str, str]], dialect: str = "") -> SqlR
     return SqlReport(judged, assumed, functions, tuple(left_out), dialects, tables)
 
 
-def _require_single_query(script: Script) -> Script:
+def _require_single_query(script: SqlScript) -> SqlScript:
     """Return `script` unchanged. Raise an error if it is a dbt model but not exactly one query."""
     if script.model is not None and (script.model.in_project or script.model.storage.strategy):
         for statement in script.statements:

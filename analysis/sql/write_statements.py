@@ -15,12 +15,12 @@ from sqlglot import exp
 
 from bloomish import ir
 from bloomish.ir.walk import variables_of
-from bloomish.readers.sql.builder import Builder
-from bloomish.readers.sql.clauses import Clause, determined
-from bloomish.readers.sql.declarations import SqlColumn, Table
-from bloomish.readers.sql.model import NULL, OTHERS, Row, SqlRelation, Value
-from bloomish.readers.sql.script import Statement, column_name, plain_name
-from bloomish.readers.sql.values import PARAMETERS
+from bloomish.readers.sql.builder import RuleBuilder
+from bloomish.readers.sql.clause_effects import BlamedClause, determination_test
+from bloomish.readers.sql.expressions import PARAMETERS
+from bloomish.readers.sql.model import NULL, OTHERS, QueryBranch, SqlRelation, SqlValue
+from bloomish.readers.sql.script import SqlStatement, column_name, normalized_table_name
+from bloomish.readers.sql.table_definitions import SqlColumn, Table
 
 WriteKind = OneOf["append", "replace", "refresh", "once"]
 """Whether a statement adds rows, replaces rows by their key, replaces all of them, or runs once."""
@@ -38,12 +38,12 @@ class WriteAnalysis:
     """
 
     how: WriteKind
-    clauses: tuple[Clause, ...] = ()
+    clauses: tuple[BlamedClause, ...] = ()
     keys: str = ""
     assumes: tuple[str, ...] = ()
     keeps_keys: frozenset[str] = frozenset()
     """The kinds of clauses that change rows of this query, but never retract a key."""
-    otherwise: Clause | None = None
+    otherwise: BlamedClause | None = None
     """The problem to report for this write, unless a clause of its query is a more exact cause."""
     fixes: Mapping[str, str] = field(default_factory=dict)
     """Maps a kind of clause to the advice that fits this way of filling a table."""
@@ -149,7 +149,7 @@ def _compares_versions(node: exp.Expr | None) -> bool:
 
 
 def judge_key_conflicts(
-    found: SqlRelation, made: Upsert, target: str, span: ir.Span, builder: Builder
+    found: SqlRelation, made: Upsert, target: str, span: ir.Span, builder: RuleBuilder
 ) -> tuple[SqlRelation, WriteAnalysis]:
     """Return what a statement does with rows that have equal keys.
 
@@ -166,12 +166,14 @@ def judge_key_conflicts(
         row, denied = without_not_exists_test(whole, target, builder)
         rows.append(row)
         key = found.columns(row, made.key)
-        keys.append(Row(row.body, tuple(map(Value, key))))
+        keys.append(QueryBranch(row.body, tuple(map(SqlValue, key))))
         keeps -= {"window"} if _window_selects_keys(row, key, builder) else set()
         keeps -= {"outer join"} if NULL in key else set()
         rivalries = [(key, made.key, made.rivals)]
         if denied:  # such a row is stored once, and never computed again
-            same = made.how == "append" or all(map(determined(key, row.body, builder.keys), denied))
+            same = made.how == "append" or all(
+                map(determination_test(key, row.body, builder.keys), denied)
+            )
             rivalries = [
                 (denied, (*builder.shown(denied),), "key race"),
                 *(() if same else rivalries),
@@ -187,12 +189,12 @@ def judge_key_conflicts(
             else:
                 what, fix = _RIVALS[kind]
                 kind = "overwrite" if kind == "removal" else kind
-                clauses.append(Clause(kind, what.format(names), span, fix))
+                clauses.append(BlamedClause(kind, what.format(names), span, fix))
     named = ""
     if how != "append" and all(key_row.values for key_row in keys):
-        named = builder.part("keys")
+        named = builder.helper_name("keys")
         columns = tuple(f"k{position}" for position in range(len(keys[0].values)))
-        builder.stored(SqlRelation(columns, tuple(keys)), named)
+        builder.materialize(SqlRelation(columns, tuple(keys)), named)
     said = (tuple(dict.fromkeys(clauses)), named, tuple(dict.fromkeys(assumes)))
     return replace(found, rows=tuple(rows)), WriteAnalysis(how, *said, frozenset(keeps))
 
@@ -208,7 +210,7 @@ def _may_be_anti_join(query: exp.Expr) -> bool:
     return any(join.kind == "ANTI" or (asks and join.side) for join in query.find_all(exp.Join))
 
 
-def _window_selects_keys(row: Row, key: Sequence[ir.Expr], builder: Builder) -> bool:
+def _window_selects_keys(row: QueryBranch, key: Sequence[ir.Expr], builder: RuleBuilder) -> bool:
     """Return whether a window function decides which keys appear in the result.
 
     The harmless case is that it only picks one row for each key.
@@ -219,7 +221,7 @@ def _window_selects_keys(row: Row, key: Sequence[ir.Expr], builder: Builder) -> 
         if isinstance(atom, ir.Atom) and variables_of(atom.args[-1]) & deciding:
             if (size := builder.partitions.get(atom.collection)) is not None:
                 others = (literal for literal in row.body if literal is not atom)
-                if not all(map(determined(atom.args[:size], others, builder.keys), key)):
+                if not all(map(determination_test(atom.args[:size], others, builder.keys), key)):
                     return True
     return False
 
@@ -273,13 +275,15 @@ def _classify_assignment(update: exp.Expr, key: tuple[str, ...]) -> str:
     return "repeat" if reads_itself and isinstance(new, exp.Add | exp.Sub) else "overwrite"
 
 
-def _key_determines_row(key: Sequence[ir.Expr], row: Row, builder: Builder) -> bool:
+def _key_determines_row(key: Sequence[ir.Expr], row: QueryBranch, builder: RuleBuilder) -> bool:
     """Return whether `key` determines all values of `row`, so that equal keys mean equal rows."""
-    covers = determined(key, row.body, builder.keys)
+    covers = determination_test(key, row.body, builder.keys)
     return all(covers(value.expr) for value in row.values)
 
 
-def without_not_exists_test(row: Row, target: str, builder: Builder) -> tuple[Row, list[ir.Expr]]:
+def without_not_exists_test(
+    row: QueryBranch, target: str, builder: RuleBuilder
+) -> tuple[QueryBranch, list[ir.Expr]]:
     """Remove a row's test that the target table lacks it, such as `NOT EXISTS`.
 
     Return the new row, and the values that the test compares.
@@ -309,7 +313,7 @@ def without_not_exists_test(row: Row, target: str, builder: Builder) -> tuple[Ro
     return replace(row, body=tuple(kept)), denied
 
 
-def _has_unknown_key(row: Row, builder: Builder) -> bool:
+def _has_unknown_key(row: QueryBranch, builder: RuleBuilder) -> bool:
     """Return whether a row comes from a table without a known key."""
     read = [
         literal.collection
@@ -321,7 +325,7 @@ def _has_unknown_key(row: Row, builder: Builder) -> bool:
     )
 
 
-def full_refresh_deletions(statements: Sequence[Statement]) -> dict[int, exp.Expr]:
+def full_refresh_deletions(statements: Sequence[SqlStatement]) -> dict[int, exp.Expr]:
     """Return the DELETE or TRUNCATE before an INSERT into the same table, by the INSERT's id.
 
     Together they refresh the table, or a part of it.
@@ -332,14 +336,14 @@ def full_refresh_deletions(statements: Sequence[Statement]) -> dict[int, exp.Exp
         tree = statement.tree
         if isinstance(tree, exp.Delete | exp.TruncateTable):
             deleted[changed_table(tree)] = tree
-        elif isinstance(tree, exp.Insert) and plain_name(tree.this) in deleted:
-            found[id(tree)] = deleted.pop(plain_name(tree.this))
+        elif isinstance(tree, exp.Insert) and normalized_table_name(tree.this) in deleted:
+            found[id(tree)] = deleted.pop(normalized_table_name(tree.this))
     return found
 
 
 def changed_table(tree: exp.Expr) -> str:
     """Return the table whose rows a DELETE, UPDATE or TRUNCATE changes."""
-    return plain_name(tree.this or (tree.expressions or tree.args["tables"])[0])
+    return normalized_table_name(tree.this or (tree.expressions or tree.args["tables"])[0])
 
 
 def judge_full_refresh(deletion: exp.Expr, span: ir.Span) -> WriteAnalysis:
@@ -353,4 +357,4 @@ def judge_full_refresh(deletion: exp.Expr, span: ir.Span) -> WriteAnalysis:
     shown = where.this.sql()
     what = f"only rows with {shown} are refreshed, so rows that arrive late for others are lost"
     fix = "refresh each group with new rows: DELETE ... WHERE day IN (SELECT day FROM new_rows)"
-    return WriteAnalysis("refresh", (Clause("late", what, span, fix),))
+    return WriteAnalysis("refresh", (BlamedClause("late", what, span, fix),))

@@ -16,7 +16,7 @@ from bloomish.cli.printing import print_warning
 from bloomish.cli.web_options import API_AUTHORIZE, API_CALLER, API_ORIGIN
 from bloomish.files import NewFile, is_stream, make_folder, replace_file, replace_files
 from bloomish.ir.errors import BloomishError
-from bloomish.readers.text import read_text
+from bloomish.readers.text_decoding import read_text
 from bloomish.runtime.network.cluster_file import BadClusterFile, ClusterFile
 from bloomish.runtime.network.directory import host_port_text
 from bloomish.runtime.node.group.keeper import on_processes

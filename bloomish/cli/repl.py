@@ -22,7 +22,7 @@ from bloomish.cli.options import EVALUATOR, SEED
 from bloomish.cli.read_target import ReadTarget, read_target_options
 from bloomish.ir.errors import BloomishError, pluralize, with_article
 from bloomish.ir.text import TextWriter, row_text, type_text
-from bloomish.readers.text import input_lines
+from bloomish.readers.text_decoding import input_lines
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, RowRefused, Tick, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.targets.load import load

@@ -23,7 +23,7 @@ def _is_notation_module(module: object) -> bool:
     """Return whether a module belongs to the notation, and not to the user's program."""
     return isinstance(module, str) and (
         module.startswith("bloomish.notation.")
-        or module in ("bloomish.readers.sql.embed", "bloomish.deprecated")
+        or module in ("bloomish.readers.sql.embedded_views", "bloomish.deprecated")
     )
 
 

@@ -18,7 +18,7 @@ def program_name(filename: str, otherwise: str) -> str:
     return name if name.isidentifier() and not keyword.iskeyword(name) else otherwise
 
 
-def unique(stem: str, taken: set[str]) -> str:
+def unique_name(stem: str, taken: set[str]) -> str:
     """Return `stem`, with a number appended if it is taken.  Add the result to `taken`."""
     name = stem
     number = 1
@@ -29,7 +29,7 @@ def unique(stem: str, taken: set[str]) -> str:
     return name
 
 
-def numbered(rules: Iterable[ir.Rule]) -> tuple[ir.Rule, ...]:
+def name_rules_by_head(rules: Iterable[ir.Rule]) -> tuple[ir.Rule, ...]:
     """Name each rule after its head, and number those with the same head."""
     numbers = Counter[str]()
     found = []

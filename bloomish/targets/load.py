@@ -23,7 +23,7 @@ from bloomish.notation.elaborate import Compiled, compiled, scope_of
 from bloomish.notation.embedding import Embedding
 from bloomish.notation.lint import lint_declarations, warnings_by_program
 from bloomish.notation.program import Program, ProgramMeta, RoleNodes
-from bloomish.readers.text import read_text
+from bloomish.readers.text_decoding import read_text
 from bloomish.targets.modules import import_module, run_file
 from bloomish.targets.spec import TargetSpec
 

@@ -17,7 +17,7 @@ from typing import NoReturn
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, ProgramError
 from bloomish.ir.limits import EXPRESSION
-from bloomish.readers.text import read_text
+from bloomish.readers.text_decoding import read_text
 from bloomish.targets.more_mistakes import more_mistakes
 
 _RELATIVE = re.compile(r"^\s*from\s+\.", re.MULTILINE)

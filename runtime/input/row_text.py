@@ -23,8 +23,8 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.ir.text import type_text
 from bloomish.lattices.values import Conform, Values, are_simple, truncated_repr
-from bloomish.readers.text import lines as text_lines
-from bloomish.readers.text import suffix, unpacked
+from bloomish.readers.text_decoding import lowercase_suffix, open_maybe_gzipped
+from bloomish.readers.text_decoding import stream_lines as text_lines
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.cells import (
     Ambiguous,
@@ -84,7 +84,7 @@ _LONGEST_TOTAL = len("gesamtergebnis:")
 
 def format_of(path: str) -> Format:
     """Return what the name of a file says about its format.  The ending `.gz` says nothing."""
-    return SUFFIXES.get(suffix(path.lower().removesuffix(".gz")), "")
+    return SUFFIXES.get(lowercase_suffix(path.lower().removesuffix(".gz")), "")
 
 
 class BadRow(BloomishError):
@@ -180,7 +180,7 @@ class RowReader:
     def file_batches(self, path: str) -> Iterator[Batch]:
         """Yield the rows of a file, which may be compressed with gzip."""
         form = format_of(path)
-        with unpacked(path) as stream:
+        with open_maybe_gzipped(path) as stream:
             yield from self.batches(text_lines(stream, path, is_table=form == "csv"), form)
 
     def bad(self, line: int, what: object) -> BadRow:

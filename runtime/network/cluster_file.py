@@ -29,7 +29,7 @@ from typing import Any
 from bloomish.deprecated.files import directory_as_cluster_file
 from bloomish.files import replace_file
 from bloomish.ir.errors import BloomishError
-from bloomish.readers.text import BadText, read_text
+from bloomish.readers.text_decoding import BadText, read_text
 from bloomish.runtime.network.context import Limits
 from bloomish.runtime.network.directory import (
     Directory,

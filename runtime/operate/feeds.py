@@ -26,7 +26,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.sink_collections import PUT_ASIDE
 from bloomish.ir.text import row_text
 from bloomish.lattices.values import Values
-from bloomish.readers.text import STANDARD_INPUT, lines
+from bloomish.readers.text_decoding import STANDARD_INPUT, stream_lines
 from bloomish.runtime.client.client import RemoteNode, RowsRejected
 from bloomish.runtime.evaluate.evaluator import MIB, Row
 from bloomish.runtime.input.end_of_input import EndOfInput
@@ -280,7 +280,7 @@ class _StandardInput:
                 def idle() -> bool:
                     return not readable([stream], [], [], PAUSE)[0]
 
-                text = lines(stream, STANDARD_INPUT, self._bad_line, idle, is_table=True)
+                text = stream_lines(stream, STANDARD_INPUT, self._bad_line, idle, is_table=True)
                 for row in self._reader.rows(text, "", self._bad_line):
                     self._room.acquire()
                     self._rows.append(row)

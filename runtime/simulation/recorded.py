@@ -9,7 +9,7 @@ from pathlib import Path
 from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.elaborate import Compiled
-from bloomish.readers.text import lines
+from bloomish.readers.text_decoding import stream_lines
 from bloomish.runtime.inspect.why.run import Run
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.runs import SimulationSettings, run_seed
@@ -29,7 +29,7 @@ def read_trace(file: Path) -> list[Record]:
         with file.open("rb") as stream:
             # A kill can end a record within a character, so a node's own file is read as bytes.
             marked = stream.peek(2)[:1] in (b"\xef", b"\xfe", b"\xff")
-            return list(read(lines(stream, str(file)) if marked else stream))
+            return list(read(stream_lines(stream, str(file)) if marked else stream))
     except OSError as failure:
         raise BloomishError(f"{failure.filename or file}: {failure.strerror}") from None
     except ValueError as failure:

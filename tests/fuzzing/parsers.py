@@ -16,7 +16,7 @@ from bloomish import Address, Program, SetUnion, channel, ir, table
 from bloomish.ir.errors import BloomishError
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
-from bloomish.readers.text import lines
+from bloomish.readers.text_decoding import stream_lines
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.input.row_text import RowReader
 from bloomish.runtime.network.framing import Malformed, rows_in_frame
@@ -29,7 +29,7 @@ from bloomish.targets.load import load
 
 
 def _lines(data):
-    return lines(io.BytesIO(data), "input")
+    return stream_lines(io.BytesIO(data), "input")
 
 
 def _load(name, data):

@@ -8,10 +8,10 @@ import pytest
 
 from bloomish import ir
 from bloomish.ir.errors import ProgramError
-from bloomish.readers.dedalus import Reading, read_dedalus, read_dedalus_text
+from bloomish.readers.dedalus import DedalusProgram, read_dedalus, read_dedalus_text
 
 
-def read(text: str) -> Reading:
+def read(text: str) -> DedalusProgram:
     return read_dedalus_text(text)
 
 
@@ -19,12 +19,12 @@ def rules(text: str) -> dict[str, ir.Rule]:
     return {rule.name: rule for rule in read(text).program.rules}
 
 
-def types(reading: Reading, name: str) -> list[str]:
+def types(reading: DedalusProgram, name: str) -> list[str]:
     (found,) = [c for c in reading.program.collections if c.name == name]
     return [column.type.name for column in found.columns if isinstance(column.type, ir.Plain)]
 
 
-def messages(reading: Reading) -> str:
+def messages(reading: DedalusProgram) -> str:
     return "\n".join(map(str, reading.warnings))
 
 

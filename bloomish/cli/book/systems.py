@@ -12,7 +12,7 @@ from types import ModuleType
 
 from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
-from bloomish.readers.text import read_text
+from bloomish.readers.text_decoding import read_text
 from bloomish.runtime.simulation.story.story import Story, read_story, stories_in
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.targets.spec import TargetSpec

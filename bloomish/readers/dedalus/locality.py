@@ -7,12 +7,12 @@ it. But on a real cluster, a rule can only read the rows of its own node.
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.readers.dedalus.sources import Warn
+from bloomish.readers.dedalus.includes import SourceWarning
 
 
-def locality_warnings(program: ir.Program) -> list[Warn]:
+def locality_warnings(program: ir.Program) -> list[SourceWarning]:
     """Return one warning for each rule of the protocol that joins rows of different nodes."""
-    protocol = _protocol(program)
+    protocol = _protocol_collections(program)
     warnings = []
     for rule in program.rules:
         if rule.head in protocol and not rule.origin and not _is_local(rule):
@@ -20,11 +20,11 @@ def locality_warnings(program: ir.Program) -> list[Warn]:
                 f"this rule for `{rule.head.removesuffix('@async')}` reads rows of other nodes, "
                 "but a real node has only its own rows"
             )
-            warnings.append(Warn(rule.span, message))
+            warnings.append(SourceWarning(rule.span, message))
     return warnings
 
 
-def _protocol(program: ir.Program) -> set[str]:
+def _protocol_collections(program: ir.Program) -> set[str]:
     """Return the collections that are sent, and the collections that sent rows depend on."""
     protocol = {rule.head for rule in program.rules if rule.op == "<~"}
     grown = True

@@ -22,8 +22,8 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import ProgramError
-from bloomish.readers.places import Places
-from bloomish.readers.places import dedalus_refusal as refusal
+from bloomish.readers.source_positions import SourceText
+from bloomish.readers.source_positions import dedalus_refusal as refusal
 
 _TOKEN = re.compile(
     r"""
@@ -70,72 +70,72 @@ Statement = ir.Rule | ir.Facts | Include
 
 def parse(text: str, filename: str) -> Iterator[Statement]:
     """Yield all statements of a text. Raise an error for the first mistake."""
-    parser = _Parser(text, filename)
-    while parser.kind != "end":
-        yield parser.statement()
+    parser = _DedalusParser(text, filename)
+    while parser.token_kind != "end":
+        yield parser.parse_statement()
 
 
-class _Parser:
+class _DedalusParser:
     def __init__(self, text: str, filename: str) -> None:
-        self._places = Places(text, filename)
+        self._places = SourceText(text, filename)
         self._tokens = [match for match in _TOKEN.finditer(text) if match.lastgroup != "space"]
         self._at = 0
 
     # ---------------------------------------------------------------- tokens
 
     @property
-    def kind(self) -> str:
+    def token_kind(self) -> str:
         return str(self._tokens[self._at].lastgroup) if self._at < len(self._tokens) else "end"
 
     @property
-    def here(self) -> str:
+    def current_token(self) -> str:
         return self._tokens[self._at][0] if self._at < len(self._tokens) else ""
 
     @property
-    def after(self) -> str:
+    def next_token(self) -> str:
         return self._tokens[self._at + 1][0] if self._at + 1 < len(self._tokens) else ""
 
-    def take(self) -> str:
+    def consume(self) -> str:
         self._at += 1
         return self._tokens[self._at - 1][0]
 
-    def takes(self, word: str) -> bool:
+    def consume_if(self, word: str) -> bool:
         """Consume the next token if it is `word`, and return whether it was."""
-        found = self.here == word
+        found = self.current_token == word
         self._at += found
         return found
 
     def expect(self, word: str) -> None:
-        if not self.takes(word):
-            raise self.wrong(f"`{word}`")
+        if not self.consume_if(word):
+            raise self.unexpected_token_error(f"`{word}`")
 
-    def since(self, first: int) -> ir.Span:
+    def span_since(self, first: int) -> ir.Span:
         """Return the span from the token at the index `first` to the last consumed token."""
         last = max(min(self._at, len(self._tokens)) - 1, first)
-        return self._places.at(self._tokens[first].start(), self._tokens[last].end())
+        return self._places.span_between(self._tokens[first].start(), self._tokens[last].end())
 
-    def wrong(self, expected: str) -> ProgramError:
+    def unexpected_token_error(self, expected: str) -> ProgramError:
         """Return the error for a token that does not fit."""
         place = min(self._at, len(self._tokens) - 1)
-        here = "/*" if self.kind == "unclosed" else self.here[:60]
+        here = "/*" if self.token_kind == "unclosed" else self.current_token[:60]
         shown = f"`{here}`" if here else "the end of the text"
-        span = self._places.at(*self._tokens[place].span())
+        span = self._places.span_between(*self._tokens[place].span())
         span = replace(span, text=self._places.lines[span.line - 1].strip()[:200])
         fix = _FIXES.get(here, _EXAMPLE)
         return refusal(span, f"expected {expected}, but found {shown}", fix)
 
     # ------------------------------------------------------------ statements
 
-    def statement(self) -> Statement:
+    def parse_statement(self) -> Statement:
         first = self._at
-        if self.here == "include" and self.after[:1] == '"':
-            self.take()
-            path = self.take()[1:-1]
+        if self.current_token == "include" and self.next_token[:1] == '"':
+            self.consume()
+            path = self.consume()[1:-1]
             self.expect(";")
-            return Include(path, self.since(first))
-        name, args, time = self.predicate(head=True)
-        if self.takes(";"):
-            span = self.since(first)
+            return Include(path, self.span_since(first))
+        name, args, time = self.parse_predicate(head=True)
+        if self.consume_if(";"):
+            span = self.span_since(first)
             if not time.isdigit():
                 fix = f"write the only tick at which it holds, such as `{name}(...)@1;`"
                 raise refusal(span, "this fact has no tick", fix)
@@ -145,11 +145,11 @@ class _Parser:
                 raise refusal(span, "the columns of a fact must be constants", fix)
             return ir.Facts(name, (row,), int(time), span)
         self.expect(":-")
-        body = [self.literal()]
-        while self.takes(","):
-            body.append(self.literal())
+        body = [self.parse_literal()]
+        while self.consume_if(","):
+            body.append(self.parse_literal())
         self.expect(";")
-        span = self.since(first)
+        span = self.span_since(first)
         if time not in _TIMES:
             fix = "write `@next`, `@async`, or no time for the same tick"
             raise refusal(span, "the head of a rule cannot have a fixed tick", fix)
@@ -160,49 +160,51 @@ class _Parser:
             raise refusal(span, "this rule has no location", fix)
         return ir.Rule("", name, args, _TIMES[time], tuple(body), span=span)
 
-    def literal(self) -> ir.Literal:
+    def parse_literal(self) -> ir.Literal:
         first = self._at
-        negated = self.here == "notin" and self.after != "("
+        negated = self.current_token == "notin" and self.next_token != "("
         self._at += negated
-        if not negated and (self.kind != "word" or self.after != "("):
+        if not negated and (self.token_kind != "word" or self.next_token != "("):
             test = self.expression()
             if not isinstance(test, ir.Binary) or test.op not in _OPERATORS[0]:
-                raise self.wrong("a comparison such as `X > 1`")
-            return ir.Condition(test, self.since(first))
-        name, args, time = self.predicate(head=False)
+                raise self.unexpected_token_error("a comparison such as `X > 1`")
+            return ir.Condition(test, self.span_since(first))
+        name, args, time = self.parse_predicate(head=False)
         if time in ("next", "async"):
             fix = "in a body, write no time, or a fixed tick such as `@1`"
-            raise refusal(self.since(first), f"only a head can have `@{time}`", fix)
-        return ir.Atom(name, args, negated, int(time) if time else None, self.since(first))
+            raise refusal(self.span_since(first), f"only a head can have `@{time}`", fix)
+        return ir.Atom(name, args, negated, int(time) if time else None, self.span_since(first))
 
-    def predicate(self, head: bool) -> tuple[str, tuple[Any, ...], str]:
+    def parse_predicate(self, head: bool) -> tuple[str, tuple[Any, ...], str]:
         """Return name, columns and time of a predicate."""
-        if self.kind != "word" or self.after != "(":
-            raise self.wrong("a predicate")
+        if self.token_kind != "word" or self.next_token != "(":
+            raise self.unexpected_token_error("a predicate")
         args: list[ir.HeadArg] = []
-        name = self.take()
+        name = self.consume()
         time = ""
         self.expect("(")
-        while not self.takes(")"):
-            if args and not self.takes(","):
-                raise self.wrong("`,` or `)`")
-            args.append(self.column(head))
-        if self.takes("@"):
-            if self.here not in ("next", "async") and not _WHOLE.fullmatch(self.here):
-                raise self.wrong("`next`, `async`, or a tick such as `1`")
-            time = self.take()
+        while not self.consume_if(")"):
+            if args and not self.consume_if(","):
+                raise self.unexpected_token_error("`,` or `)`")
+            args.append(self.parse_column(head))
+        if self.consume_if("@"):
+            if self.current_token not in ("next", "async") and not _WHOLE.fullmatch(
+                self.current_token
+            ):
+                raise self.unexpected_token_error("`next`, `async`, or a tick such as `1`")
+            time = self.consume()
         return name, tuple(args), time
 
     # ----------------------------------------------------------- expressions
 
-    def column(self, head: bool) -> ir.HeadArg:
-        if not head and self.takes("_"):
+    def parse_column(self, head: bool) -> ir.HeadArg:
+        if not head and self.consume_if("_"):
             return ir.Wild()
-        if not head or self.after != "<":
+        if not head or self.next_token != "<":
             return self.expression(1)
-        if self.here not in _AGGREGATES:
-            raise self.wrong(f"one of the aggregates {', '.join(_AGGREGATES)}")
-        name = self.take()
+        if self.current_token not in _AGGREGATES:
+            raise self.unexpected_token_error(f"one of the aggregates {', '.join(_AGGREGATES)}")
+        name = self.consume()
         self.expect("<")
         value = self.expression(1)
         self.expect(">")
@@ -211,23 +213,23 @@ class _Parser:
     def expression(self, level: int = 0) -> ir.Expr:
         """Parse an expression whose operators have at least the precedence `level`."""
         if level == len(_OPERATORS):
-            return self.constant()
+            return self.parse_constant()
         left = self.expression(level + 1)
-        while self.here in _OPERATORS[level]:
-            sign: Any = self.take()
+        while self.current_token in _OPERATORS[level]:
+            sign: Any = self.consume()
             left = ir.Binary("div" if sign == "/" else sign, left, self.expression(level + 1))
         return left
 
-    def constant(self) -> ir.Expr:
-        if self.kind == "string":
-            return ir.Const(self.take()[1:-1])
-        sign = -1 if self.after.isdigit() and self.takes("-") else 1
-        word = self.here
-        if self.kind != "word" or word == "_" or self.after == "(":
-            raise self.wrong("a variable or a constant")
+    def parse_constant(self) -> ir.Expr:
+        if self.token_kind == "string":
+            return ir.Const(self.consume()[1:-1])
+        sign = -1 if self.next_token.isdigit() and self.consume_if("-") else 1
+        word = self.current_token
+        if self.token_kind != "word" or word == "_" or self.next_token == "(":
+            raise self.unexpected_token_error("a variable or a constant")
         if word.replace(".", "", 1).isdigit():
             if not _WHOLE.fullmatch(word) or int(word) >= 2**63:
-                raise self.wrong("a whole number of 64 bits")
-            return ir.Const(sign * int(self.take()))
-        self.take()
+                raise self.unexpected_token_error("a whole number of 64 bits")
+            return ir.Const(sign * int(self.consume()))
+        self.consume()
         return ir.Var(word) if word[0] == "_" or word[0].isupper() else ir.Const(word)

@@ -25,10 +25,10 @@ from bloomish.ir.text import type_text
 from bloomish.ir.variable_binding import generated_variables, is_positive
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.values import Values
-from bloomish.readers.columns import Place, collections_of, with_columns
-from bloomish.readers.dedalus.sources import Sources, Warn
-from bloomish.readers.distinct import over_distinct
-from bloomish.readers.names import numbered
+from bloomish.readers.column_inference import Place, collections_of, infer_columns
+from bloomish.readers.dedalus.includes import SourceWarning, StatementCollector
+from bloomish.readers.distinct_aggregates import split_for_distinct
+from bloomish.readers.names import name_rules_by_head
 
 ARRIVAL = "arrival"
 PROVIDED = "provided"
@@ -41,7 +41,9 @@ _PROVIDED = {
 """The columns of the relations that the runtime provides."""
 
 
-def translate(name: str, sources: Sources, span: ir.Span) -> tuple[ir.Program, list[Warn]]:
+def translate(
+    name: str, sources: StatementCollector, span: ir.Span
+) -> tuple[ir.Program, list[SourceWarning]]:
     """Return the whole program, and warnings for the user."""
     for rule in sources.rules:
         check_rule_size(rule)
@@ -52,12 +54,12 @@ def translate(name: str, sources: Sources, span: ir.Span) -> tuple[ir.Program, l
         check_width(collection)
         if collection.name not in defined and collection.name not in provided:
             what = f"`{collection.name}` has no facts and no rules, so it is always empty"
-            warnings.append(Warn(collection.span, what))
+            warnings.append(SourceWarning(collection.span, what))
     rules: list[ir.Rule] = []
-    for rule in numbered(sources.rules):
-        rule, unknown = _without_unknown(_placed(rule))
+    for rule in name_rules_by_head(sources.rules):
+        rule, unknown = _wildcard_negated_variables(_bind_locations(rule))
         warnings += unknown
-        rules += _over_distinct(rule)
+        rules += _with_distinct_sum(rule)
     collections = collections_of(rules, sources.facts)
     given: dict[Place, ir.Type] = {(collection_name, 0): ADDRESS for collection_name in collections}
     for relation in sorted(provided & collections.keys()):
@@ -68,14 +70,14 @@ def translate(name: str, sources: Sources, span: ir.Span) -> tuple[ir.Program, l
         collections[relation] = replace(collections[relation], kind=kind, columns=tuple(columns))
         if relation == ir.CLOCK:
             rules.append(_clock_rule(len(columns)))
-    if any(_reads(rule, ALL_NODES) for rule in rules):
+    if any(_reads_collection(rule, ALL_NODES) for rule in rules):
         address = (ir.Column("address", ADDRESS),)
         collections[ALL_NODES] = ir.Collection(ALL_NODES, "roster", address, role="node")
     program = ir.Program(
         name, tuple(collections.values()), tuple(rules), tuple(sources.facts),
         notation="dedalus", span=span,
     )  # fmt: skip
-    program, types = with_columns(program, given)
+    program, types = infer_columns(program, given)
     for collection in program.collections:
         for place, column in enumerate(collection.columns):
             if column.type == ANY and len(types[collection.name, place]) > 1:
@@ -84,15 +86,15 @@ def translate(name: str, sources: Sources, span: ir.Span) -> tuple[ir.Program, l
                     f"column {place + 1} of `{collection.name}` is used as {found}, so it has no "
                     "type"
                 )
-                warnings.append(Warn(collection.span, what))
-    schema = Schema(_carried(program))
+                warnings.append(SourceWarning(collection.span, what))
+    schema = Schema(_with_hidden_channels(program))
     # Run all checks except that of types, which are never an error in Dedalus.
     for check in (check_heads, check_safety, check_recursion):
         check(schema, Values())
     return schema.program, warnings
 
 
-def _placed(rule: ir.Rule) -> ir.Rule:
+def _bind_locations(rule: ir.Rule) -> ir.Rule:
     """Bind a rule's location and its receiver to every node, if the body leaves them unbound."""
     bound = frozenset().union(*map(generated_variables, rule.body))
     first = next(literal for literal in rule.body if isinstance(literal, ir.Atom))
@@ -102,7 +104,7 @@ def _placed(rule: ir.Rule) -> ir.Rule:
     return replace(rule, body=(*rule.body, *nodes))
 
 
-def _without_unknown(rule: ir.Rule) -> tuple[ir.Rule, list[Warn]]:
+def _wildcard_negated_variables(rule: ir.Rule) -> tuple[ir.Rule, list[SourceWarning]]:
     """Replace variables that only occur in a negated predicate by `_`, and warn of them."""
     told = (
         literal for literal in rule.body if not isinstance(literal, ir.Atom) or not literal.negated
@@ -121,12 +123,12 @@ def _without_unknown(rule: ir.Rule) -> tuple[ir.Rule, list[Warn]]:
                 what = (
                     f"`{variable.name}` occurs only in a negated predicate, so it means any value"
                 )
-                warnings.append(Warn(literal.span, f"{what}, like `_`"))
+                warnings.append(SourceWarning(literal.span, f"{what}, like `_`"))
         body.append(literal)
     return replace(rule, body=tuple(body)), warnings
 
 
-def _over_distinct(rule: ir.Rule) -> list[ir.Rule]:
+def _with_distinct_sum(rule: ir.Rule) -> list[ir.Rule]:
     """Let a sum range over the distinct values of the named variables, as Molly does."""
     atoms = [literal for literal in rule.body if is_positive(literal)]
     sums = any(isinstance(arg, ir.Aggregate) and arg.name == "sum" for arg in rule.args)
@@ -135,10 +137,10 @@ def _over_distinct(rule: ir.Rule) -> list[ir.Rule]:
     location = next(literal.args[:1] for literal in rule.body if isinstance(literal, ir.Atom))
     named = (arg for atom in atoms for arg in atom.args if isinstance(arg, ir.Var))
     row = dict.fromkeys(expr for expr in (*location, *named) if expr != ir.Wild())
-    return over_distinct(rule, tuple(row), f"{rule.name}@vars", "distinct")
+    return split_for_distinct(rule, tuple(row), f"{rule.name}@vars", "distinct")
 
 
-def _carried(program: ir.Program) -> ir.Program:
+def _with_hidden_channels(program: ir.Program) -> ir.Program:
     """Add a hidden channel for each predicate that is sent, and the rule that delivers its rows."""
     declared = {collection.name: collection for collection in program.collections}
     rules = []
@@ -171,18 +173,22 @@ def _clock_rule(arity: int) -> ir.Rule:
     return ir.Rule("clock_provided", ir.CLOCK, row, "<=", body, origin=PROVIDED)
 
 
-def _reads(rule: ir.Rule, collection: str) -> bool:
+def _reads_collection(rule: ir.Rule, collection: str) -> bool:
     return any(
         isinstance(literal, ir.Atom) and literal.collection == collection for literal in rule.body
     )
 
 
-def is_arrival(rule: ir.Rule) -> bool:
+def is_arrival_rule(rule: ir.Rule) -> bool:
     """Return whether a rule copies what has arrived on the hidden channel of a predicate."""
     first = rule.body[0]
     return isinstance(first, ir.Atom) and first.collection == f"{rule.head}@async"
 
 
-def is_provided(rule: ir.Rule) -> bool:
+def is_clock_rule(rule: ir.Rule) -> bool:
     """Return whether a rule provides `clock`."""
-    return rule.head == ir.CLOCK and _reads(rule, ALL_NODES) and ir.TickNumber() in rule.args
+    return (
+        rule.head == ir.CLOCK
+        and _reads_collection(rule, ALL_NODES)
+        and ir.TickNumber() in rule.args
+    )

@@ -17,15 +17,15 @@ from bloomish.checks.passes import check
 from bloomish.ir import rename
 from bloomish.ir.externals import Externals
 from bloomish.ir.walk import walk
-from bloomish.readers.columns import collections_of
-from bloomish.readers.names import numbered, program_name, unique
-from bloomish.readers.places import pydatalog_refusal as refusal
-from bloomish.readers.pydatalog.demand import given, with_demand
+from bloomish.readers.column_inference import collections_of
+from bloomish.readers.names import name_rules_by_head, program_name, unique_name
+from bloomish.readers.pydatalog.exact_integers import with_column_types
 from bloomish.readers.pydatalog.functions import LIBRARY
 from bloomish.readers.pydatalog.literals import ORIGIN, is_function
-from bloomish.readers.pydatalog.numbers import typed
-from bloomish.readers.pydatalog.statements import Source
-from bloomish.readers.pydatalog.text import Text
+from bloomish.readers.pydatalog.magic_sets import facts_table_name, with_demand
+from bloomish.readers.pydatalog.parsing import ParsedText
+from bloomish.readers.pydatalog.statements import StatementReader
+from bloomish.readers.source_positions import pydatalog_refusal as refusal
 
 if TYPE_CHECKING:
     from bloomish.notation.elaborate import Compiled
@@ -35,23 +35,23 @@ def read(text: str, filename: str = "") -> Compiled:
     """Read clauses as a program. Its queries become the outputs `query_1`, `query_2`, and so on."""
     from bloomish.notation.elaborate import Compiled  # the notation imports its readers
 
-    parsed = Text(text, filename)
-    source = Source(parsed)
+    parsed = ParsedText(text, filename)
+    source = StatementReader(parsed)
     for statement in parsed.statements:
-        source.statement(statement)
+        source.read_statement(statement)
     source.check_order()
     source.check_names()
     if not source.rules and not source.facts:
         raise refusal(ir.Span(filename, 1), "this text has no fact and no clause")
-    rules, facts = _apart(*with_demand(source.rules, [*source.facts.values()]))
+    rules, facts = _separate_facts_from_rules(*with_demand(source.rules, [*source.facts.values()]))
     called = dict.fromkeys(
         expr.function for rule in rules for expr in walk(rule) if isinstance(expr, ir.Call)
     )
-    collections = _collections(rules, facts)
+    collections = _declare_collections(rules, facts)
     program = ir.Program(
         name=program_name(filename, "Clauses"),
         collections=tuple(collections.values()),
-        rules=numbered(
+        rules=name_rules_by_head(
             rename.rename_rule(rule, lambda name: collections[name].name) for rule in rules
         ),
         facts=tuple(
@@ -62,7 +62,7 @@ def read(text: str, filename: str = "") -> Compiled:
         notation="pydatalog",
         span=ir.Span(filename, 1, 1),
     )
-    program = typed(program)
+    program = with_column_types(program)
     check(program)
     functions = {
         function.name: LIBRARY[function.name].__wrapped__ for function in program.functions
@@ -70,14 +70,16 @@ def read(text: str, filename: str = "") -> Compiled:
     return Compiled(program, Externals(functions))
 
 
-def _apart(rules: list[ir.Rule], facts: list[ir.Facts]) -> tuple[list[ir.Rule], list[ir.Facts]]:
+def _separate_facts_from_rules(
+    rules: list[ir.Rule], facts: list[ir.Facts]
+) -> tuple[list[ir.Rule], list[ir.Facts]]:
     """Move the facts of each relation that also has rules to a table of their own."""
     derived = {rule.head: rule for rule in rules}
     kept = []
     links = {}
     for fact in facts:
         if (rule := derived.get(fact.collection)) is not None:
-            fact = replace(fact, collection=given(rule.head))
+            fact = replace(fact, collection=facts_table_name(rule.head))
             row = tuple(ir.Var(f"c{place}") for place in range(len(rule.args)))
             body = (ir.Atom(fact.collection, row),)
             links[rule.head] = ir.Rule("", rule.head, row, "<=", body, rule.origin, fact.span)
@@ -85,7 +87,9 @@ def _apart(rules: list[ir.Rule], facts: list[ir.Facts]) -> tuple[list[ir.Rule], 
     return [*rules, *links.values()], kept
 
 
-def _collections(rules: Sequence[ir.Rule], facts: Iterable[ir.Facts]) -> dict[str, ir.Collection]:
+def _declare_collections(
+    rules: Sequence[ir.Rule], facts: Iterable[ir.Facts]
+) -> dict[str, ir.Collection]:
     """Return a collection for each relation.  Helper relations are not outputs."""
     found = collections_of(rules, facts)
     origins = {rule.head: rule.origin for rule in rules}
@@ -100,7 +104,7 @@ def _collections(rules: Sequence[ir.Rule], facts: Iterable[ir.Facts]) -> dict[st
             columns = (*(replace(column, key=True) for column in columns[:-1]), columns[-1])
         found[name] = replace(
             collection,
-            name=unique(f"{stem}_" if keyword.iskeyword(stem) else stem, taken),
+            name=unique_name(f"{stem}_" if keyword.iskeyword(stem) else stem, taken),
             kind=kind if name in origins else "table",
             columns=columns,
         )

@@ -12,9 +12,9 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.ir.walk import variables_of
-from bloomish.readers.distinct import over_distinct
-from bloomish.readers.places import pydatalog_refusal as refusal
-from bloomish.readers.pydatalog.literals import ORIGIN, Body, unpacked
+from bloomish.readers.distinct_aggregates import split_for_distinct
+from bloomish.readers.pydatalog.literals import ORIGIN, BodyTranslator, pattern_conditions
+from bloomish.readers.source_positions import pydatalog_refusal as refusal
 
 _REQUIRED = {
     "sum": ["for_each"], "len": [], "min": ["order_by"], "max": ["order_by"], "mean": ["for_each"],
@@ -24,15 +24,15 @@ _REQUIRED = {
 """The arguments that each aggregate requires."""
 
 
-def aggregate_of(node: ast.expr) -> str:
+def aggregate_name(node: ast.expr) -> str:
     """Return which aggregate is called, or "". pyDatalog accepts `sum_`, `_sum` and `sum`."""
     name = node.func.id if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) else ""
     return name.strip("_") if name.strip("_") in _REQUIRED else ""
 
 
-def aggregated(function: ir.Atom, call: ast.Call, body: Body) -> list[ir.Rule]:
+def aggregate_rules(function: ir.Atom, call: ast.Call, body: BodyTranslator) -> list[ir.Rule]:
     """Return the rules for a clause that aggregates the value of a function for each key."""
-    name = aggregate_of(call)
+    name = aggregate_name(call)
     keys = function.args[:-1]
     rule = ir.Rule("", function.collection, keys, "<=", (*body.literals,), span=function.span)
     given = {keyword.arg: keyword.value for keyword in call.keywords}
@@ -46,13 +46,15 @@ def aggregated(function: ir.Atom, call: ast.Call, body: Body) -> list[ir.Rule]:
     def terms(keyword: str) -> tuple[ir.Expr, ...]:
         node = given.get(keyword, ast.Tuple([]))
         return tuple(
-            map(body.term, node.elts if isinstance(node, ast.Tuple | ast.List) else [node])
+            map(
+                body.translate_term, node.elts if isinstance(node, ast.Tuple | ast.List) else [node]
+            )
         )
 
     def head(value: ir.HeadArg, *read: ir.Literal) -> ir.Rule:
         return replace(rule, args=(*keys, value), body=read or rule.body)
 
-    values = tuple(map(body.term, call.args))
+    values = tuple(map(body.translate_term, call.args))
     order = terms("order_by")
     value = values[0] if values else None
     helper = f"{rule.head.partition('[')[0]}_rows/{rule.span.line}.{rule.span.column}"
@@ -63,7 +65,7 @@ def aggregated(function: ir.Atom, call: ast.Call, body: Body) -> list[ir.Rule]:
                 ir.Var(variable) for arg in used for variable in sorted(variables_of(arg))
             )
             total = ir.Aggregate("sum" if name == "sum" else "avg", value)
-            return over_distinct(head(total), tuple(row), helper, ORIGIN)
+            return split_for_distinct(head(total), tuple(row), helper, ORIGIN)
         case "len":
             return [head(ir.Aggregate("count", value))]
         case "min" | "max" if order == values:
@@ -78,11 +80,11 @@ def aggregated(function: ir.Atom, call: ast.Call, body: Body) -> list[ir.Rule]:
             return [head(ir.Aggregate("index", ir.TupleExpr((*order, *rest)), per))]
         case "running_sum":
             group = terms("group_by")
-            rows, pair, last = map(body.new, ("rows", "pair", "total"))
+            rows, pair, last = map(body.fresh_variable, ("rows", "pair", "total"))
             items = ir.Aggregate("collect", ir.TupleExpr((*order, ir.TupleExpr(keys), *values)))
             read = ir.Atom(helper, (*(ir.Wild() for _ in group), rows), span=rule.span)
             each = ir.Each((pair,), ir.Call("running", (rows,)), rule.span)
-            parts = unpacked(ir.TupleExpr((ir.TupleExpr(keys), last)), pair, rule.span)
+            parts = pattern_conditions(ir.TupleExpr((ir.TupleExpr(keys), last)), pair, rule.span)
             collected = replace(rule, head=helper, args=(*group, items), origin=ORIGIN)
             return [collected, head(last, read, each, *parts)]
     items = ir.Aggregate("collect", ir.TupleExpr((*order, *values)))
@@ -90,5 +92,5 @@ def aggregated(function: ir.Atom, call: ast.Call, body: Body) -> list[ir.Rule]:
     rows = ir.Var("rows")
     result = ir.Call("last_items", (rows,))
     if name == "concat":
-        result = ir.Call("joined", (rows, body.term(given["sep"])))
+        result = ir.Call("joined", (rows, body.translate_term(given["sep"])))
     return [collected, head(result, ir.Atom(helper, (*keys, rows), span=rule.span))]

@@ -18,9 +18,9 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.walk import variables_of
-from bloomish.readers.places import pydatalog_refusal as refusal
 from bloomish.readers.pydatalog.functions import LONGEST, power
-from bloomish.readers.pydatalog.text import DEPTH, Text, conjuncts
+from bloomish.readers.pydatalog.parsing import DEPTH, ParsedText, conjuncts
+from bloomish.readers.source_positions import pydatalog_refusal as refusal
 
 ORIGIN = "pydatalog"
 """The `origin` that marks the helper rules which this reader generates."""
@@ -45,7 +45,7 @@ def is_query(collection: str) -> bool:
     return "/?/" in collection
 
 
-def unpacked(pattern: ir.Expr, whole: ir.Expr, span: ir.Span) -> Iterator[ir.Condition]:
+def pattern_conditions(pattern: ir.Expr, whole: ir.Expr, span: ir.Span) -> Iterator[ir.Condition]:
     """Yield conditions under which a value fits a pattern, and which bind its variables."""
     if not isinstance(pattern, ir.TupleExpr):
         yield ir.Condition(ir.Binary("==", pattern, whole), span)
@@ -53,24 +53,26 @@ def unpacked(pattern: ir.Expr, whole: ir.Expr, span: ir.Span) -> Iterator[ir.Con
     size = ir.Const(len(pattern.items))
     yield ir.Condition(ir.Binary("==", ir.Call("tuple_size", (whole,)), size), span)
     for place, item in enumerate(pattern.items):
-        yield from unpacked(item, ir.Call("part", (whole, ir.Const(place))), span)
+        yield from pattern_conditions(item, ir.Call("part", (whole, ir.Const(place))), span)
 
 
-class Body:
+class BodyTranslator:
     """Collects the literals of one statement, and the helper rules that they need."""
 
-    def __init__(self, statement: ast.AST, text: Text, constants: Mapping[str, ir.Const]) -> None:
+    def __init__(
+        self, statement: ast.AST, text: ParsedText, constants: Mapping[str, ir.Const]
+    ) -> None:
         self.text = text
         self.constants = constants
         self.literals: list[ir.Literal] = []
         self.helpers: list[ir.Rule] = []
-        self._uses = _names(statement)
+        self._uses = _count_names(statement)
         self._named: set[str] = set()
         self._bound: frozenset[str] = frozenset()
         """The variables of the literals so far."""
         self._numbers = count(1)
 
-    def new(self, stem: str) -> ir.Var:
+    def fresh_variable(self, stem: str) -> ir.Var:
         """Return a variable that no clause can name, because it begins with a small letter."""
         return ir.Var(f"{stem}_{next(self._numbers)}")
 
@@ -80,105 +82,112 @@ class Body:
         """Add the literals of a condition."""
         for conjunct in conjuncts(node):
             before = len(self.literals)
-            self._literal(conjunct)
+            self._add_literal(conjunct)
             self._bound = self._bound.union(*map(variables_of, self.literals[before:]))
 
-    def _literal(self, node: ast.expr) -> None:
+    def _add_literal(self, node: ast.expr) -> None:
         span = self.text.span(node)
         match node:
             case ast.BinOp(op=ast.BitAnd()):
                 self.read(node)
             case ast.UnaryOp(op=ast.Invert(), operand=operand):
-                self._negated(operand, span)
+                self._add_negation(operand, span)
             case ast.Call(func=ast.Attribute(value=item, attr=name), args=[values]) if name.strip(
                 "_"
             ) in ("in", "not_in"):
-                self._member(item, values, "not" in name, span)
+                self._add_membership_test(item, values, "not" in name, span)
             case ast.Compare(left=item, ops=[ast.In() | ast.NotIn() as op], comparators=[values]):
-                self._member(item, values, isinstance(op, ast.NotIn), span)
-            case _ if (atom := self.atom(node)) is not None:
-                self._matched(atom)
+                self._add_membership_test(item, values, isinstance(op, ast.NotIn), span)
+            case _ if (atom := self.as_atom(node)) is not None:
+                self._add_atom(atom)
             case ast.Compare(left=left, ops=[ast.Eq()], comparators=[right]):
-                self._equal(self.term(left), self.term(right), span)
+                self._add_equation(self.translate_term(left), self.translate_term(right), span)
             case ast.Compare(left=left, ops=[op], comparators=[right]) if type(op) in _COMPARISONS:
-                test = ir.Binary(_COMPARISONS[type(op)], self.term(left), self.term(right))
+                test = ir.Binary(
+                    _COMPARISONS[type(op)], self.translate_term(left), self.translate_term(right)
+                )
                 self.literals.append(ir.Condition(test, span))
             case _:
-                raise self.text.refused(node)
+                raise self.text.unsupported_syntax_error(node)
 
-    def atom(self, node: ast.expr) -> ir.Atom | None:
+    def as_atom(self, node: ast.expr) -> ir.Atom | None:
         """Return `p(X, Y)` or `f[X] == Y` as an atom, or None for all else."""
         match node:
             case ast.Call(func=ast.Name(id=name), args=args, keywords=[]):
-                terms = tuple(map(self.term, args)) or (ir.Const(True),)
+                terms = tuple(map(self.translate_term, args)) or (ir.Const(True),)
                 return ir.Atom(f"{name}/{len(args)}", terms, span=self.text.span(node))
             case ast.Compare(left=left, ops=[ast.Eq()], comparators=[right]):
                 for side, value in ((left, right), (right, left)):
                     match side:
                         case ast.Subscript(value=ast.Name(id=name)) if name not in self._named:
-                            return self.function(side, self.term(value))
+                            return self.function_atom(side, self.translate_term(value))
         return None
 
-    def function(self, node: ast.Subscript, value: ir.Expr) -> ir.Atom:
+    def function_atom(self, node: ast.Subscript, value: ir.Expr) -> ir.Atom:
         """Return `f[X] == value` as an atom."""
         nodes = node.slice.elts if isinstance(node.slice, ast.Tuple) else [node.slice]
-        keys = tuple(map(self.term, nodes))
+        keys = tuple(map(self.translate_term, nodes))
         if not isinstance(node.value, ast.Name) or not keys:
-            raise self.text.refused(node.value)
+            raise self.text.unsupported_syntax_error(node.value)
         name = f"{node.value.id}[{len(keys)}]"
         return ir.Atom(name, (*keys, value), span=self.text.span(node))
 
-    def _matched(self, atom: ir.Atom) -> None:
+    def _add_atom(self, atom: ir.Atom) -> None:
         """Add an atom. A tuple in it is a pattern, whose items are compared one by one."""
         args = [*atom.args]
         tests = list[ir.Literal]()
         for place, arg in enumerate(atom.args):
             if self._is_pattern(arg):
-                args[place] = whole = self.new("tuple")
+                args[place] = whole = self.fresh_variable("tuple")
                 self.literals.append(ir.Condition(ir.Binary("==", whole, arg), atom.span))
-                tests += unpacked(arg, whole, atom.span)
+                tests += pattern_conditions(arg, whole, atom.span)
         self.literals += [replace(atom, args=tuple(args)), *tests]
 
     def _is_pattern(self, term: ir.Expr) -> bool:
         """Return whether a term is a tuple with variables that are not bound yet."""
         return isinstance(term, ir.TupleExpr) and not variables_of(term) <= self._bound
 
-    def _equal(self, left: ir.Expr, right: ir.Expr, span: ir.Span) -> None:
+    def _add_equation(self, left: ir.Expr, right: ir.Expr, span: ir.Span) -> None:
         """Add an equation.
 
         Depending on the side that is known, it builds a tuple or takes one apart.
         """
         for pattern, whole in ((left, right), (right, left)):
             if self._is_pattern(pattern):
-                self.literals += unpacked(pattern, whole, span)
+                self.literals += pattern_conditions(pattern, whole, span)
                 if variables_of(whole) <= self._bound:
                     return
         self.literals.append(ir.Condition(ir.Binary("==", left, right), span))
 
-    def _member(self, item: ast.expr, values: ast.expr, negated: bool, span: ir.Span) -> None:
-        expr = self.term(item)
+    def _add_membership_test(
+        self, item: ast.expr, values: ast.expr, negated: bool, span: ir.Span
+    ) -> None:
+        expr = self.translate_term(item)
         match values:
             case ast.Tuple(elts=elts) | ast.List(elts=elts):
-                terms = tuple(map(self.term, elts))
+                terms = tuple(map(self.translate_term, elts))
                 if negated:
                     tests = (ir.Binary("!=", expr, term) for term in terms)
                     self.literals += [ir.Condition(test, span) for test in tests]
                     return
                 source: ir.Expr = ir.TupleExpr(terms)
             case ast.Call(func=ast.Name(id="range_" | "range"), args=[size]):
-                source = ir.Call("below", (self.term(size),))
+                source = ir.Call("below", (self.translate_term(size),))
             case _:
-                source = self.term(values)
+                source = self.translate_term(values)
         if negated:
             found = ir.Call("has", (source, expr))
             self.literals.append(ir.Condition(ir.Unary("not", found), span))
         elif self._is_pattern(expr):
-            whole = self.new("tuple")
-            self.literals += [ir.Each((whole,), source, span), *unpacked(expr, whole, span)]
+            whole = self.fresh_variable("tuple")
+            self.literals += [
+                ir.Each((whole,), source, span),
+                *pattern_conditions(expr, whole, span),
+            ]
         else:
             self.literals.append(ir.Each((expr,), source, span))
 
-    def _negated(self, node: ast.expr, span: ir.Span) -> None:
+    def _add_negation(self, node: ast.expr, span: ir.Span) -> None:
         """Add a negation. Variables that only occur inside it stand for any value."""
         before = self.literals
         bound = self._bound
@@ -187,7 +196,7 @@ class Body:
         inside = self.literals
         self.literals = before
         self._bound = bound
-        uses = _names(node)
+        uses = _count_names(node)
         own = {name for name in uses if uses[name] == self._uses[name]}
         match inside:
             case [ir.Condition(test)]:
@@ -205,7 +214,7 @@ class Body:
 
     # ------------------------------------------------------------------ terms
 
-    def term(self, node: ast.expr) -> ir.Expr:
+    def translate_term(self, node: ast.expr) -> ir.Expr:
         """Return a value. For `f[X]`, add the atom that looks it up."""
         match node:
             case ast.Constant(value=None | bool() | int() | float() | str() | bytes() as value):
@@ -218,62 +227,72 @@ class Body:
             case ast.Name(id=name):
                 return ir.Const(name)
             case ast.Tuple(elts=elts) | ast.List(elts=elts):
-                items = tuple(map(self.term, elts))
+                items = tuple(map(self.translate_term, elts))
                 values = [item.value for item in items if isinstance(item, ir.Const)]
                 if len(values) < len(items):
                     return ir.TupleExpr(items)
-                return self._constant(lambda: (*values,), node)
+                return self._fold_constant(lambda: (*values,), node)
             case ast.UnaryOp(op=ast.USub(), operand=operand):
-                inner = self.term(operand)
+                inner = self.translate_term(operand)
                 if isinstance(inner, ir.Const) and isinstance(inner.value, int | float):
                     return ir.Const(-inner.value)
                 return ir.Unary("-", inner)
             case ast.BinOp(left=left, op=op, right=right) if type(op) in _ARITHMETIC:
-                return self._computed(op, self.term(left), self.term(right), node)
+                return self._translate_operation(
+                    op, self.translate_term(left), self.translate_term(right), node
+                )
             case ast.Subscript(value=ast.Name(id=name)) if name in self._named:
                 if isinstance(cut := node.slice, ast.Slice):
                     bounds = (
                         bound or ast.Constant(None) for bound in (cut.lower, cut.upper, cut.step)
                     )
-                    return ir.Call("sliced", (ir.Var(name), *map(self.term, bounds)))
-                return ir.Call("item", (ir.Var(name), self.term(node.slice)))
+                    return ir.Call("sliced", (ir.Var(name), *map(self.translate_term, bounds)))
+                return ir.Call("item", (ir.Var(name), self.translate_term(node.slice)))
             case ast.Subscript(value=ast.Subscript() as inner):
-                return ir.Call("item", (self.term(inner), self.term(node.slice)))
+                return ir.Call(
+                    "item", (self.translate_term(inner), self.translate_term(node.slice))
+                )
             case ast.Call(func=ast.Name(id="format_"), args=[text, *values], keywords=[]):
-                shown = ir.TupleExpr(tuple(map(self.term, values)))
-                return ir.Call("formatted", (self.term(text), shown))
+                shown = ir.TupleExpr(tuple(map(self.translate_term, values)))
+                return ir.Call("formatted", (self.translate_term(text), shown))
             case ast.Subscript(value=ast.Name(id=name)):
-                found = self.new(name.lower())
-                self.literals.append(self.function(node, found))
+                found = self.fresh_variable(name.lower())
+                self.literals.append(self.function_atom(node, found))
                 return found
-        raise self.text.refused(node)
+        raise self.text.unsupported_syntax_error(node)
 
-    def _computed(self, op: ast.operator, left: ir.Expr, right: ir.Expr, node: ast.expr) -> ir.Expr:
+    def _translate_operation(
+        self, op: ast.operator, left: ir.Expr, right: ir.Expr, node: ast.expr
+    ) -> ir.Expr:
         """Return an operation.
 
         An operation on constants is computed at once, because facts need its value.
         """
         sign, compute = _ARITHMETIC[type(op)]
         if isinstance(left, ir.Const) and isinstance(right, ir.Const):
-            return self._constant(partial(_folded, sign, compute, left.value, right.value), node)
+            return self._fold_constant(
+                partial(_apply_constant_operator, sign, compute, left.value, right.value), node
+            )
         if sign == "**":
             return ir.Call("power", (left, right))
         return ir.Binary(sign, left, right)  # type: ignore[arg-type]
 
-    def _constant(self, compute: Callable[[], Any], node: ast.expr) -> ir.Const:
+    def _fold_constant(self, compute: Callable[[], Any], node: ast.expr) -> ir.Const:
         """Return a constant that is made of others, unless it is too large or has no value."""
         try:
             value = compute()
             if isinstance(value, complex) or value != value:
                 raise ArithmeticError("the result is no real number")
-            if len(repr(value)) > LONGEST or _nesting(value) > DEPTH:
+            if len(repr(value)) > LONGEST or _nesting_depth(value) > DEPTH:
                 raise OverflowError(_TOO_LARGE)
         except (TypeError, ValueError, ArithmeticError) as error:
             raise refusal(self.text.span(node), f"this cannot be computed: {error}") from error
         return ir.Const(value)
 
 
-def _folded(sign: str, compute: Callable[[Any, Any], Any], left: Any, right: Any) -> Any:
+def _apply_constant_operator(
+    sign: str, compute: Callable[[Any, Any], Any], left: Any, right: Any
+) -> Any:
     for side, other_side in ((left, right), (right, left)):
         if isinstance(side, str | bytes | tuple) and sign == "%":
             raise TypeError("`%` takes numbers; write format_('{}', X)")
@@ -283,11 +302,11 @@ def _folded(sign: str, compute: Callable[[Any, Any], Any], left: Any, right: Any
     return compute(left, right)
 
 
-def _nesting(value: Any) -> int:
-    return 1 + max(map(_nesting, value), default=0) if isinstance(value, tuple) else 0
+def _nesting_depth(value: Any) -> int:
+    return 1 + max(map(_nesting_depth, value), default=0) if isinstance(value, tuple) else 0
 
 
-def _names(node: ast.AST) -> Counter[str]:
+def _count_names(node: ast.AST) -> Counter[str]:
     return Counter(part.id for part in ast.walk(node) if isinstance(part, ast.Name))
 
 

@@ -9,20 +9,20 @@ from difflib import get_close_matches
 from bloomish import ir
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of, walk
-from bloomish.readers.places import pydatalog_refusal as refusal
-from bloomish.readers.pydatalog.aggregates import aggregate_of, aggregated
-from bloomish.readers.pydatalog.literals import Body, is_function, is_query, is_variable
-from bloomish.readers.pydatalog.text import Text
+from bloomish.readers.pydatalog.aggregates import aggregate_name, aggregate_rules
+from bloomish.readers.pydatalog.literals import BodyTranslator, is_function, is_query, is_variable
+from bloomish.readers.pydatalog.parsing import ParsedText
+from bloomish.readers.source_positions import pydatalog_refusal as refusal
 
 _SETUP = ("create_terms", "create_atoms", "create_symbols", "variables")
 """Calls that only declare names."""
 
 
 @dataclass
-class Source:
+class StatementReader:
     """The rules of a text, and the facts that hold after its last statement."""
 
-    text: Text
+    text: ParsedText
     rules: list[ir.Rule] = field(default_factory=list)
     facts: dict[object, ir.Facts] = field(default_factory=dict)
     """The facts, keyed so that a fact replaces an equal row, or a function's row with the same
@@ -36,11 +36,11 @@ class Source:
     """The relations that pyDatalog knows: those that occur in a fact, in a head, or in a body
     without negation."""
 
-    def statement(self, node: ast.stmt) -> None:
+    def read_statement(self, node: ast.stmt) -> None:
         """Read one statement."""
         queries = self.queries
         rules = len(self.rules)
-        body = Body(node, self.text, self.constants)
+        body = BodyTranslator(node, self.text, self.constants)
         match node:
             case ast.Import(names=[ast.alias(name="pyDatalog")]) | ast.Pass():
                 return
@@ -58,31 +58,33 @@ class Source:
                 self.defined = set()
                 return
             case ast.Assign(targets=[ast.Name(id=name)], value=value):
-                self.constants[name] = self._constant(body.term(value), node)
+                self.constants[name] = self._require_constant(body.translate_term(value), node)
             case ast.Assign(targets=[ast.Subscript() as function], value=value):
-                self._state(body.function(function, body.term(value)), node, body)
+                self._add_assertion(
+                    body.function_atom(function, body.translate_term(value)), node, body
+                )
             case ast.Delete(targets=[ast.Subscript() as function]):
-                self._retract(body.function(function, ir.Const(None)), node)
+                self._retract(body.function_atom(function, ir.Const(None)), node)
             case ast.Expr(ast.UnaryOp(op=ast.UAdd(), operand=fact)):
-                self._state(self._head(fact, body), node, body)
+                self._add_assertion(self._head_atom(fact, body), node, body)
             case ast.Expr(ast.UnaryOp(op=ast.USub(), operand=fact)):
-                self._retract(self._head(fact, body), node)
+                self._retract(self._head_atom(fact, body), node)
             case ast.Expr(
                 ast.Compare(ast.Call() | ast.Compare() as head, [ast.LtE()], [condition])
             ):
-                self._clause(head, condition, body)
+                self._read_clause(head, condition, body)
             case ast.Expr(ast.Call(func=ast.Name(id="print" | "ask"), args=[query])):
                 if not isinstance(query, ast.Constant):  # a heading
-                    self.statement(ast.copy_location(ast.Expr(query), node))
+                    self.read_statement(ast.copy_location(ast.Expr(query), node))
                 return
             case ast.Expr(
                 ast.Call(func=ast.Attribute(attr="ask"), args=[ast.Constant(str(asked))])
             ):
-                text = Text(asked.strip(), "query")
+                text = ParsedText(asked.strip(), "query")
                 for statement in text.statements:
-                    self._query(statement, Body(statement, text, self.constants))
+                    self._add_query(statement, BodyTranslator(statement, text, self.constants))
             case _:
-                self._query(node, body)
+                self._add_query(node, body)
         if queries == self.queries:
             self.late += [(rule.head, queries, node) for rule in self.rules[rules:]]
 
@@ -117,41 +119,41 @@ class Source:
                     what = f"no fact or clause defines `{atom.collection}`"
                     raise refusal(atom.span, what, f"did you mean `{alike[0]}`?" if alike else fix)
 
-    def _head(self, node: ast.expr, body: Body) -> ir.Atom:
-        atom = body.atom(node)
+    def _head_atom(self, node: ast.expr, body: BodyTranslator) -> ir.Atom:
+        atom = body.as_atom(node)
         if atom is None:
-            raise self.text.refused(node)
+            raise self.text.unsupported_syntax_error(node)
         return atom
 
-    def _constant(self, value: ir.Expr, node: ast.stmt) -> ir.Const:
+    def _require_constant(self, value: ir.Expr, node: ast.stmt) -> ir.Const:
         if not isinstance(value, ir.Const):
             raise refusal(self.text.span(node), "a fact can only contain constants")
         return value
 
     def _retract(self, atom: ir.Atom, node: ast.stmt) -> tuple[object, ...]:
         """Remove the fact that a new one would replace, and return the new row."""
-        row = tuple(self._constant(arg, node).value for arg in atom.args)
-        self.facts.pop(_key(atom.collection, row), None)
+        row = tuple(self._require_constant(arg, node).value for arg in atom.args)
+        self.facts.pop(_fact_key(atom.collection, row), None)
         self.late.append((atom.collection, self.queries, node))
         return row
 
-    def _state(self, atom: ir.Atom, node: ast.stmt, body: Body) -> None:
+    def _add_assertion(self, atom: ir.Atom, node: ast.stmt, body: BodyTranslator) -> None:
         """Add `+p(1)` and `f['a'] = 1` as facts, and `f[X] = X + 1` as a rule."""
-        self._define(atom, body)
+        self._record_defined_names(atom, body)
         if variables_of(atom):
-            self._rule(atom, body)
+            self._add_rule(atom, body)
             return
         row = self._retract(atom, node)
         fact = ir.Facts(atom.collection, (row,), span=self.text.span(node))
-        self.facts[_key(atom.collection, row)] = fact
+        self.facts[_fact_key(atom.collection, row)] = fact
 
-    def _define(self, head: ir.Atom, body: Body) -> None:
+    def _record_defined_names(self, head: ir.Atom, body: BodyTranslator) -> None:
         self.defined |= {
             head.collection,
             *(literal.collection for literal in body.literals if is_positive(literal)),
         }
 
-    def _rule(self, atom: ir.Atom, body: Body) -> None:
+    def _add_rule(self, atom: ir.Atom, body: BodyTranslator) -> None:
         """Add a rule.
 
         Refuse a negation of unbound variables, which means something else in pyDatalog.
@@ -168,24 +170,24 @@ class Source:
         rule = ir.Rule("", atom.collection, atom.args, "<=", tuple(body.literals), span=atom.span)
         self.rules += [rule, *body.helpers]
 
-    def _clause(self, head: ast.expr, condition: ast.expr, body: Body) -> None:
+    def _read_clause(self, head: ast.expr, condition: ast.expr, body: BodyTranslator) -> None:
         match head:
             case ast.Compare(left=ast.Subscript() as function, comparators=[ast.Call() as value]):
-                if aggregate_of(value):
-                    atom = body.function(function, ir.Wild())
+                if aggregate_name(value):
+                    atom = body.function_atom(function, ir.Wild())
                     body.read(condition)
-                    self._define(atom, body)
-                    self.rules += [*aggregated(atom, value, body), *body.helpers]
+                    self._record_defined_names(atom, body)
+                    self.rules += [*aggregate_rules(atom, value, body), *body.helpers]
                     return
-        atom = self._head(head, body)
+        atom = self._head_atom(head, body)
         body.read(condition)
-        self._define(atom, body)
-        self._rule(atom, body)
+        self._record_defined_names(atom, body)
+        self._add_rule(atom, body)
 
-    def _query(self, node: ast.stmt, body: Body) -> None:
+    def _add_query(self, node: ast.stmt, body: BodyTranslator) -> None:
         """Add a rule for a query.  The rule's columns are the variables that the query binds."""
         if not isinstance(node, ast.Expr):
-            raise body.text.refused(node)
+            raise body.text.unsupported_syntax_error(node)
         body.read(node.value)
         told = (literal for literal in body.literals if not getattr(literal, "negated", False))
         names = (
@@ -194,8 +196,8 @@ class Source:
         row = tuple(ir.Var(name) for name in dict.fromkeys(names) if is_variable(name))
         self.queries += 1
         head = f"query_{self.queries}/?/{len(row)}"
-        self._rule(ir.Atom(head, row or (ir.Const(True),), span=body.text.span(node)), body)
+        self._add_rule(ir.Atom(head, row or (ir.Const(True),), span=body.text.span(node)), body)
 
 
-def _key(collection: str, row: tuple[object, ...]) -> object:
+def _fact_key(collection: str, row: tuple[object, ...]) -> object:
     return collection, row[:-1] if is_function(collection) else row

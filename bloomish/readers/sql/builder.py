@@ -15,22 +15,27 @@ from bloomish.ir import transform
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import child_expressions, variables_of, walk
-from bloomish.readers.names import unique
-from bloomish.readers.places import sql_refusal as refusal
-from bloomish.readers.sql.clauses import Choice, Clause, determined, shortened
+from bloomish.readers.names import unique_name
+from bloomish.readers.source_positions import sql_refusal as refusal
+from bloomish.readers.sql.clause_effects import (
+    BlamedClause,
+    OrderedChoice,
+    determination_test,
+    truncated_sql,
+)
+from bloomish.readers.sql.clause_positions import TokenizedSql
 from bloomish.readers.sql.model import (
     NULL,
     OTHERS,
     Body,
-    Frame,
-    Row,
+    FromScope,
+    QueryBranch,
     SqlRelation,
-    Value,
+    SqlValue,
     variables_in,
 )
-from bloomish.readers.sql.places import Clauses
-from bloomish.readers.sql.script import Statement
-from bloomish.readers.sql.tidy import tidy
+from bloomish.readers.sql.rule_simplification import simplify_rule
+from bloomish.readers.sql.script import SqlStatement
 
 ROWID = "rowid"
 """An extra last column for a collection that would otherwise lose duplicate rows."""
@@ -38,7 +43,7 @@ Columns = Sequence[tuple[str, ir.PlainName]]
 
 
 @dataclass
-class Builder:
+class RuleBuilder:
     """The program so far.
 
     If `exact` is true, the rules must compute the same rows as SQL, and a clause that cannot be
@@ -46,10 +51,10 @@ class Builder:
     clause is then modelled as an aggregate over every row that it reads.
     """
 
-    places: Clauses
+    places: TokenizedSql
     exact: bool
-    query: Callable[[exp.Expr, Frame | None, Builder], SqlRelation]
-    find: Callable[[str, exp.Expr, Builder], SqlRelation]
+    query: Callable[[exp.Expr, FromScope | None, RuleBuilder], SqlRelation]
+    find: Callable[[str, exp.Expr, RuleBuilder], SqlRelation]
     """Returns a table or view by its name."""
     collections: list[ir.Collection] = field(default_factory=list)
     rules: list[ir.Rule] = field(default_factory=list)
@@ -58,12 +63,12 @@ class Builder:
     taken: set[str] = field(default_factory=set)
     keys: dict[str, list[tuple[int, ...]]] = field(default_factory=dict)
     """Maps each collection to its keys, each as the indices of its columns."""
-    clauses: dict[str, Clause] = field(default_factory=dict)
+    clauses: dict[str, BlamedClause] = field(default_factory=dict)
     """Maps a helper collection to the SQL clause that it was made for."""
-    choices: dict[str, Choice] = field(default_factory=dict)
-    notes: dict[str, tuple[Clause, ...]] = field(default_factory=dict)
+    choices: dict[str, OrderedChoice] = field(default_factory=dict)
+    notes: dict[str, tuple[BlamedClause, ...]] = field(default_factory=dict)
     """Maps each rule to its clauses whose result depends on chance or on a clock."""
-    gaps: list[Clause] = field(default_factory=list)
+    gaps: list[BlamedClause] = field(default_factory=list)
     functions: dict[str, None] = field(default_factory=dict)
     """Functions that nothing is known about."""
     lookups: set[str] = field(default_factory=set)
@@ -80,9 +85,9 @@ class Builder:
     view: str = "query"
     span: ir.Span = field(default_factory=ir.Span)
     _ordinals: Counter[str] = field(default_factory=Counter)
-    _volatile: dict[ir.HeadArg, Clause] = field(default_factory=dict)
+    _volatile: dict[ir.HeadArg, BlamedClause] = field(default_factory=dict)
 
-    def within(self, statement: Statement, name: str) -> Builder:
+    def for_statement(self, statement: SqlStatement, name: str) -> RuleBuilder:
         """Return a builder for one statement, which adds to the same program."""
         places = statement.places
         span = statement.span
@@ -96,15 +101,15 @@ class Builder:
 
     def error(self, node: exp.Expr, what: str, fix: str = "", *words: str) -> ProgramError:
         """Return an error at a node, or at the nearest of some keywords before it."""
-        return refusal(self.places.of(node, *words), what, fix)
+        return refusal(self.places.span_of(node, *words), what, fix)
 
-    def judged_only(self, node: exp.Expr, what: str, *words: str) -> None:
+    def reject_if_exact(self, node: exp.Expr, what: str, *words: str) -> None:
         """Raise an error if the rules must be `exact`, because this clause cannot be translated.
 
         In `what`, {} stands for the text of the clause.
         """
         if self.exact:
-            what = f"{what.format(shortened(node))} cannot be translated into rules"
+            what = f"{what.format(truncated_sql(node))} cannot be translated into rules"
             fix = "use simpler clauses; `bloomish check` judges all of SQL"
             raise self.error(node, what, fix, *words)
 
@@ -112,30 +117,30 @@ class Builder:
         """Record a clause that can be neither translated nor analysed."""
         if self.exact:
             raise self.error(node, what, "", *words)
-        gap = Clause("not analysed", what, self.places.of(node, *words))
+        gap = BlamedClause("not analysed", what, self.places.span_of(node, *words))
         self.gaps += [gap] if gap not in self.gaps else []
 
     # ------------------------------------------------------------------- names
 
     def name(self, wanted: str) -> str:
         """Return a collection name that is an identifier, and that nothing else has."""
-        stem = _identifier(wanted)
+        stem = _to_identifier(wanted)
         number = self._ordinals[f"name {stem}"] = self._ordinals[f"name {stem}"] + 1
         # After 100 equal names, start from the number, to avoid a long search for a free name.
-        return unique(f"{stem}_{number}" if number > 100 else stem, self.taken)
+        return unique_name(f"{stem}_{number}" if number > 100 else stem, self.taken)
 
-    def part(self, what: str) -> str:
+    def helper_name(self, what: str) -> str:
         """Return a name for a helper of the current view."""
         return self.name(f"{self.view}_{what}")
 
-    def var(self, wanted: str, label: str = "") -> ir.Var:
+    def fresh_variable(self, wanted: str, label: str = "") -> ir.Var:
         """Return a variable that no other literal has. `label` is the column that it stands for."""
-        stem = _identifier(wanted).lower()
+        stem = _to_identifier(wanted).lower()
         self._ordinals[stem] += 1
         number = self._ordinals[stem]
         name = stem if number == 1 else f"{stem}_{number}"
         if ir.Var(name) in self.labels:
-            return self.var(f"{stem}_", label)
+            return self.fresh_variable(f"{stem}_", label)
         self.labels[ir.Var(name)] = label or wanted
         return ir.Var(name)
 
@@ -149,7 +154,7 @@ class Builder:
         taken: set[str] = set()
         made = [
             ir.Column(
-                unique(_identifier(column), taken), ir.Plain(type_), column in key,
+                unique_name(_to_identifier(column), taken), ir.Plain(type_), column in key,
                 nullable=(nullable or {}).get(column),
             )
             for column, type_ in columns
@@ -157,7 +162,7 @@ class Builder:
         self.collections.append(ir.Collection(name, kind, tuple(made), span=self.span))
         return name
 
-    def rule(
+    def add_rule(
         self, head: str, args: Iterable[ir.HeadArg], body: Iterable[ir.Literal],
         op: ir.Operator = "<=",
     ) -> None:  # fmt: skip
@@ -167,22 +172,22 @@ class Builder:
         real = tuple(
             literal for literal in body if getattr(literal, "collection", "") not in self.beliefs
         )
-        short = tidy(args, real, self.lookups)
+        short = simplify_rule(args, real, self.lookups)
         if short is None:
             return
         self._ordinals[f"rule {head}"] += 1
         name = f"{head}_{self._ordinals[f'rule {head}']}"
         used = {literal.collection for literal in short[1] if isinstance(literal, ir.Atom)}
-        notes = [self._tie(number, args, body, used) for number in range(len(body))]
+        notes = [self._describe_tie(number, args, body, used) for number in range(len(body))]
         args, body = short
         notes += [self._volatile.get(part) for node in (*args, *body) for part in walk(node)]
         self.notes[name] = tuple(dict.fromkeys(note for note in notes if note))
         if self.exact and not any(map(is_positive, body)):
-            body = (ir.Atom(self._one(), (ir.Const(1),)), *body)
+            body = (ir.Atom(self._single_row_collection(), (ir.Const(1),)), *body)
         self.rules.append(ir.Rule(name, head, args, op, body, "sql", self.span))
         self.rules_of.setdefault(head, []).append(self.rules[-1])
 
-    def keyed(self, relation: SqlRelation, key: Sequence[str]) -> SqlRelation:
+    def with_key(self, relation: SqlRelation, key: Sequence[str]) -> SqlRelation:
         """Return a relation that asserts that `key` identifies its rows.
 
         The relation is unchanged if it lacks these columns.
@@ -200,13 +205,13 @@ class Builder:
             rows.append(replace(row, body=(*row.body, atom)) if len(columns) == len(key) else row)
         return replace(relation, rows=tuple(rows), keys=(*relation.keys, tuple(key)))
 
-    def volatile(self, reason: Clause) -> ir.Expr:
+    def volatile_expression(self, reason: BlamedClause) -> ir.Expr:
         """Return an expression whose value differs on each evaluation."""
         found = ir.Call("sql_volatile", (ir.Const(len(self._volatile)),))
         self._volatile[found] = reason
         return found
 
-    def _one(self) -> str:
+    def _single_row_collection(self) -> str:
         """Return a const collection with one row, for rules that read nothing."""
         for facts in self.facts:
             if facts.collection.startswith("sql_one"):
@@ -217,9 +222,9 @@ class Builder:
 
     # -------------------------------------------------------------------- ties
 
-    def _tie(
+    def _describe_tie(
         self, number: int, args: tuple[ir.HeadArg, ...], body: Body, used: set[str]
-    ) -> Clause | None:
+    ) -> BlamedClause | None:
         """If the literal `body[number]` picks rows by an order with ties, describe the tie."""
         atom = body[number]
         choice = self.choices.get(atom.collection) if isinstance(atom, ir.Atom) else None
@@ -235,31 +240,37 @@ class Builder:
         picked = variables_of(atom.args[-2])
         before = body[:number]
         left = [
-            expr for expr in self._left_open(given, needed, before) if variables_of(expr) & picked
+            expr
+            for expr in self._undetermined_columns(given, needed, before)
+            if variables_of(expr) & picked
         ]
-        return choice.tie(self.missing(given, left, before)) if left else None
+        return (
+            choice.tie_clause(self.missing_tiebreak_columns(given, left, before)) if left else None
+        )
 
-    def _left_open(
+    def _undetermined_columns(
         self, given: Iterable[ir.HeadArg], needed: Iterable[ir.HeadArg], body: Body
     ) -> list[ir.Expr]:
         """Return the columns that the expressions `needed` use, unless `given` determines them."""
-        covers = determined(given, body, self.keys)
+        covers = determination_test(given, body, self.keys)
         found = []
         pending = [*needed]
         while pending:
             arg = pending.pop(0)
             if not covers(arg):
-                inner = () if self.label(arg) else child_expressions(arg)
+                inner = () if self.column_label(arg) else child_expressions(arg)
                 pending = [*inner, *pending]
                 found += [] if inner or isinstance(arg, ir.Aggregate) else [arg]
         return found
 
-    def leave_to_chance(self, head: str, ties: Iterable[Clause]) -> None:
+    def record_ties(self, head: str, ties: Iterable[BlamedClause]) -> None:
         """Record `ties`, the choices that are left to chance, for all rules of a collection."""
         for rule in self.rules_of.get(head, ()):
             self.notes[rule.name] += tuple(dict.fromkeys(ties))
 
-    def missing(self, given: Sequence[ir.HeadArg], needed: list[ir.Expr], body: Body) -> list[str]:
+    def missing_tiebreak_columns(
+        self, given: Sequence[ir.HeadArg], needed: list[ir.Expr], body: Body
+    ) -> list[str]:
         """Return the names of the columns to add to the order `given` so that it has no ties.
 
         The result is empty if these columns cannot be named.
@@ -268,13 +279,13 @@ class Builder:
         for atom in body:
             keys = self.keys.get(atom.collection, ()) if isinstance(atom, ir.Atom) else ()
             if isinstance(atom, ir.Atom) and keys:
-                if self._left_open([*given, *added], atom.args, body):
+                if self._undetermined_columns([*given, *added], atom.args, body):
                     chosen = [atom.args[place] for place in keys[0]]
-                    added += self._left_open([*given, *added], chosen, body)
-        left = self._left_open([*given, *added], needed, body)
+                    added += self._undetermined_columns([*given, *added], chosen, body)
+        left = self._undetermined_columns([*given, *added], needed, body)
         return self.shown(needed if left else added)
 
-    def label(self, expr: ir.HeadArg) -> str:
+    def column_label(self, expr: ir.HeadArg) -> str:
         """Return the column that an expression stands for, or "" if it is none."""
         match expr:
             case ir.Call("sql_column", (ir.Const(str(name)), _)) if expr not in self.labels:
@@ -286,17 +297,17 @@ class Builder:
 
         Return [] if one of them is no column, or if there are more than three.
         """
-        labels = list(dict.fromkeys(map(self.label, exprs)))
+        labels = list(dict.fromkeys(map(self.column_label, exprs)))
         return labels if "" not in labels and len(labels) < 4 else []
 
     # ----------------------------------------------------------------- helpers
 
-    def helper(
+    def add_helper_collection(
         self,
         name: str,
         rows: Sequence[tuple[Iterable[ir.Literal], Sequence[ir.HeadArg]]],
         columns: Columns,
-        outer: Frame | None = None,
+        outer: FromScope | None = None,
         kind: ir.Kind = "scratch",
     ) -> tuple[str, tuple[ir.Expr, ...]]:
         """Add a collection with the rows of a query.
@@ -306,9 +317,9 @@ class Builder:
         A subquery with `x = outer.y` gets a first column x, which the reader compares with y. If it
         uses the outer row in any other way, it joins that row.
         """
-        around = outer.around() if outer else ()
+        around = outer.literals_in_scope() if outer else ()
         mine = variables_in(around)
-        found = [(*_correlation(tuple(body), mine), head) for body, head in rows]
+        found = [(*_split_correlated_equations(tuple(body), mine), head) for body, head in rows]
         selected = {tuple(theirs for theirs, _ in pairs) for pairs, _, _ in found}
         if len(selected) > 1 or any(variables_in((*rest, *head)) & mine for _, rest, head in found):
             used = mine & variables_in(part for body, head in rows for part in (*body, *head))
@@ -329,19 +340,19 @@ class Builder:
             kind,
         )
         for pairs, rest, head in found:
-            self.rule(name, (*(own for _, own in pairs), *head), rest)
+            self.add_rule(name, (*(own for _, own in pairs), *head), rest)
         return name, compared
 
-    def stored(
+    def materialize(
         self,
         relation: SqlRelation,
         name: str,
-        outer: Frame | None = None,
+        outer: FromScope | None = None,
         kind: ir.Kind = "scratch",
     ) -> SqlRelation:
         """Store the rows of a relation in a new collection, and return a relation that reads it."""
         cells = zip(*(row.values for row in relation.rows), strict=True)
-        values = tuple(map(self._any_of, relation.names, cells))
+        values = tuple(map(self._variable_of_common_type, relation.names, cells))
         columns = [
             (column_name, value.column_type)
             for column_name, value in zip(relation.names, values, strict=True)
@@ -349,30 +360,30 @@ class Builder:
         ids: tuple[ir.Expr, ...] = ()
         if self.exact and not relation.distinct and any(row.ids for row in relation.rows):
             columns = [*columns, (ROWID, "Any")]
-            ids = (self.var(ROWID),)
+            ids = (self.fresh_variable(ROWID),)
         rows = []
         for row in relation.rows:
             head = [
-                self.widened(value, column_value.type)
+                self.widen_to_type(value, column_value.type)
                 for value, column_value in zip(row.values, values, strict=True)
             ]
             rows.append((row.body, [*head, *([ir.TupleExpr(row.ids)] if ids else ())]))
-        _, compared = self.helper(name, rows, columns, outer, kind)
+        _, compared = self.add_helper_collection(name, rows, columns, outer, kind)
         if len(rows) == 1:
-            self.keys[name] = self._keys(relation.rows[0], len(compared))
+            self.keys[name] = self._row_keys(relation.rows[0], len(compared))
         variables = tuple(value.expr for value in values)
         atom = ir.Atom(name, (*compared, *variables, *ids))
-        found = SqlRelation(relation.names, (Row((atom,), values, ids or variables),))
-        return reduce(self.keyed, relation.keys, found)
+        found = SqlRelation(relation.names, (QueryBranch((atom,), values, ids or variables),))
+        return reduce(self.with_key, relation.keys, found)
 
-    def _any_of(self, name: str, values: Sequence[Value]) -> Value:
+    def _variable_of_common_type(self, name: str, values: Sequence[SqlValue]) -> SqlValue:
         """Return a variable whose type can hold each of `values`."""
         types = {value.type for value in values if value.expr != NULL}
         type_: ir.PlainName = "float" if types == {"int", "float"} else "Any"
         null = any(value.null for value in values)
-        return Value(self.var(name), types.pop() if len(types) == 1 else type_, null)
+        return SqlValue(self.fresh_variable(name), types.pop() if len(types) == 1 else type_, null)
 
-    def widened(self, value: Value, type_: ir.PlainName) -> ir.Expr:
+    def widen_to_type(self, value: SqlValue, type_: ir.PlainName) -> ir.Expr:
         """Return `value` for a column of `type_`. As in SQL, an int becomes a float if needed."""
         if not self.exact or (value.type, type_) != ("int", "float"):
             return value.expr
@@ -380,7 +391,7 @@ class Builder:
             return ir.Const(float(value.expr.value))  # type: ignore[arg-type]  # it is an int
         return ir.Call("sql_value", (ir.Const("$1 * 1e0"), ir.TupleExpr((value.expr,))))
 
-    def _keys(self, row: Row, offset: int) -> list[tuple[int, ...]]:
+    def _row_keys(self, row: QueryBranch, offset: int) -> list[tuple[int, ...]]:
         """Return the keys of a row: the keys of its sources that determine all of its values."""
         shown = [value.expr for value in row.values]
         found = []
@@ -390,19 +401,19 @@ class Builder:
             for key in self.keys.get(atom.collection, ()):
                 chosen = [atom.args[place] for place in key]
                 if all(expr in shown for expr in chosen):
-                    if all(map(determined(chosen, row.body, self.keys), shown)):
+                    if all(map(determination_test(chosen, row.body, self.keys), shown)):
                         found.append(tuple(offset + shown.index(expr) for expr in chosen))
         return found
 
-    def read(self, relation: SqlRelation, alias: str, outer: Frame | None) -> list[Frame]:
-        """Return a frame for each `Row` of a relation, with fresh variables."""
+    def read(self, relation: SqlRelation, alias: str, outer: FromScope | None) -> list[FromScope]:
+        """Return a frame for each `QueryBranch` of a relation, with fresh variables."""
         frames = []
-        around = variables_in(outer.around()) if outer else frozenset()
+        around = variables_in(outer.literals_in_scope()) if outer else frozenset()
         for row in relation.rows:
             new: dict[str, ir.Var] = {}
             for expr in (*row.body, *(value.expr for value in row.values), *row.ids):
                 for name in sorted(variables_of(expr) - around - new.keys()):
-                    new[name] = self.var(self.labels.get(ir.Var(name), name))
+                    new[name] = self.fresh_variable(self.labels.get(ir.Var(name), name))
 
             def renamed(expr: ir.Expr, new: dict[str, ir.Var] = new) -> ir.Expr | None:
                 return new.get(expr.name) if isinstance(expr, ir.Var) else None
@@ -416,26 +427,28 @@ class Builder:
                     self.labels[expr] = "" if name == OTHERS else label
             body = [transform.transform_literal(literal, renamed) for literal in row.body]
             ids = tuple(transform.transform_expr(row_id, renamed) for row_id in row.ids)
-            frames.append(Frame(body, columns, ids, outer))
+            frames.append(FromScope(body, columns, ids, outer))
         return frames
 
-    def one_frame(self, frames: Sequence[Frame], what: str) -> Frame:
+    def merge_frames(self, frames: Sequence[FromScope], what: str) -> FromScope:
         """Merge several frames into one, which reads their rows from a new helper collection."""
         first = frames[0]
         if len(frames) == 1:
             return first
         names = (*(name for _, name in first.columns), *("known" for _ in first.known))
         rows = [
-            Row((*frame.body,), (*frame.columns.values(), *frame.known.values()), frame.ids)
+            QueryBranch((*frame.body,), (*frame.columns.values(), *frame.known.values()), frame.ids)
             for frame in frames
         ]
-        (row,) = self.stored(SqlRelation(names, (*rows,)), self.part(what), first.outer).rows
+        (row,) = self.materialize(
+            SqlRelation(names, (*rows,)), self.helper_name(what), first.outer
+        ).rows
         columns = dict(zip(first.columns, row.values, strict=False))
         known = dict(zip(first.known, row.values[len(columns) :], strict=True))
-        return first.also(body=[*row.body], columns=columns, known=known, ids=row.ids)
+        return first.with_literals(body=[*row.body], columns=columns, known=known, ids=row.ids)
 
 
-def _identifier(wanted: str) -> str:
+def _to_identifier(wanted: str) -> str:
     letters = (character if f"_{character}".isidentifier() else "_" for character in wanted)
     stem = "".join(letters).strip("_") or "x"
     if not stem.isidentifier():
@@ -443,7 +456,9 @@ def _identifier(wanted: str) -> str:
     return f"{stem}_" if keyword.iskeyword(stem) or stem in ("ir", "mro") else stem
 
 
-def _correlation(body: Body, outer: frozenset[str]) -> tuple[list[tuple[ir.Expr, ir.Expr]], Body]:
+def _split_correlated_equations(
+    body: Body, outer: frozenset[str]
+) -> tuple[list[tuple[ir.Expr, ir.Expr]], Body]:
     """Separate the equations between an outer and an inner value from the other literals."""
     pairs: list[tuple[ir.Expr, ir.Expr]] = []
     rest: list[ir.Literal] = []

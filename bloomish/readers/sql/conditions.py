@@ -10,17 +10,19 @@ from collections.abc import Iterable
 from sqlglot import exp
 
 from bloomish import ir
-from bloomish.readers.sql.builder import Builder
-from bloomish.readers.sql.clauses import Clause, shortened
-from bloomish.readers.sql.model import NULL, Frame, Value
-from bloomish.readers.sql.values import of_own_row, value
+from bloomish.readers.sql.builder import RuleBuilder
+from bloomish.readers.sql.clause_effects import BlamedClause, truncated_sql
+from bloomish.readers.sql.expressions import reads_only_outer_row, translate_expression
+from bloomish.readers.sql.model import NULL, FromScope, SqlValue
 
 MOST_FRAMES = 8
 """A query with more alternatives than this becomes a collection, so that outer queries do not
 multiply them."""
 
 
-def filtered(frames: Iterable[Frame], clause: exp.Expr | None, builder: Builder) -> list[Frame]:
+def apply_filter(
+    frames: Iterable[FromScope], clause: exp.Expr | None, builder: RuleBuilder
+) -> list[FromScope]:
     """Return the frames for which a clause such as WHERE holds."""
     frames = list(frames)
     if clause is None:
@@ -30,54 +32,62 @@ def filtered(frames: Iterable[Frame], clause: exp.Expr | None, builder: Builder)
     and_parts = test.flatten(unnest=False) if isinstance(test, exp.And) else [clause.this]
     for part in and_parts:
         if len(kept) > max(MOST_FRAMES, len(frames)):
-            kept = [builder.one_frame(kept, "kept")]
-        kept = [branch for frame in kept for branch in holds(part, frame, builder)]
-    return kept or [frames[0].also(ir.Condition(ir.Const(False)))]
+            kept = [builder.merge_frames(kept, "kept")]
+        kept = [branch for frame in kept for branch in frames_where(part, frame, builder)]
+    return kept or [frames[0].with_literals(ir.Condition(ir.Const(False)))]
 
 
-def holds(node: exp.Expr, frame: Frame, builder: Builder, want: bool = True) -> list[Frame]:
+def frames_where(
+    node: exp.Expr, frame: FromScope, builder: RuleBuilder, want: bool = True
+) -> list[FromScope]:
     """Return the frames in which a condition has the truth value `want`.  NULL has neither."""
     while isinstance(node, exp.Paren):
         node = node.this
     match node:
         case exp.Not():
-            return holds(node.this, frame, builder, not want)
+            return frames_where(node.this, frame, builder, not want)
         case exp.And() | exp.Or() if isinstance(node, exp.And) is want:
-            left = holds(node.this, frame, builder, want)
+            left = frames_where(node.this, frame, builder, want)
             return [
-                both for branch in left for both in holds(node.expression, branch, builder, want)
+                both
+                for branch in left
+                for both in frames_where(node.expression, branch, builder, want)
             ]
-        case exp.And() | exp.Or() if any(map(_query_in, node.walk())):
+        case exp.And() | exp.Or() if any(map(_is_subquery, node.walk())):
             sides = (node.this, node.expression)
-            return [branch for side in sides for branch in holds(side, frame, builder, want)]
+            return [branch for side in sides for branch in frames_where(side, frame, builder, want)]
         case exp.Between() if not builder.exact:
             low = exp.GTE(this=node.this, expression=node.args["low"])
             high = exp.LTE(this=node.this, expression=node.args["high"])
-            return holds(exp.and_(low, high), frame, builder, want)
-        case exp.Exists() | exp.In() | exp.Binary() if (asked := _asked(node)) is not None:
-            if not of_own_row(asked[0], builder):
-                return [frame.also(_asks(node, *asked, frame, builder, want))]
-    frame = frame.also()
-    test = _test(node if want else exp.not_(node), frame, builder)
+            return frames_where(exp.and_(low, high), frame, builder, want)
+        case exp.Exists() | exp.In() | exp.Binary() if (
+            asked := _subquery_and_comparison(node)
+        ) is not None:
+            if not reads_only_outer_row(asked[0], builder):
+                return [frame.with_literals(_subquery_literal(node, *asked, frame, builder, want))]
+    frame = frame.with_literals()
+    test = _condition_expression(node if want else exp.not_(node), frame, builder)
     if test == ir.Const(False):
         return []
-    frame.body.append(ir.Condition(test, builder.places.of(node)))
+    frame.body.append(ir.Condition(test, builder.places.span_of(node)))
     return [frame]
 
 
-def _query_in(node: exp.Expr | None) -> bool:
+def _is_subquery(node: exp.Expr | None) -> bool:
     return isinstance(node, exp.Query | exp.Subquery | exp.Exists)
 
 
-def _test(node: exp.Expr, frame: Frame, builder: Builder) -> ir.Expr:
+def _condition_expression(node: exp.Expr, frame: FromScope, builder: RuleBuilder) -> ir.Expr:
     """Return an expression that is true if a condition is, and false if it is false or NULL."""
     if isinstance(node, exp.EQ):
-        same = equal(
-            value(node.this, frame, builder), value(node.expression, frame, builder), builder
+        same = sql_equality(
+            translate_expression(node.this, frame, builder),
+            translate_expression(node.expression, frame, builder),
+            builder,
         )
         if same is not None:
             return same
-    found = value(node, frame, builder)
+    found = translate_expression(node, frame, builder)
     if found.expr == NULL:
         return ir.Const(False)
     if builder.exact and found.type not in ("bool", "Any"):
@@ -89,7 +99,7 @@ def _test(node: exp.Expr, frame: Frame, builder: Builder) -> ir.Expr:
     return found.expr
 
 
-def equal(left: Value, right: Value, builder: Builder) -> ir.Expr | None:
+def sql_equality(left: SqlValue, right: SqlValue, builder: RuleBuilder) -> ir.Expr | None:
     """Return SQL's `left = right` as a test that rules can join on.
 
     Return None if the rules must be exact and the two types differ.
@@ -104,24 +114,24 @@ def equal(left: Value, right: Value, builder: Builder) -> ir.Expr | None:
     return same
 
 
-def _asked(node: exp.Expr) -> tuple[exp.Expr, exp.Expr | None] | None:
+def _subquery_and_comparison(node: exp.Expr) -> tuple[exp.Expr, exp.Expr | None] | None:
     """Return the query of EXISTS, IN, ANY or ALL, and the comparison with its rows, if any."""
     match node:
         case exp.Exists():
             return node.this, None
         case exp.In() if node.args.get("query") is not None:
             return node.args["query"], exp.EQ(this=node.this)
-        case exp.Binary(expression=exp.Any() | exp.All()) if _query_in(node.expression.this):
+        case exp.Binary(expression=exp.Any() | exp.All()) if _is_subquery(node.expression.this):
             return node.expression.this, node
     return None
 
 
-def _asks(
+def _subquery_literal(
     node: exp.Expr,
     query: exp.Expr,
     compare: exp.Expr | None,
-    frame: Frame,
-    builder: Builder,
+    frame: FromScope,
+    builder: RuleBuilder,
     want: bool,
 ) -> ir.Atom:
     """Return the literal for EXISTS, IN, ANY or ALL.
@@ -133,7 +143,7 @@ def _asks(
     rows = []
     for row in builder.query(query, frame, builder).rows:
         columns = {("?", str(position)): cell for position, cell in enumerate(row.values)}
-        inner = Frame([*row.body], columns, outer=frame)
+        inner = FromScope([*row.body], columns, outer=frame)
         if compare is None:
             rows.append((inner.body, ()))
             continue
@@ -149,15 +159,15 @@ def _asks(
         if builder.exact and not exists:  # a comparison with NULL also decides
             test = exp.Is(this=exp.paren(test), expression=exp.Boolean(this=every))
             answer = False
-        rows += [(branch.body, ()) for branch in holds(test, inner, builder, answer)]
-    name, compared = builder.helper(
-        builder.part("match" if exists else "excluded"), rows, (), frame
+        rows += [(branch.body, ()) for branch in frames_where(test, inner, builder, answer)]
+    name, compared = builder.add_helper_collection(
+        builder.helper_name("match" if exists else "excluded"), rows, (), frame
     )
     if not exists:
         words = () if compare is node else (f"NOT {node.key.upper()}", "NOT")
         table = query.find(exp.Table)
         cause = f"a matching row arrives in {table.name}" if table is not None else "a row arrives"
-        what = f"{words[0] if words else shortened(node)} removes a row when {cause}"
-        span = builder.places.of(query if words else node, *words)
-        builder.clauses[name] = Clause("negation", what, span)
+        what = f"{words[0] if words else truncated_sql(node)} removes a row when {cause}"
+        span = builder.places.span_of(query if words else node, *words)
+        builder.clauses[name] = BlamedClause("negation", what, span)
     return ir.Atom(name, compared, negated=not exists)

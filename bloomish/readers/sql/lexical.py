@@ -20,7 +20,7 @@ _VARIABLE = re.compile(
 
 
 @cache
-def not_code(dialect: str) -> str:
+def non_code_pattern(dialect: str) -> str:
     """Return a pattern for a `comment`, a quoted `name` or a `literal`, even if it never ends."""
     escaped = r"'(?>(?:[^'\\]++|\\.|'')*)'?"
     literals = [
@@ -40,17 +40,17 @@ def not_code(dialect: str) -> str:
     )
 
 
-def in_code(text: str, dialect: str, change: Callable[[str], str]) -> str:
+def transform_code_parts(text: str, dialect: str, change: Callable[[str], str]) -> str:
     """Apply `change` to the parts of a text outside literals, quoted names and comments."""
     parts = []
     end = 0
-    for found in re.finditer(not_code(dialect), text):
+    for found in re.finditer(non_code_pattern(dialect), text):
         parts += [change(text[end : found.start()]), found[0]]
         end = found.end()
     return "".join((*parts, change(text[end:])))
 
 
-def blank(text: str) -> str:
+def blank_out(text: str) -> str:
     """Return blanks that take the place of a text, with its line breaks."""
     return "\n".join(" " * len(line) for line in text.split("\n"))
 
@@ -59,7 +59,7 @@ def is_template(text: str, dialect: str) -> bool:
     """Return whether a Jinja tag occurs in the code, or in a literal like `'{{ var('day') }}'`."""
     if not _TAG.search(text):
         return False
-    pattern = f"(?P<jinja>{_TAG.pattern})|{not_code(dialect)}"
+    pattern = f"(?P<jinja>{_TAG.pattern})|{non_code_pattern(dialect)}"
     return any(
         match["jinja"] or (not match["comment"] and _OPEN_CALL.search(match[0]))
         for match in re.finditer(pattern, text)
@@ -70,10 +70,10 @@ def without_variables(text: str, dialect: str) -> str:
     """Return SQL in which each `${name}` of the code is a parameter or a part of a table's name."""
     if "${" not in text:
         return text
-    return in_code(text, dialect, lambda code: _VARIABLE.sub(_variable, code))
+    return transform_code_parts(text, dialect, lambda code: _VARIABLE.sub(_rewrite_variable, code))
 
 
-def _variable(found: re.Match[str]) -> str:
+def _rewrite_variable(found: re.Match[str]) -> str:
     before, name, after = found.groups()
     if not before and not after:
         return f"${name}  "

@@ -1,8 +1,8 @@
 """The data of the SQL reader: queries as rules that are not named yet.
 
-A query is a `SqlRelation`. Each of its `Row`s says under which literals it gives which values. To
-read a relation means to copy these literals. So a view has no cost of its own, and the analysis
-sees which of its columns are really used.
+A query is a `SqlRelation`. Each of its `QueryBranch`s says under which literals it gives which
+values. To read a relation means to copy these literals. So a view has no cost of its own, and the
+analysis sees which of its columns are really used.
 
 SQL works with bags, and rules with sets. Where equal rows could occur, `ids` tells them apart.
 """
@@ -30,7 +30,7 @@ Items = list[tuple[str, exp.Expr]]
 
 
 @dataclass(frozen=True)
-class Value:
+class SqlValue:
     """A value in a rule, its type, and whether it may be NULL."""
 
     expr: ir.Expr
@@ -44,11 +44,11 @@ class Value:
 
 
 @dataclass(frozen=True)
-class Row:
+class QueryBranch:
     """One branch of a query, such as a side of a UNION: a rule body, and the values it gives."""
 
     body: Body
-    values: tuple[Value, ...]
+    values: tuple[SqlValue, ...]
     ids: tuple[ir.Expr, ...] = ()
 
 
@@ -61,11 +61,11 @@ class SqlRelation:
     """
 
     names: tuple[str, ...]
-    rows: tuple[Row, ...]
+    rows: tuple[QueryBranch, ...]
     distinct: bool = False
     keys: tuple[tuple[str, ...], ...] = ()
 
-    def columns(self, row: Row, names: Iterable[str]) -> list[ir.Expr]:
+    def columns(self, row: QueryBranch, names: Iterable[str]) -> list[ir.Expr]:
         """Return a row's values for the given columns, skipping columns that the row lacks."""
         given = {name: value.expr for name, value in zip(self.names, row.values, strict=True)}
         return [
@@ -74,7 +74,7 @@ class SqlRelation:
             if name in given or OTHERS in given
         ]
 
-    def named(self, names: Iterable[str]) -> SqlRelation:
+    def with_column_names(self, names: Iterable[str]) -> SqlRelation:
         """Return a copy with other names for the first columns."""
         names = tuple(names)[: len(self.names)]
         keys = () if names else self.keys
@@ -82,7 +82,7 @@ class SqlRelation:
 
 
 @dataclass
-class Frame:
+class FromScope:
     """One branch of a FROM clause: the literals that give a row, and the row's columns so far.
 
     `known` has the values of groups, aggregates and windows by their expressions. `merged` columns
@@ -90,31 +90,31 @@ class Frame:
     """
 
     body: list[ir.Literal] = field(default_factory=list)
-    columns: dict[Slot, Value] = field(default_factory=dict)
+    columns: dict[Slot, SqlValue] = field(default_factory=dict)
     ids: tuple[ir.Expr, ...] = ()
-    outer: Frame | None = None
-    known: dict[exp.Expr, Value] = field(default_factory=dict)
+    outer: FromScope | None = None
+    known: dict[exp.Expr, SqlValue] = field(default_factory=dict)
     items: Items = field(default_factory=list)
     merged: frozenset[Slot] = frozenset()
     grouped: bool = False
 
-    def also(self, *literals: ir.Literal, **changes: Any) -> Frame:
+    def with_literals(self, *literals: ir.Literal, **changes: Any) -> FromScope:
         """Return a copy with more literals."""
         changes = {"body": [*self.body, *literals], "known": dict(self.known), **changes}
         return replace(self, **changes)
 
-    def scopes(self) -> Iterator[Frame]:
+    def scopes(self) -> Iterator[FromScope]:
         """Yield this frame and the enclosing frames."""
         yield self
         if self.outer is not None:
             yield from self.outer.scopes()
 
-    def around(self) -> Body:
+    def literals_in_scope(self) -> Body:
         """Return the literals of this frame and of the enclosing frames."""
-        return (*(self.outer.around() if self.outer else ()), *self.body)
+        return (*(self.outer.literals_in_scope() if self.outer else ()), *self.body)
 
 
-def is_larger(expr: ir.Expr, parts: int) -> bool:
+def exceeds_size(expr: ir.Expr, parts: int) -> bool:
     """Return whether an expression has more than `parts` parts, without visiting all of them."""
     return next(islice(walk(expr), parts, None), None) is not None
 

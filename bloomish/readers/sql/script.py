@@ -18,15 +18,15 @@ from sqlglot.tokenizer_core import Token
 
 from bloomish.ir import Span
 from bloomish.ir.errors import BloomishError, ProgramError
-from bloomish.readers.places import sql_refusal as refusal
-from bloomish.readers.sql.dbt.model import Model
-from bloomish.readers.sql.declarations import Table, created, extended
-from bloomish.readers.sql.dumps import guessed, statements_only
+from bloomish.readers.source_positions import sql_refusal as refusal
+from bloomish.readers.sql.clause_positions import TokenizedSql
+from bloomish.readers.sql.dbt.model import DbtModel
+from bloomish.readers.sql.dump_scripts import guess_dialect, statements_only
 from bloomish.readers.sql.lexical import without_variables
-from bloomish.readers.sql.parsing import kind_at, parsed, query_at
-from bloomish.readers.sql.places import Clauses
-from bloomish.readers.sql.streaming import is_continuous
-from bloomish.readers.sql.words import Words, position, words
+from bloomish.readers.sql.parsing import defining_query_index, object_kind_index, parse_statement
+from bloomish.readers.sql.streaming_extensions import is_continuous
+from bloomish.readers.sql.table_definitions import Table, split_create_table, with_added_definitions
+from bloomish.readers.sql.token_tree import Words, keyword_index, parse_words
 
 DEFAULT_DIALECT = "duckdb"
 OTHER_DIALECTS = ("postgres", "snowflake", "bigquery", "spark", "mysql", "tsql", "clickhouse")
@@ -50,7 +50,7 @@ SAYINGS = ("const", "changing", "ignore")
 
 
 @dataclass(frozen=True)
-class Statement:
+class SqlStatement:
     """One statement, with a remark that belongs to it. A statement that is not SQL has an error.
 
     A statement that declares something has its `words`, and CREATE TABLE has its `table`.
@@ -58,7 +58,7 @@ class Statement:
 
     tree: exp.Expr
     span: Span
-    places: Clauses
+    places: TokenizedSql
     said: str = ""
     error: ProgramError | None = None
     words: Words = ()
@@ -66,16 +66,16 @@ class Statement:
 
 
 @dataclass
-class Script:
+class SqlScript:
     """A whole text, which a template may have made."""
 
     dialect: str
-    places: Clauses
-    model: Model | None = None
-    statements: list[Statement] = field(default_factory=list)
+    places: TokenizedSql
+    model: DbtModel | None = None
+    statements: list[SqlStatement] = field(default_factory=list)
 
 
-def known_dialect(name: str) -> str:
+def validate_dialect(name: str) -> str:
     """Return the name of a dialect, or raise an error that lists all of them."""
     known = sorted(dialect.value for dialect in Dialects if dialect.value)
     if name not in known:
@@ -87,8 +87,8 @@ def known_dialect(name: str) -> str:
 
 def read_script(
     text: str, filename: str = "", dialect: str = "", first_line: int = 1,
-    model: Model | None = None, runs: bool = False,
-) -> Script:  # fmt: skip
+    model: DbtModel | None = None, runs: bool = False,
+) -> SqlScript:  # fmt: skip
     """Read a SQL text, or the rendered SQL of `model` if the text is a template.
 
     A statement that is not SQL gets an error, and the others are still read. `runs` says that the
@@ -99,38 +99,42 @@ def read_script(
         raise refusal(Span(filename, first_line + model.error_line - 1), model.error, model.fix)
     text = text if model is None else model.sql
     named = re.search(r"(--|/\*)\s*bloomish:\s*dialect=\s*(\w+)", text, re.I)
-    dialects = [known_dialect(dialect or (named[2].lower() if named else DEFAULT_DIALECT))]
+    dialects = [validate_dialect(dialect or (named[2].lower() if named else DEFAULT_DIALECT))]
     if not dialect and not named:
-        likely = "" if runs else model.dialect if model else guessed(text)
+        likely = "" if runs else model.dialect if model else guess_dialect(text)
         first = [likely] if likely and likely in {member.value for member in Dialects} else []
         dialects = [*dict.fromkeys((*first, *dialects, *OTHER_DIALECTS))]
     text = without_variables(text, dialects[0])
     if model is None or not model.in_project:
         text = statements_only(text, dialects[0], runs)
-    places = Clauses(text, filename, first_line, origins=model.lines if model else ())
-    places = replace(places, tokens=_tokens(places, dialects))
-    statements = [_statement(chunk, places, dialects) for chunk in _chunks(places)]
-    return Script(dialects[0], places, model, statements)
+    places = TokenizedSql(text, filename, first_line, origins=model.lines if model else ())
+    places = replace(places, tokens=_tokenize(places, dialects))
+    statements = [
+        _read_statement(chunk, places, dialects) for chunk in _tokens_by_statement(places)
+    ]
+    return SqlScript(dialects[0], places, model, statements)
 
 
-def _statement(chunk: Sequence[Token], places: Clauses, dialects: Sequence[str]) -> Statement:
+def _read_statement(
+    chunk: Sequence[Token], places: TokenizedSql, dialects: Sequence[str]
+) -> SqlStatement:
     start, end = chunk[0].start, chunk[-1].end + 1
-    span = places.at(start, end)
-    said = _remark(chunk, places)
+    span = places.span_between(start, end)
+    said = _read_directive(chunk, places)
     declaring = chunk[0].text.upper() in _DECLARING
-    found = words(places.text[start:end], dialects[0]) if declaring else ()
-    tree, error = parsed(span, chunk, found, places, dialects)
+    found = parse_words(places.text[start:end], dialects[0]) if declaring else ()
+    tree, error = parse_statement(span, chunk, found, places, dialects)
     table = None
-    if (made := created(found)) is not None:
+    if (made := split_create_table(found)) is not None:
         table = Table(made[0], (), said=said, span=span, continuous=is_continuous(span.text))
-        table = extended(table, tree, found, places)
+        table = with_added_definitions(table, tree, found, places)
     elif said in ("const", "changing"):
         fix = "put it on the line before a CREATE TABLE, or inside it"
         raise refusal(span, f"`bloomish: {said}` is about a table, and this is none", fix)
-    return Statement(tree, span, places, said, error, found, table)
+    return SqlStatement(tree, span, places, said, error, found, table)
 
 
-def _tokens(places: Clauses, dialects: Sequence[str]) -> tuple[Token, ...]:
+def _tokenize(places: TokenizedSql, dialects: Sequence[str]) -> tuple[Token, ...]:
     errors = []
     for dialect in dialects:
         try:
@@ -141,16 +145,18 @@ def _tokens(places: Clauses, dialects: Sequence[str]) -> tuple[Token, ...]:
     raise refusal(Span(places.filename, places.first_line, 1), what) from errors[0]
 
 
-def _chunks(places: Clauses) -> Iterator[tuple[Token, ...]]:
+def _tokens_by_statement(places: TokenizedSql) -> Iterator[tuple[Token, ...]]:
     """Yield the tokens of each statement."""
     chunk: list[Token] = []
     for token in places.tokens:
         if token.token_type.name != "SEMICOLON":
             chunk.append(token)
             continue
-        if _remark([token], places):
+        if _read_directive([token], places):
             fix = "put it on the line before a statement, or inside it"
-            raise refusal(places.at(token.start, token.end), "no statement follows a remark", fix)
+            raise refusal(
+                places.span_between(token.start, token.end), "no statement follows a remark", fix
+            )
         if chunk:
             yield tuple(chunk)
         chunk = []
@@ -158,7 +164,7 @@ def _chunks(places: Clauses) -> Iterator[tuple[Token, ...]]:
         yield tuple(chunk)
 
 
-def _remark(tokens: Sequence[Token], places: Clauses) -> str:
+def _read_directive(tokens: Sequence[Token], places: TokenizedSql) -> str:
     """Return what a remark says about a statement."""
     for token in tokens:
         for comment in token.comments:
@@ -167,7 +173,7 @@ def _remark(tokens: Sequence[Token], places: Clauses) -> str:
                 continue
             if said.strip() not in SAYINGS:
                 fix = f"write one of {', '.join(SAYINGS)}"
-                span = places.at(token.start, token.end + 1)
+                span = places.span_between(token.start, token.end + 1)
                 raise refusal(span, f"`bloomish: {said.strip()}` means nothing", fix)
             return said.strip()
     return ""
@@ -175,36 +181,42 @@ def _remark(tokens: Sequence[Token], places: Clauses) -> str:
 
 def column_name(node: exp.Expr | None) -> str:
     """Return the name of a column that is declared or filled, perhaps with an order or a type."""
-    return identifier(node.find(exp.Identifier)) if node is not None else ""
+    return normalized_identifier(node.find(exp.Identifier)) if node is not None else ""
 
 
-def filled_columns(tree: exp.Insert) -> tuple[str, ...]:
+def insert_columns(tree: exp.Insert) -> tuple[str, ...]:
     """Return the columns that an INSERT names."""
     named = tree.this.expressions if isinstance(tree.this, exp.Schema) else ()
-    return tuple(map(identifier, named))
+    return tuple(map(normalized_identifier, named))
 
 
-def plain_name(node: exp.Expr | None) -> str:
+def normalized_table_name(node: exp.Expr | None) -> str:
     """Return a table's name in the form in which SQL compares names: lower case unless quoted."""
     if isinstance(node, exp.Schema):
         node = node.this
     parts = node.parts if isinstance(node, exp.Table) else ()
-    return ".".join(identifier(part) for part in parts if isinstance(part, exp.Identifier))
+    return ".".join(
+        normalized_identifier(part) for part in parts if isinstance(part, exp.Identifier)
+    )
 
 
-def identifier(node: exp.Expr | str | None) -> str:
+def normalized_identifier(node: exp.Expr | str | None) -> str:
     """Return an identifier's name in lower case, because most dialects ignore the case."""
     return node.name.lower() if isinstance(node, exp.Expr) else str(node or "").lower()
 
 
-def declares(statement: Statement) -> bool:
+def is_declaration_only(statement: SqlStatement) -> bool:
     """Return whether a statement only declares something, such as a constraint or an owner.
 
     Dumps of a database are full of them.
     """
     tree = statement.tree
     found = statement.words
-    if query_at(found) is not None or position(found, "SELECT") and kind_at(found):
+    if (
+        defining_query_index(found) is not None
+        or keyword_index(found, "SELECT")
+        and object_kind_index(found)
+    ):
         return False
     match tree:
         case _ if isinstance(tree, HARMLESS) or statement.table is not None:
@@ -214,9 +226,9 @@ def declares(statement: Statement) -> bool:
         case exp.Alter():
             return True
         case exp.Command(name="CREATE"):  # such as CREATE CONNECTION
-            kind = kind_at(found)
-            copies = position(found, "FROM", "LIKE", "OF", "CLONE", "LOG", "USING")
-            return kind is None or (copies is not None and position(found, "AS") is None)
+            kind = object_kind_index(found)
+            copies = keyword_index(found, "FROM", "LIKE", "OF", "CLONE", "LOG", "USING")
+            return kind is None or (copies is not None and keyword_index(found, "AS") is None)
         case _ if tree.key in ("command", "execute"):
             # A statement without a semicolon may have absorbed the next statement.
             text = statement.span.text

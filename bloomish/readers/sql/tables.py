@@ -10,11 +10,11 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.readers.places import sql_refusal as refusal
-from bloomish.readers.sql.builder import ROWID, Builder
-from bloomish.readers.sql.clauses import Clause
-from bloomish.readers.sql.declarations import SqlColumn, Table
-from bloomish.readers.sql.model import Row, SqlRelation, Value
+from bloomish.readers.source_positions import sql_refusal as refusal
+from bloomish.readers.sql.builder import ROWID, RuleBuilder
+from bloomish.readers.sql.clause_effects import BlamedClause
+from bloomish.readers.sql.model import QueryBranch, SqlRelation, SqlValue
+from bloomish.readers.sql.table_definitions import SqlColumn, Table
 
 _TYPES: dict[str, ir.PlainName] = {
     "INT": "int", "BIGINT": "int", "SMALLINT": "int", "TINYINT": "int", "DOUBLE": "float",
@@ -22,19 +22,25 @@ _TYPES: dict[str, ir.PlainName] = {
 }  # fmt: skip
 
 
-def table(declared: Table, builder: Builder, changing: Clause | None = None) -> SqlRelation:
+def declare_table(
+    declared: Table, builder: RuleBuilder, changing: BlamedClause | None = None
+) -> SqlRelation:
     """Declare the collections of a table, and return how to read it.
 
     `changing` says why the table also loses rows, if its declaration does not.
     """
     if declared.said == "changing":
         what = f"{declared.name} is declared `changing`, so it can lose rows"
-        changing = Clause("changing table", what, declared.span)
+        changing = BlamedClause("changing table", what, declared.span)
     exact = builder.exact
     key = declared.key
     columns = sorted(declared.columns, key=lambda column: exact and column.name not in key)
     values = [
-        Value(builder.var(column.name), column_type(column, exact), exact and column.nullable)
+        SqlValue(
+            builder.fresh_variable(column.name),
+            column_type(column, exact),
+            exact and column.nullable,
+        )
         for column in columns
     ]
     typed = [
@@ -43,7 +49,7 @@ def table(declared: Table, builder: Builder, changing: Clause | None = None) -> 
     typed += [(ROWID, "Any")] if exact and not key else []
     variables = (
         *(value.expr for value in values),
-        *([builder.var(ROWID)] if exact and not key else ()),
+        *([builder.fresh_variable(ROWID)] if exact and not key else ()),
     )
     kind: ir.Kind = "const" if declared.said == "const" else "table"
     nullable = {
@@ -58,7 +64,7 @@ def table(declared: Table, builder: Builder, changing: Clause | None = None) -> 
     def fed(verb: str, target: str, op: ir.Operator) -> None:
         name = builder.name(f"{verb}_{declared.name}")
         feed = builder.declare(name, typed, "input", key if exact and op == "<=" else (), nullable)
-        builder.rule(target, variables, [ir.Atom(feed, variables)], op)
+        builder.add_rule(target, variables, [ir.Atom(feed, variables)], op)
 
     if kind == "table":
         fed("insert", name, "<=")
@@ -80,7 +86,8 @@ def table(declared: Table, builder: Builder, changing: Clause | None = None) -> 
     shown = tuple(column.name for column in declared.columns)
     ids = tuple(by_name[column_name].expr for column_name in key) or variables[-1:]
     return SqlRelation(
-        shown, (Row(tuple(body), tuple(by_name[column_name] for column_name in shown), ids),)
+        shown,
+        (QueryBranch(tuple(body), tuple(by_name[column_name] for column_name in shown), ids),),
     )
 
 

@@ -20,7 +20,7 @@ from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
-from bloomish.readers.names import unique
+from bloomish.readers.names import unique_name
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.selection import Comparison, Selection
 from bloomish.runtime.input.cells import Numbers, cell_parser
@@ -162,7 +162,7 @@ class PreparedQuery:
                 for row in rows
             ]
             types = select.types(names)
-            return QueryResult([unique(name, taken) for name in names], cells, types=types)
+            return QueryResult([unique_name(name, taken) for name in names], cells, types=types)
 
         return ask
 

@@ -31,7 +31,7 @@ from bloomish.notation.field_access import has_named_fields, resolve_field_names
 from bloomish.notation.literals import Atom, Operand, as_body
 from bloomish.notation.scope import Scope
 from bloomish.notation.tuple_patterns import without_patterns
-from bloomish.readers.names import unique
+from bloomish.readers.names import unique_name
 from bloomish.runtime.input.cells import typed_json
 from bloomish.runtime.input.json_values import shape
 
@@ -173,7 +173,7 @@ def _typed(program: ir.Program, names: list[str], rule: ir.Rule) -> tuple[ir.Col
                 arg = ir.TupleExpr((arg,))
         except TypeMismatch as clash:
             raise clash.at(rule.span) from None
-        columns.append(ir.Column(unique(name, taken), type_))
+        columns.append(ir.Column(unique_name(name, taken), type_))
         args.append(arg)
     return ir.Collection(ANSWER, "scratch", tuple(columns)), replace(rule, args=tuple(args))
 

@@ -27,7 +27,7 @@ from bloomish.ir.order import order_key
 from bloomish.ir.service import Written
 from bloomish.ir.text import row_text
 from bloomish.programs.serving.partitions.keys import group_of_key
-from bloomish.readers.text import unpacked
+from bloomish.readers.text_decoding import open_maybe_gzipped
 from bloomish.runtime.client.service.answers import Refused
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.postgresql import dump_batches
@@ -99,7 +99,7 @@ class Reading:
         if not self.are_dumps:
             yield from reader.file_batches(path)
             return
-        with unpacked(path) as stream:
+        with open_maybe_gzipped(path) as stream:
             yield from dump_batches(reader, stream, format_of(path) == "csv", self.has_header)
 
 

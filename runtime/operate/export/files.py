@@ -12,7 +12,7 @@ from tempfile import TemporaryDirectory
 
 from bloomish.analysis.services.plan import shipped_plans
 from bloomish.ir.errors import BloomishError
-from bloomish.readers.text import read_text
+from bloomish.readers.text_decoding import read_text
 from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.tls import Credentials
 from bloomish.targets.load import load

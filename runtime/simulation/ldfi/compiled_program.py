@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from bloomish import ir
 from bloomish.checks.stratification import strata
-from bloomish.readers.dedalus.translate import is_arrival, is_provided
+from bloomish.readers.dedalus.translate import is_arrival_rule, is_clock_rule
 from bloomish.runtime.simulation.ldfi.joins import CompiledRule, Row, compile_rule
 
 
@@ -59,14 +59,16 @@ def compile_program(program: ir.Program) -> CompiledProgram:
     """
     kinds = {collection.name: collection.kind for collection in program.collections}
     compiled = [
-        compile_rule(rule) for rule in program.rules if not (is_arrival(rule) or is_provided(rule))
+        compile_rule(rule)
+        for rule in program.rules
+        if not (is_arrival_rule(rule) or is_clock_rule(rule))
     ]
     facts: dict[int, dict[str, dict[Row, None]]] = {}
     for fact in program.facts:
         at = facts.setdefault(fact.at or 1, {})
         at.setdefault(fact.collection, {}).update(dict.fromkeys(fact.rows))
     atoms = [part for rule in compiled for part in rule.rule.body if isinstance(part, ir.Atom)]
-    provided = {rule.head for rule in program.rules if is_provided(rule)}
+    provided = {rule.head for rule in program.rules if is_clock_rule(rule)}
     return CompiledProgram(
         program,
         tuple(_strata(program, [rule for rule in compiled if rule.rule.op == "<="])),

@@ -27,7 +27,7 @@ from types import TracebackType
 from typing import Any, Literal, TextIO, get_args
 
 from bloomish.ir.errors import BloomishError
-from bloomish.readers.text import STANDARD_INPUT, file_lines, input_lines
+from bloomish.readers.text_decoding import STANDARD_INPUT, file_lines, input_lines
 from bloomish.runtime.simulation.linearizability.records import InvalidHistory, records
 
 VERSION = 1

@@ -24,7 +24,7 @@ from typing import Any, Literal, cast
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.lattices.values import Values, ValueTypeError
-from bloomish.readers.text import read_text
+from bloomish.readers.text_decoding import read_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, parse_rates
 from bloomish.runtime.simulation.world.fault_schedule import (

@@ -44,7 +44,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.readers.text import read_text
+from bloomish.readers.text_decoding import read_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.linearizability.models import MODELS
 from bloomish.targets.roles import Role, Roles

@@ -17,7 +17,7 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.walk import walk
-from bloomish.readers.dedalus.translate import is_arrival, is_provided
+from bloomish.readers.dedalus.translate import is_arrival_rule, is_clock_rule
 from bloomish.runtime.simulation.world.stated import POST, PRE, read_only_by
 
 Place = tuple[str, int]
@@ -97,7 +97,7 @@ def program_at_node(program: ir.Program, node: str, nodes: Sequence[str]) -> ir.
 def _at_this_node(rule: ir.Rule, program: ir.Program) -> ir.Rule:
     """Add the condition `location == here`, unless the rule can match only rows of this node."""
     first = next((part for part in rule.body if isinstance(part, ir.Atom)), None)
-    if is_arrival(rule) or is_provided(rule):
+    if is_arrival_rule(rule) or is_clock_rule(rule):
         return rule
     if first is None or not first.args or isinstance(first.args[0], ir.Wild):
         return rule

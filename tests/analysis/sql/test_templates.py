@@ -10,7 +10,7 @@ import pytest
 from bloomish.analysis.sql.verdicts import check_sql, check_sql_texts
 from bloomish.ir.errors import ProgramError
 from bloomish.readers.sql import read_sql
-from bloomish.readers.sql.dbt import process
+from bloomish.readers.sql.dbt import render_subprocess
 from tests.analysis.sql.projects import worst
 
 REFUSED = {
@@ -42,7 +42,7 @@ REFUSED = {
     "{{ {'a': 'sum(x)'}.get(target.name, 'x') }}": "decides",
     "{{ ('sum(' ~ var('x') ~ ') y').split()[0] }}": "is not known",
     "1 {% if undefined_here %} + 1 {% endif %}": "undefined_here is not known",
-}  # fmt: skip
+}
 JUDGED = {
     "{{ var('n') + 1 }}": "",
     "'{{ run_started_at.strftime('%Y')[:2] }}' {{ '' }}": "clock",
@@ -55,7 +55,7 @@ JUDGED = {
     "{{ dbt.listagg('x') }}": "tie",
     "{{ dbt.dateadd('day', 1, dbt.current_timestamp()) }}": "clock",
     "sum(x) filter (where '{{ target.name }}' in ('prod')) {{ '' }}": "aggregate",
-}  # fmt: skip
+}
 
 
 @pytest.fixture(scope="module")
@@ -82,7 +82,7 @@ def test_judged(part, found) -> None:
 
 @pytest.mark.slow
 def test_a_template_without_end_leaves_the_others_their_verdicts(monkeypatch) -> None:
-    monkeypatch.setattr(process, "TEMPLATE_SECONDS", 0.5)
+    monkeypatch.setattr(render_subprocess, "TEMPLATE_SECONDS", 0.5)
     good = "select a from {{ ref('t') }}"
     texts = [("a.sql", good), ("b.sql", "select {{ 9 ** (9 ** 9) }}"), ("c.sql", good)]
     assert {one.name: worst(one) for one in check_sql_texts(texts).verdicts} == {

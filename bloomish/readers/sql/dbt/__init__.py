@@ -1,4 +1,5 @@
 """Turns templates and the models of dbt projects into SQL, without running their code.
 
-`process.rendered` is the way in. It renders in a child process, so no module here imports sqlglot.
+`process.render_templates` is the way in. It renders in a child process, so no module here imports
+sqlglot.
 """

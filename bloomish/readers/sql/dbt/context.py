@@ -14,11 +14,17 @@ from typing import Any, NoReturn
 import yaml
 from jinja2.utils import missing
 
-from bloomish.readers.sql.dbt import standard
-from bloomish.readers.sql.dbt.layout import listed, mapping
-from bloomish.readers.sql.dbt.model import Model, Unreadable
-from bloomish.readers.sql.dbt.project import Package, Project, configure, source_name, version_name
-from bloomish.readers.sql.dbt.sandbox import Kind, Returned, Sandbox
+from bloomish.readers.sql.dbt import builtin_macros
+from bloomish.readers.sql.dbt.model import DbtModel, UnreadableTemplate
+from bloomish.readers.sql.dbt.project import (
+    DbtProject,
+    Package,
+    merge_settings,
+    source_name,
+    version_name,
+)
+from bloomish.readers.sql.dbt.project_layout import as_list, as_mapping
+from bloomish.readers.sql.dbt.sandbox import MacroReturn, Sandbox, UnknownKind
 
 COMPILE = "run `dbt compile`; the check then takes this from target/manifest.json"
 _PARENTS = {"redshift": "postgres", "databricks": "spark", "materialize": "postgres"}
@@ -29,7 +35,7 @@ _RESERVED = "order group user table select from all case end to references defau
 _EXPRESSION = re.compile(r"\s*\{\{((?:(?!\}\}).)*)\}\}\s*", re.S)
 
 
-class Names:
+class LazyNamespace:
     """An object whose attributes are looked up by a function."""
 
     def __init__(self, find: Callable[[str], Any]) -> None:
@@ -75,7 +81,7 @@ class Config(dict[str, Any]):
 
     def __call__(self, *stated: Any, **named: Any) -> str:
         for settings in (*stated, named):
-            configure(self, settings)
+            merge_settings(self, settings)
         return ""
 
     def get(self, name: str, default: Any = None, **_: Any) -> Any:
@@ -85,19 +91,19 @@ class Config(dict[str, Any]):
     require = get
 
 
-class Context:
+class TemplateContext:
     """The names that templates can use, in one project or outside any project."""
 
-    def __init__(self, project: Project | None, adapter: str) -> None:
+    def __init__(self, project: DbtProject | None, adapter: str) -> None:
         self.project = project
         self.adapter = adapter
         self.sandbox = Sandbox(self._lookup)
         self._macros = project.macros if project else {}
         self._compiled: dict[tuple[str, str], Any] = {}
-        self._fixed = self._names()
-        self.begin(Model("", ""), None, "")
+        self._fixed = self._global_names()
+        self.begin_model(DbtModel("", ""), None, "")
 
-    def begin(self, model: Model, package: Package | None, text: str) -> None:
+    def begin_model(self, model: DbtModel, package: Package | None, text: str) -> None:
         """Make a model the one that is rendered."""
         self.model = model
         self.package = package
@@ -109,7 +115,7 @@ class Context:
         """The SQL that the template would send to the database while it is rendered."""
         self.sandbox.postponed = None
 
-    def value(self, setting: Any) -> Any:
+    def render_setting(self, setting: Any) -> Any:
         """Return a setting of a YAML file, which may be a template.
 
         An unknown value becomes a mark: see `sandbox.py`.
@@ -122,7 +128,7 @@ class Context:
         try:
             source = f"{{{{ return({whole[1].strip('-')}) }}}}" if whole else setting
             found = self.sandbox.template(source).render()
-        except Returned as returned:
+        except MacroReturn as returned:
             found = returned.value
         finally:
             self.sandbox.postponed = None
@@ -138,32 +144,34 @@ class Context:
         if name in self._fixed:
             return self._fixed[name]
         if name in ("this", "config", "model", "project_name"):
-            return self._of_model(name)
+            return self._model_variable(name)
         if name in self._macros or name in ("dbt", "dbt_utils"):
-            return Names(partial(self._member, name))
+            return LazyNamespace(partial(self._package_macro, name))
         if (found := self._macro("dbt", name)) is not missing or self.project:
             return found
-        return self.sandbox.mark(Kind.NAME, name)
+        return self.sandbox.mark(UnknownKind.NAME, name)
 
-    def _of_model(self, name: str) -> Any:
+    def _model_variable(self, name: str) -> Any:
         package = self.package.layout.name if self.package else ""
         if name == "model":
             known = {"name": self.model.name, "alias": self.model.name, "config": self.config}
             known |= {"package_name": package, "resource_type": "model"}
-            return Names(
+            return LazyNamespace(
                 lambda attribute: (
-                    known[attribute] if attribute in known else self._code(f"model.{attribute}")
+                    known[attribute]
+                    if attribute in known
+                    else self._unknown_code_mark(f"model.{attribute}")
                 )
             )
         return {"this": self._relation(self.model.name), "config": self.config}.get(name, package)
 
-    def _member(self, package: str, name: str) -> Any:
+    def _package_macro(self, package: str, name: str) -> Any:
         found = self._macro(package, name)
         return self.sandbox.macro_mark(f"{package}.{name}") if found is missing else found
 
     def _macro(self, package: str, name: str) -> Any:
         """Return a macro of a package, or `missing`."""
-        own = {"dbt": standard.DBT, "dbt_utils": standard.UTILS}.get(package, {})
+        own = {"dbt": builtin_macros.DBT, "dbt_utils": builtin_macros.UTILS}.get(package, {})
         if name in own or (package == "dbt" and name in self._fixed):
             return own.get(name) or self._fixed[name]
         if name not in self._macros.get(package, ()):
@@ -173,33 +181,40 @@ class Context:
             self._compiled[package, name] = getattr(module, name, missing)
         return self._compiled[package, name]
 
-    def _code(self, name: str) -> str:
-        return self.sandbox.mark(Kind.CODE, name, COMPILE)
+    def _unknown_code_mark(self, name: str) -> str:
+        return self.sandbox.mark(UnknownKind.CODE, name, COMPILE)
 
-    def _variable(self, name: str, fix: str = COMPILE) -> str:
-        return self.sandbox.mark(Kind.VARIABLE, name, fix)
+    def _unknown_variable_mark(self, name: str, fix: str = COMPILE) -> str:
+        return self.sandbox.mark(UnknownKind.VARIABLE, name, fix)
 
-    def _names(self) -> dict[str, Any]:
+    def _global_names(self) -> dict[str, Any]:
         """Return the names whose values are the same for all models."""
-        answer = self.sandbox.mark(Kind.CODE, "the result of a query in a template")
-        moment = self.sandbox.mark(Kind.MOMENT, "the time of the run")
+        answer = self.sandbox.mark(UnknownKind.CODE, "the result of a query in a template")
+        moment = self.sandbox.mark(UnknownKind.MOMENT, "the time of the run")
         adapter = {
             "dispatch": self._dispatch,
             "quote": lambda identifier: identifier,
             "type": lambda: self._target("type"),
-            "get_relation": self._named,
+            "get_relation": self._relation_from_parts,
         }
         flags = {"FULL_REFRESH": False, "WHICH": "run", "EMPTY": False, "STORE_FAILURES": False}
         modules = {
-            "datetime": _some(datetime, "date datetime time timedelta timezone"),
-            "re": _some(re, "search match fullmatch sub split findall escape I IGNORECASE S M"),
-            "itertools": _some(itertools, "chain product combinations permutations zip_longest"),
-            "pytz": self._variable("modules.pytz"),
+            "datetime": _restricted_module(datetime, "date datetime time timedelta timezone"),
+            "re": _restricted_module(
+                re, "search match fullmatch sub split findall escape I IGNORECASE S M"
+            ),
+            "itertools": _restricted_module(
+                itertools, "chain product combinations permutations zip_longest"
+            ),
+            "pytz": self._unknown_variable_mark("modules.pytz"),
         }
         column = SimpleNamespace(translate_type=lambda dtype: dtype)
         return {
-            **{name: self._code(name) for name in _OPEN.split()},
-            **{name: self._variable(name) for name in ("database", "schema", "dbt_version")},
+            **{name: self._unknown_code_mark(name) for name in _OPEN.split()},
+            **{
+                name: self._unknown_variable_mark(name)
+                for name in ("database", "schema", "dbt_version")
+            },
             **dict.fromkeys(("run_started_at", "invocation_id"), moment),
             **dict.fromkeys(("log", "print"), lambda *_, **__: ""),
             "ref": self._ref,
@@ -207,20 +222,28 @@ class Context:
             "function": lambda *names, **_: names[-1],
             "builtins": SimpleNamespace(ref=self._ref, source=self._source),
             "var": self._var,
-            "env_var": lambda var, default=None: self._variable(f"env_var('{var}')"),
-            "target": Names(self._target),
+            "env_var": lambda var, default=None: self._unknown_variable_mark(f"env_var('{var}')"),
+            "target": LazyNamespace(self._target),
             "is_incremental": self._is_incremental,
             "execute": True,
-            "return": _return,
-            "render": self.value,
-            "run_query": lambda sql: self._send(sql) or answer,
-            "statement": lambda *_, caller, **__: self._send(caller()),
+            "return": _raise_macro_return,
+            "render": self.render_setting,
+            "run_query": lambda sql: self._record_statement(sql) or answer,
+            "statement": lambda *_, caller, **__: self._record_statement(caller()),
             "load_result": lambda name: answer,
             "load_relation": lambda relation: relation,
-            "adapter": Names(lambda name: adapter.get(name) or self._code(f"adapter.{name}")),
-            "api": SimpleNamespace(Relation=SimpleNamespace(create=self._named), Column=column),
-            "flags": Names(lambda name: flags.get(name, self._variable(f"flags.{name}"))),
-            "exceptions": Names(lambda name: (lambda *_: "") if name == "warn" else _fail),
+            "adapter": LazyNamespace(
+                lambda name: adapter.get(name) or self._unknown_code_mark(f"adapter.{name}")
+            ),
+            "api": SimpleNamespace(
+                Relation=SimpleNamespace(create=self._relation_from_parts), Column=column
+            ),
+            "flags": LazyNamespace(
+                lambda name: flags.get(name, self._unknown_variable_mark(f"flags.{name}"))
+            ),
+            "exceptions": LazyNamespace(
+                lambda name: (lambda *_: "") if name == "warn" else _raise_template_error
+            ),
             "modules": SimpleNamespace(**modules),
             "fromjson": json.loads,
             "tojson": json.dumps,
@@ -244,7 +267,7 @@ class Context:
     def _ref(self, *names: Any, v: Any = None, version: Any = None) -> DbtRelation:
         name = str(names[-1]).lower()
         if self.project is not None:
-            name = self._version(self.project, name, v or version)
+            name = self._versioned_model_name(self.project, name, v or version)
             packages = self.project.packages
             named = [packages[names[0]]] if names[1:] and names[0] in packages else []
             for package in (*named, *packages.values()):
@@ -254,12 +277,12 @@ class Context:
             self.model.keys[name] = self.project.keys(name)
         return self._relation(name)
 
-    def _version(self, project: Project, name: str, wanted: Any) -> str:
+    def _versioned_model_name(self, project: DbtProject, name: str, wanted: Any) -> str:
         """Return the name of the file that has a version of a model, by default the latest."""
         entry = project.properties(name)
         versions = {
             str(version_entry.get("v")): version_entry
-            for version_entry in map(mapping, listed(entry.get("versions")))
+            for version_entry in map(as_mapping, as_list(entry.get("versions")))
         }
         latest = max(versions, key=lambda version: (len(version), version), default=None)
         found = versions.get(str(wanted or entry.get("latest_version") or latest))
@@ -275,7 +298,7 @@ class Context:
             self.model.keys[name] = self.project.keys(name)
         return DbtRelation(name)
 
-    def _named(
+    def _relation_from_parts(
         self, database: Any = None, schema: Any = None, identifier: Any = "", **_: Any
     ) -> DbtRelation:
         """Return a table by the parts of its name.  The table is assumed to exist."""
@@ -289,7 +312,9 @@ class Context:
             stated = self.package.variables(own) | self.project.root.variables(own)
         found = stated.get(self.sandbox.known(name, "which variable is read"), default)
         if found is missing:
-            return self._variable(f"var('{name}')", "set it under `vars:` in dbt_project.yml")
+            return self._unknown_variable_mark(
+                f"var('{name}')", "set it under `vars:` in dbt_project.yml"
+            )
         is_template = name in stated and isinstance(found, str) and "{" in found
         return self.sandbox.template(found).render() if is_template else found
 
@@ -297,16 +322,18 @@ class Context:
         if name == "get":
             return lambda attribute, default=None: self._target(attribute)
         if name == "type":
-            return self.adapter or self._variable("target.type", "name the database with --dialect")
-        return self._variable(f"target.{name}")
+            return self.adapter or self._unknown_variable_mark(
+                "target.type", "name the database with --dialect"
+            )
+        return self._unknown_variable_mark(f"target.{name}")
 
     def _is_incremental(self) -> bool:
         if self.project is None:  # the configuration is elsewhere
             self.config.setdefault("materialized", "incremental")
-        self.incremental = self.value(self.config.get("materialized")) == "incremental"
+        self.incremental = self.render_setting(self.config.get("materialized")) == "incremental"
         return self.incremental
 
-    def _send(self, sql: Any) -> str:
+    def _record_statement(self, sql: Any) -> str:
         self.statements.append(str(sql))
         return ""
 
@@ -316,12 +343,12 @@ class Context:
         if self.project is not None:
             root = self.project.root.layout
             packages.insert(0, root.name)
-            for dispatch in map(mapping, listed(root.settings.get("dispatch"))):
+            for dispatch in map(as_mapping, as_list(root.settings.get("dispatch"))):
                 if (
                     macro_namespace is not None
                     and dispatch.get("macro_namespace") == macro_namespace
                 ):
-                    packages = [*map(str, listed(dispatch.get("search_order")))]
+                    packages = [*map(str, as_list(dispatch.get("search_order")))]
         prefixes = (self.adapter, _PARENTS.get(self.adapter), "default")
         for package, prefix in itertools.product(packages, prefixes):
             if (found := self._macro(package, f"{prefix}__{macro_name}")) is not missing:
@@ -329,13 +356,13 @@ class Context:
         return self.sandbox.macro_mark(macro_name)
 
 
-def _some(module: Any, names: str) -> SimpleNamespace:
+def _restricted_module(module: Any, names: str) -> SimpleNamespace:
     return SimpleNamespace(**{name: getattr(module, name) for name in names.split()})
 
 
-def _return(value: Any = "") -> NoReturn:
-    raise Returned(value)
+def _raise_macro_return(value: Any = "") -> NoReturn:
+    raise MacroReturn(value)
 
 
-def _fail(message: Any = "", *_: Any) -> NoReturn:
-    raise Unreadable(f"this template raises an error: {message}")
+def _raise_template_error(message: Any = "", *_: Any) -> NoReturn:
+    raise UnreadableTemplate(f"this template raises an error: {message}")

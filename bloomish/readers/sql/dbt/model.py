@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 
 @dataclass
-class Storage:
+class Materialization:
     """How dbt stores the rows of a model.
 
     `strategy` is an incremental strategy or `snapshot`; it is empty if each run replaces all rows.
@@ -24,7 +24,7 @@ class Storage:
 
 
 @dataclass
-class Model:
+class DbtModel:
     """The SQL of a template, or why there is none."""
 
     file: str
@@ -36,7 +36,7 @@ class Model:
     enabled: bool = True
     in_project: bool = False
     """Whether the file is a model of a dbt project, and so must be one query."""
-    storage: Storage = field(default_factory=Storage)
+    storage: Materialization = field(default_factory=Materialization)
     keys: dict[str, list[list[str]]] = field(default_factory=dict)
     """Maps each table to the lists of columns that tests declare unique."""
     sources: list[str] = field(default_factory=list)
@@ -47,7 +47,7 @@ class Model:
     error_line: int = 1
 
 
-class Unreadable(Exception):
+class UnreadableTemplate(Exception):
     """A template gives no SQL that a verdict could rest on."""
 
     def __init__(self, what: str, fix: str = "") -> None:

@@ -10,9 +10,16 @@ from typing import Any
 
 import yaml
 
-from bloomish.readers.sql.dbt.layout import PROJECT, Layout, absolute, listed, mapping, read_yaml
 from bloomish.readers.sql.dbt.manifest import Manifest
-from bloomish.readers.text import read_text
+from bloomish.readers.sql.dbt.project_layout import (
+    PROJECT,
+    ProjectLayout,
+    absolute_path,
+    as_list,
+    as_mapping,
+    read_yaml,
+)
+from bloomish.readers.text_decoding import read_text
 
 _LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _MACRO = re.compile(
@@ -26,9 +33,9 @@ Keys = list[list[str]]
 class Package:
     """The root project, or a package that it has installed."""
 
-    def __init__(self, layout: Layout) -> None:
+    def __init__(self, layout: ProjectLayout) -> None:
         self.layout = layout
-        self.models = {path.stem.lower(): path for path in layout.models()}
+        self.models = {path.stem.lower(): path for path in layout.model_files()}
         macro_files = layout.files((".sql",), "macro-paths")
         self.macros = {
             found[1]: found[0]
@@ -41,50 +48,52 @@ class Package:
         """What YAML files say about each model, seed and snapshot, and each `source.table`."""
         files = layout.files((".yml", ".yaml"), "model-paths", "seed-paths", "snapshot-paths")
         for file in files:
-            self.properties |= _entries(read_yaml(file, _LOADER))
+            self.properties |= _described_tables(read_yaml(file, _LOADER))
         self.files = [layout.root / PROJECT, *files, *macro_files]
         """The files that all models depend on."""
 
-    def configured(self, place: tuple[str, ...], section: str) -> dict[str, Any]:
+    def model_settings(self, place: tuple[str, ...], section: str) -> dict[str, Any]:
         """Return the settings of `dbt_project.yml` for a model.
 
         `place` has the model's package, its folders and its name.
         """
         found: dict[str, Any] = {}
-        level = mapping(self.layout.settings.get(section))
+        level = as_mapping(self.layout.settings.get(section))
         for step in (*place, ""):
             for name, value in level.items():
                 if str(name).startswith("+") or name in _MAPPINGS or not isinstance(value, dict):
-                    configure(found, {str(name).lstrip("+ "): value})
-            level = mapping({str(name): setting for name, setting in level.items()}.get(step))
+                    merge_settings(found, {str(name).lstrip("+ "): value})
+            level = as_mapping({str(name): setting for name, setting in level.items()}.get(step))
         return found
 
     def variables(self, package: str) -> dict[str, Any]:
         """Return the `vars` that this project sets for the models of a package."""
-        stated = mapping(self.layout.settings.get("vars"))
-        return stated | mapping(stated.get(package))
+        stated = as_mapping(self.layout.settings.get("vars"))
+        return stated | as_mapping(stated.get(package))
 
 
-def configure(config: dict[str, Any], more: dict[str, Any]) -> None:
+def merge_settings(config: dict[str, Any], more: dict[str, Any]) -> None:
     """Add settings to a configuration. Hooks add up, and all others replace older ones."""
     for name, value in more.items():
         if str(name).replace("-", "_") in ("pre_hook", "post_hook"):
-            config["hooks"] = [*listed(config.get("hooks")), *listed(value)]
+            config["hooks"] = [*as_list(config.get("hooks")), *as_list(value)]
         else:
-            config[name] = [*listed(config.get(name)), *listed(value)] if name == "hooks" else value
+            config[name] = (
+                [*as_list(config.get(name)), *as_list(value)] if name == "hooks" else value
+            )
 
 
-def _entries(data: dict[Any, Any]) -> Iterator[tuple[str, dict[str, Any]]]:
+def _described_tables(data: dict[Any, Any]) -> Iterator[tuple[str, dict[str, Any]]]:
     """Yield each table that a file of properties describes, by its name in our SQL."""
     for section in ("models", "seeds", "snapshots"):
-        for entry in map(mapping, listed(data.get(section))):
+        for entry in map(as_mapping, as_list(data.get(section))):
             name = str(entry.get("name")).lower()
             yield name, entry
-            for version in map(mapping, listed(entry.get("versions"))):
-                config = mapping(entry.get("config")) | mapping(version.get("config"))
+            for version in map(as_mapping, as_list(entry.get("versions"))):
+                config = as_mapping(entry.get("config")) | as_mapping(version.get("config"))
                 yield version_name(name, version), entry | {"config": config, "versions": None}
-    for source in map(mapping, listed(data.get("sources"))):
-        for table in map(mapping, listed(source.get("tables"))):
+    for source in map(as_mapping, as_list(data.get("sources"))):
+        for table in map(as_mapping, as_list(source.get("tables"))):
             yield source_name(source.get("name"), table.get("name")), table
 
 
@@ -98,23 +107,23 @@ def source_name(source: Any, table: Any) -> str:
     return ".".join(re.sub(r"[-. *]|^(?=\d)", "_", str(part).lower()) for part in (source, table))
 
 
-def _keys(entry: dict[str, Any], column: Any = None) -> Iterator[list[str]]:
+def _declared_unique_keys(entry: dict[str, Any], column: Any = None) -> Iterator[list[str]]:
     """Yield the columns that the tests and constraints of a table or a column declare unique."""
-    for test in (*listed(entry.get("tests")), *listed(entry.get("data_tests"))):
+    for test in (*as_list(entry.get("tests")), *as_list(entry.get("data_tests"))):
         name, given = next(iter(test.items()), ("", {})) if isinstance(test, dict) else (test, {})
-        if "test_name" in mapping(test):
+        if "test_name" in as_mapping(test):
             name = test["test_name"]
             given = test
-        given = mapping(given)
-        given = given | mapping(given.get("config")) | mapping(given.get("arguments"))
+        given = as_mapping(given)
+        given = given | as_mapping(given.get("config")) | as_mapping(given.get("arguments"))
         if key := tested_key(str(name), {"column_name": column} | given):
             yield key
-    for constraint in map(mapping, listed(entry.get("constraints"))):
+    for constraint in map(as_mapping, as_list(entry.get("constraints"))):
         if constraint.get("type") in ("primary_key", "unique"):
-            if names := listed(constraint.get("columns") or column):
+            if names := as_list(constraint.get("columns") or column):
                 yield [str(part).lower() for part in names]
-    for column_entry in map(mapping, listed(entry.get("columns")) if column is None else ()):
-        yield from _keys(column_entry, str(column_entry.get("name")))
+    for column_entry in map(as_mapping, as_list(entry.get("columns")) if column is None else ()):
+        yield from _declared_unique_keys(column_entry, str(column_entry.get("name")))
 
 
 def tested_key(test: str, given: dict[str, Any]) -> list[str]:
@@ -128,16 +137,16 @@ def tested_key(test: str, given: dict[str, Any]) -> list[str]:
     argument = {"unique": "column_name", "unique_combination_of_columns": "combination_of_columns"}
     names = [
         str(column_name).lower()
-        for column_name in listed(given.get(argument.get(test.split(".")[-1], "")))
+        for column_name in as_list(given.get(argument.get(test.split(".")[-1], "")))
     ]
     plain = given.get("enabled", True) is True and all(name.isidentifier() for name in names)
     return names if plain else []
 
 
-class Project:
+class DbtProject:
     """A root project with its packages, and what its manifest adds to them."""
 
-    def __init__(self, layout: Layout) -> None:
+    def __init__(self, layout: ProjectLayout) -> None:
         self.root = Package(layout)
         installed = [
             path.parent
@@ -145,11 +154,11 @@ class Project:
             for path in sorted(folder.glob(f"*/{PROJECT}"))
         ]
         for name in ("packages.yml", "dependencies.yml"):
-            for package in map(mapping, listed(read_yaml(layout.root / name).get("packages"))):
-                folder = absolute(layout.root / str(package.get("local")))
+            for package in map(as_mapping, as_list(read_yaml(layout.root / name).get("packages"))):
+                folder = absolute_path(layout.root / str(package.get("local")))
                 if (folder / PROJECT).is_file() and folder != layout.root:
                     installed.insert(0, folder)
-        others = (Package(Layout(path)) for path in installed)
+        others = (Package(ProjectLayout(path)) for path in installed)
         self.packages = {layout.name: self.root} | {
             package.layout.name: package for package in others
         }
@@ -158,7 +167,7 @@ class Project:
         self.macros: defaultdict[str, dict[str, str]] = defaultdict(dict, self.manifest.macros)
         """Maps each package to its macros, and each macro to its source."""
         self.macros |= {name: package.macros for name, package in self.packages.items()}
-        self.adapter = self.manifest.adapter or _adapter(layout)
+        self.adapter = self.manifest.adapter or _profile_adapter(layout)
 
     def package_of(self, file: Path) -> Package:
         """Return the package in which a file is a model; or the root project."""
@@ -177,16 +186,18 @@ class Project:
 
     def keys(self, name: str) -> Keys:
         """Return the columns of a table that are declared unique."""
-        return [*_keys(self.properties(name))] or [
+        return [*_declared_unique_keys(self.properties(name))] or [
             key
             for test, given in self.manifest.tests.get(name, ())
             if (key := tested_key(test, given))
         ]
 
 
-def _adapter(layout: Layout) -> str:
+def _profile_adapter(layout: ProjectLayout) -> str:
     """Return the type of database that the project's own `profiles.yml` names, or ""."""
     profiles = read_yaml(layout.root / "profiles.yml")
-    outputs = mapping(mapping(profiles.get(str(layout.settings.get("profile")))).get("outputs"))
-    types = {str(mapping(output).get("type")) for output in outputs.values()}
+    outputs = as_mapping(
+        as_mapping(profiles.get(str(layout.settings.get("profile")))).get("outputs")
+    )
+    types = {str(as_mapping(output).get("type")) for output in outputs.values()}
     return only_type if len(types) == 1 and (only_type := types.pop()).isidentifier() else ""

@@ -21,7 +21,7 @@ from jinja2.runtime import Context, Macro
 from jinja2.sandbox import SandboxedEnvironment
 from jinja2.utils import missing
 
-from bloomish.readers.sql.dbt.model import Unreadable
+from bloomish.readers.sql.dbt.model import UnreadableTemplate
 
 _FIRST = 0xF0000
 MARK = re.compile(f"[{chr(_FIRST)}-{chr(_FIRST + 0xFFFD)}]")
@@ -34,7 +34,7 @@ _DECIDING: dict[type[nodes.Node], tuple[str, ...]] = {
 """The parts of Jinja's syntax whose values decide what a template does."""
 
 
-class Kind(IntEnum):
+class UnknownKind(IntEnum):
     """What an unknown value means in SQL. The more harmful kinds are greater."""
 
     NAME = 0
@@ -48,15 +48,15 @@ class Kind(IntEnum):
 
 
 @dataclass(frozen=True, order=True)
-class Unknown:
+class UnknownValue:
     """A value that cannot be known, and how to make it known."""
 
-    kind: Kind
+    kind: UnknownKind
     name: str
     fix: str = ""
 
 
-class Returned(Exception):
+class MacroReturn(Exception):
     """A macro has called `return`."""
 
     def __init__(self, value: Any) -> None:
@@ -80,28 +80,28 @@ class Sandbox(SandboxedEnvironment):
     def __init__(self, lookup: Callable[[str], Any]) -> None:
         super().__init__(extensions=["jinja2.ext.do", "jinja2.ext.loopcontrols"], optimized=False)
         self.lookup = lookup
-        self._marks: dict[Unknown, str] = {}
-        self._unknowns: dict[str, Unknown] = {}
+        self._marks: dict[UnknownValue, str] = {}
+        self._unknowns: dict[str, UnknownValue] = {}
         self.postponed: list[str] | None = None
         """While an argument of `config` is computed: the marks of the unknown values that it
         depends on.  None at all other times."""
         same = dict.fromkeys(("as_text", "as_native", "as_bool"), lambda value: value)
         filters = {**self.filters, **same, "as_number": float, "_slice": _slice}
-        self.filters = {name: self._passing_marks(filter_) for name, filter_ in filters.items()}
+        self.filters = {name: self._propagating_marks(filter_) for name, filter_ in filters.items()}
         self.filters |= {"_known": self.known, "_compared": self._compared, "_true": self._true}
         self.filters |= {"_postpone": self._postpone, "_setting": self._setting}
         self.tests = {name: self._refusing_marks(test) for name, test in self.tests.items()}
 
     # ------------------------------------------------------------------- marks
 
-    def mark(self, kind: Kind, name: str, fix: str = "") -> str:
+    def mark(self, kind: UnknownKind, name: str, fix: str = "") -> str:
         """Return the text that stands for an unknown value."""
-        unknown = Unknown(kind, name, fix)
+        unknown = UnknownValue(kind, name, fix)
         found = self._marks.setdefault(unknown, chr(_FIRST + len(self._marks)))
         self._unknowns[found] = unknown
         return found
 
-    def unknown(self, mark: str) -> Unknown | None:
+    def unknown(self, mark: str) -> UnknownValue | None:
         """Return what a text stands for, if it is a mark."""
         return self._unknowns.get(mark)
 
@@ -113,12 +113,12 @@ class Sandbox(SandboxedEnvironment):
     def known(self, value: Any, decides: str = "a branch") -> Any:
         """Return `value`, which is about to decide a branch.
 
-        Raise `Unreadable` if it is unknown.
+        Raise `UnreadableTemplate` if it is unknown.
         """
         if mark := self.worst([value]):
             if self.postponed is None:
                 placeholder = self._unknowns[mark]
-                raise Unreadable(
+                raise UnreadableTemplate(
                     f"{placeholder.name} is not known, and it decides {decides}", placeholder.fix
                 )
             self.postponed.append(mark)
@@ -152,7 +152,7 @@ class Sandbox(SandboxedEnvironment):
         self.postponed = None
         return self.worst(marks) or value
 
-    def _computed(self, compute: Callable[[], Any], given: Sequence[Any]) -> Any:
+    def _compute_with_marks(self, compute: Callable[[], Any], given: Sequence[Any]) -> Any:
         """Return the result of an operation, or an operand's mark if the result has lost it."""
         if not (mark := self.worst(given)):
             return compute()
@@ -165,14 +165,16 @@ class Sandbox(SandboxedEnvironment):
         placeholder = self._unknowns[mark]
         return (
             mark
-            if whole or placeholder.kind > Kind.VARIABLE
-            else self.mark(Kind.CODE, placeholder.name, placeholder.fix)
+            if whole or placeholder.kind > UnknownKind.VARIABLE
+            else self.mark(UnknownKind.CODE, placeholder.name, placeholder.fix)
         )
 
-    def _passing_marks(self, function: Callable[..., Any]) -> Callable[..., Any]:
+    def _propagating_marks(self, function: Callable[..., Any]) -> Callable[..., Any]:
         @wraps(function)
         def passing(*args: Any, **named: Any) -> Any:
-            return self._computed(lambda: function(*args, **named), (*args, *named.values()))
+            return self._compute_with_marks(
+                lambda: function(*args, **named), (*args, *named.values())
+            )
 
         return passing
 
@@ -194,31 +196,31 @@ class Sandbox(SandboxedEnvironment):
         if isinstance(obj, str) and (placeholder := self.unknown(obj)):
             return (
                 self.mark(placeholder.kind, f"{placeholder.name}.{attribute}")
-                if placeholder.kind is Kind.NAME
+                if placeholder.kind is UnknownKind.NAME
                 else obj
             )
         return super().getattr(obj, attribute)
 
     def getitem(self, obj: Any, argument: Any) -> Any:
         self.known(argument, "which item is taken")
-        return self._computed(partial(super().getitem, obj, argument), [obj])
+        return self._compute_with_marks(partial(super().getitem, obj, argument), [obj])
 
     def macro_mark(self, name: str) -> str:
         """Return the mark for what an unknown macro gives."""
         fix = "check the whole dbt project, after `dbt deps` has installed its packages"
-        return self.mark(Kind.CODE, f"the macro {name}", fix)
+        return self.mark(UnknownKind.CODE, f"the macro {name}", fix)
 
     def call(self, context: Context, obj: Any, /, *args: Any, **named: Any) -> Any:
         given = (*args, *named.values())
         if isinstance(obj, Undefined):
             return self.macro_mark(str(obj._undefined_name))
         if isinstance(obj, str) and (unknown := self.unknown(obj)):
-            called = self.macro_mark(unknown.name) if unknown.kind is Kind.NAME else obj
+            called = self.macro_mark(unknown.name) if unknown.kind is UnknownKind.NAME else obj
             return self.worst((called, *given))
         owner = getattr(obj, "__self__", None)
         name = getattr(obj, "__name__", "")
         if isinstance(owner, type) and name in ("now", "utcnow", "today"):
-            return self.mark(Kind.MOMENT, "the time of the run")
+            return self.mark(UnknownKind.MOMENT, "the time of the run")
 
         def run() -> Any:
             return super(Sandbox, self).call(context, obj, *args, **named)
@@ -226,20 +228,22 @@ class Sandbox(SandboxedEnvironment):
         if isinstance(obj, Macro):
             try:
                 return run()
-            except Returned as returned:
+            except MacroReturn as returned:
                 return returned.value
         own = str(getattr(obj, "__module__", "")).startswith(__package__)
         if own or name in (*_STORING, "Namespace", "dict"):
             return run()
         if isinstance(owner, dict | list) and args:
             self.known(args[0], "which item is taken")
-        return self._computed(run, (owner, *given))
+        return self._compute_with_marks(run, (owner, *given))
 
     def call_binop(self, context: Context, operator: str, left: Any, right: Any) -> Any:
-        return self._computed(lambda: self.binop_table[operator](left, right), (left, right))
+        return self._compute_with_marks(
+            lambda: self.binop_table[operator](left, right), (left, right)
+        )
 
     def call_unop(self, context: Context, operator: str, arg: Any) -> Any:
-        return self._computed(lambda: self.unop_table[operator](arg), (arg,))
+        return self._compute_with_marks(lambda: self.unop_table[operator](arg), (arg,))
 
     # --------------------------------------------------------------- templates
 
@@ -253,15 +257,15 @@ class Sandbox(SandboxedEnvironment):
             for name in _DECIDING.get(type(node), ()):
                 if (part := getattr(node, name)) is not None:
                     asks = "_compared" if compares else "_known" if name == "iter" else "_true"
-                    setattr(node, name, _filtered(part, asks))
+                    setattr(node, name, _wrap_in_filter(part, asks))
             if isinstance(node, nodes.Call) and getattr(node.node, "name", "") == "config":
                 for keyword in node.kwargs:
-                    begun = _filtered(nodes.Const(None, lineno=node.lineno), "_postpone")
-                    keyword.value = _filtered(begun, "_setting", keyword.value)
+                    begun = _wrap_in_filter(nodes.Const(None, lineno=node.lineno), "_postpone")
+                    keyword.value = _wrap_in_filter(begun, "_setting", keyword.value)
         return self.from_string(tree)
 
 
-def _filtered(node: nodes.Expr, name: str, *args: nodes.Expr) -> nodes.Expr:
+def _wrap_in_filter(node: nodes.Expr, name: str, *args: nodes.Expr) -> nodes.Expr:
     return nodes.Filter(node, name, [*args], [], None, None, lineno=node.lineno)
 
 
@@ -272,7 +276,7 @@ def _without_slices(node: Any) -> Any:
     if not isinstance(node, nodes.Getitem) or not isinstance(node.arg, nodes.Slice):
         return node
     bounds = (node.arg.start, node.arg.stop, node.arg.step)
-    return _filtered(node.node, "_slice", *(expr or nodes.Const(None) for expr in bounds))
+    return _wrap_in_filter(node.node, "_slice", *(expr or nodes.Const(None) for expr in bounds))
 
 
 def _slice(value: Any, start: Any, stop: Any, step: Any) -> Any:

@@ -22,7 +22,7 @@ from bloomish.cli.result_formatting import print_answer
 from bloomish.ir.sets import set_of
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.notation.columns import column_type
-from bloomish.readers.text import file_lines
+from bloomish.readers.text_decoding import file_lines
 from bloomish.runtime.input.json_values import shape
 from bloomish.runtime.input.row_text import RowReader
 from bloomish.runtime.inspect.query.questions import QueryResult

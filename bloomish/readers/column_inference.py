@@ -40,20 +40,20 @@ def collections_of(rules: Iterable[ir.Rule], facts: Iterable[ir.Facts]) -> dict[
     return found
 
 
-def with_columns(
+def infer_columns(
     program: ir.Program, given: Mapping[Place, ir.Type] | None = None
 ) -> tuple[ir.Program, Types]:
     """Return the program with names and types for all columns, and the evidence for each type.
 
     The evidence begins with the types that are `given`.
     """
-    names = _names(program)
-    types = _types(program, given or {})
+    names = _infer_column_names(program)
+    types = _infer_value_types(program, given or {})
     collections = tuple(
         replace(
             collection,
             columns=tuple(
-                replace(column, name=name, type=_common(types[collection.name, place]))
+                replace(column, name=name, type=_common_column_type(types[collection.name, place]))
                 for place, (column, name) in enumerate(
                     zip(collection.columns, names[collection.name], strict=True)
                 )
@@ -62,25 +62,25 @@ def with_columns(
         for collection in program.collections
     )
     columns = {collection.name: collection.columns for collection in collections}
-    facts = _joined(program.facts, columns)
+    facts = _group_facts(program.facts, columns)
     return replace(program, collections=collections, facts=facts), types
 
 
-def _atoms(rule: ir.Rule) -> Iterator[tuple[str, tuple[ir.HeadArg, ...]]]:
+def _head_and_body_atoms(rule: ir.Rule) -> Iterator[tuple[str, tuple[ir.HeadArg, ...]]]:
     yield rule.head, rule.args
     yield from (
         (literal.collection, literal.args) for literal in rule.body if isinstance(literal, ir.Atom)
     )
 
 
-def _names(program: ir.Program) -> dict[str, list[str]]:
+def _infer_column_names(program: ir.Program) -> dict[str, list[str]]:
     """Return the names of all columns.  A column that already has a name keeps it."""
     found = {
         collection.name: [column.name for column in collection.columns]
         for collection in program.collections
     }
     for rule in program.rules:
-        for collection, args in _atoms(rule):
+        for collection, args in _head_and_body_atoms(rule):
             names = found[collection]
             for place, arg in enumerate(args[: len(names)]):
                 word = arg.name.lower().strip("_") if isinstance(arg, ir.Var) else ""
@@ -93,7 +93,7 @@ def _names(program: ir.Program) -> dict[str, list[str]]:
     }
 
 
-def _types(program: ir.Program, given: Mapping[Place, ir.Type]) -> Types:
+def _infer_value_types(program: ir.Program, given: Mapping[Place, ir.Type]) -> Types:
     """Return the types of the values that can reach each column and variable."""
     found: defaultdict[Place, set[ir.Type]] = defaultdict(set)
     for place, type_ in given.items():
@@ -103,7 +103,9 @@ def _types(program: ir.Program, given: Mapping[Place, ir.Type]) -> Types:
             for column, value in enumerate(row):
                 found[fact.collection, column].add(type_of_constant(value))
     checker = ExpressionChecker(program)
-    values = [pair for number, rule in enumerate(program.rules) for pair in _values(number, rule)]
+    values = [
+        pair for number, rule in enumerate(program.rules) for pair in _assigned_values(number, rule)
+    ]
     readers: defaultdict[Place, list[int]] = defaultdict(list)
     for index, (place, number, value) in enumerate(values):
         for read in (place, *((number, name) for name in variables_of(value))):
@@ -121,7 +123,7 @@ def _types(program: ir.Program, given: Mapping[Place, ir.Type]) -> Types:
         if isinstance(value, ir.Var):
             news = {place: variables[value.name], (number, value.name): found[place]}
         elif all(variables.values()):
-            known = {name: _common(types) for name, types in variables.items()}
+            known = {name: _common_column_type(types) for name, types in variables.items()}
             news = {place: _type_of(value, known, checker)}
         for grown, types in news.items():
             if not types <= found[grown]:
@@ -132,9 +134,11 @@ def _types(program: ir.Program, given: Mapping[Place, ir.Type]) -> Types:
     return found
 
 
-def _values(number: int, rule: ir.Rule) -> Iterator[tuple[Place, int, ir.HeadArg | ir.Each]]:
+def _assigned_values(
+    number: int, rule: ir.Rule
+) -> Iterator[tuple[Place, int, ir.HeadArg | ir.Each]]:
     """Yield `(place, rule index, value)` for each value that a rule gives a column or variable."""
-    for collection, args in _atoms(rule):
+    for collection, args in _head_and_body_atoms(rule):
         for column, arg in enumerate(args):
             if not isinstance(arg, ir.Wild):
                 yield (collection, column), number, arg
@@ -162,7 +166,7 @@ def _type_of(
         return set()
 
 
-def _common(types: set[ir.Type]) -> ir.Type:
+def _common_column_type(types: set[ir.Type]) -> ir.Type:
     """Return the column type that can hold values of all these `types`."""
     for narrow, wide in ((ADDRESS, STR), (FLOAT, INT)):
         if narrow in types and types <= {narrow, wide}:
@@ -170,7 +174,7 @@ def _common(types: set[ir.Type]) -> ir.Type:
     return next(iter(types)) if len(types) == 1 else ANY
 
 
-def _joined(
+def _group_facts(
     facts: Iterable[ir.Facts], columns: Mapping[str, tuple[ir.Column, ...]]
 ) -> tuple[ir.Facts, ...]:
     """Group the facts by collection and tick, and convert their values to the column types."""

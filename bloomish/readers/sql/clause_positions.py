@@ -16,33 +16,35 @@ from sqlglot import exp
 from sqlglot.tokenizer_core import Token
 
 from bloomish.ir import Span
-from bloomish.readers.places import Places
+from bloomish.readers.source_positions import SourceText
 
 MOST_TOKENS = 60
 """How far a keyword may be from the first known position of its clause."""
 
 
 @dataclass(frozen=True)
-class Clauses(Places):
+class TokenizedSql(SourceText):
     """A text with its tokens."""
 
     tokens: tuple[Token, ...] = ()
     origins: Sequence[int] = ()
     """If a template has made the text: for each line, the line of the template."""
 
-    def origin(self, line: int) -> int:
+    def original_line(self, line: int) -> int:
         """Return the line in the file that a line of the text comes from."""
         return (self.origins[line - 1] if line <= len(self.origins) else line) + self.first_line - 1
 
-    def at(self, start: int, end: int) -> Span:
+    def span_between(self, start: int, end: int) -> Span:
         """Return the span of the characters from `start` to `end`."""
-        return replace(super().at(start, end), line=self.origin(self.line(start)))
+        return replace(
+            super().span_between(start, end), line=self.original_line(self.line_number_at(start))
+        )
 
     @cached_property
-    def _starts(self) -> list[int]:
+    def _token_offsets(self) -> list[int]:
         return [token.start for token in self.tokens]
 
-    def of(self, node: exp.Expr, *keywords: str) -> Span:
+    def span_of(self, node: exp.Expr, *keywords: str) -> Span:
         """Return the position of a node, from the nearest of `keywords` before it, if given."""
         if not keywords and isinstance(node, exp.GroupConcat):
             keywords = ("GROUP_CONCAT", "STRING_AGG", "LISTAGG")
@@ -53,12 +55,12 @@ class Clauses(Places):
         ]
         if not marks:
             parent = node.parent
-            return self.of(parent, *keywords) if parent is not None else Span(self.filename)
-        first, last = (bisect(self._starts, at) - 1 for at in (min(marks)[0], max(marks)[1]))
-        first, last = self._balanced(self._keyword(first, keywords), last)
-        return self.at(self.tokens[first].start, self.tokens[last].end + 1)
+            return self.span_of(parent, *keywords) if parent is not None else Span(self.filename)
+        first, last = (bisect(self._token_offsets, at) - 1 for at in (min(marks)[0], max(marks)[1]))
+        first, last = self._extend_to_balanced(self._preceding_keyword_index(first, keywords), last)
+        return self.span_between(self.tokens[first].start, self.tokens[last].end + 1)
 
-    def _keyword(self, first: int, keywords: Sequence[str]) -> int:
+    def _preceding_keyword_index(self, first: int, keywords: Sequence[str]) -> int:
         """Return the index of the nearest of `keywords` at or before the token `first`.
 
         A keyword has one or two words. If none is found, return `first`.
@@ -71,7 +73,7 @@ class Clauses(Places):
                 return place
         return first
 
-    def _balanced(self, first: int, last: int) -> tuple[int, int]:
+    def _extend_to_balanced(self, first: int, last: int) -> tuple[int, int]:
         """Extend a range of tokens until each bracket in it has a partner.
 
         Words such as DESC, which sqlglot gives no position, may stand before a closing bracket.

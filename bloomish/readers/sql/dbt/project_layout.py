@@ -9,7 +9,7 @@ from typing import Any
 import yaml
 
 from bloomish.ir.errors import BloomishError
-from bloomish.readers.text import read_text, suffix
+from bloomish.readers.text_decoding import lowercase_suffix, read_text
 
 PROJECT = "dbt_project.yml"
 _FOLDERS = {
@@ -22,12 +22,12 @@ _FOLDERS = {
 _MODELS = ("model-paths", "snapshot-paths")
 
 
-def mapping(value: Any) -> dict[Any, Any]:
+def as_mapping(value: Any) -> dict[Any, Any]:
     """Return a value of YAML or JSON if it is a mapping, and else an empty one."""
     return value if isinstance(value, dict) else {}
 
 
-def listed(value: Any) -> list[Any]:
+def as_list(value: Any) -> list[Any]:
     """Return the items of a setting that may be a list, one item, or absent."""
     return list(value) if isinstance(value, list | tuple) else [] if value is None else [value]
 
@@ -35,7 +35,7 @@ def listed(value: Any) -> list[Any]:
 def read_yaml(path: Path, loader: Any = yaml.SafeLoader) -> dict[Any, Any]:
     """Return the settings of a YAML file, which may be absent."""
     try:
-        return mapping(yaml.load(read_text(path), loader)) if path.is_file() else {}
+        return as_mapping(yaml.load(read_text(path), loader)) if path.is_file() else {}
     except (yaml.YAMLError, ValueError, RecursionError) as error:
         mark = getattr(error, "problem_mark", None)
         place = f"{path}:{mark.line + 1}" if mark else path
@@ -43,7 +43,7 @@ def read_yaml(path: Path, loader: Any = yaml.SafeLoader) -> dict[Any, Any]:
         raise BloomishError(f"{place}: this is not YAML: {what}") from error
 
 
-def absolute(path: str | Path) -> Path:
+def absolute_path(path: str | Path) -> Path:
     """Return the full path of a file.
 
     Symbolic links are not resolved, because packages are often installed as links.
@@ -51,7 +51,7 @@ def absolute(path: str | Path) -> Path:
     return Path(os.path.abspath(path))
 
 
-class Layout:
+class ProjectLayout:
     """The settings of one `dbt_project.yml`."""
 
     def __init__(self, root: Path) -> None:
@@ -65,20 +65,20 @@ class Layout:
         names = (
             folder
             for setting in settings
-            for folder in listed(self.settings.get(setting)) or _FOLDERS[setting]
+            for folder in as_list(self.settings.get(setting)) or _FOLDERS[setting]
         )
-        return [absolute(self.root / name) for name in names if isinstance(name, str)]
+        return [absolute_path(self.root / name) for name in names if isinstance(name, str)]
 
     def files(self, suffixes: tuple[str, ...], *settings: str) -> list[Path]:
         """Return the files with some suffixes in the folders that some settings name."""
         inside = (path for folder in self.folders(*settings) for path in sorted(folder.rglob("*")))
-        return [path for path in inside if suffix(path) in suffixes and path.is_file()]
+        return [path for path in inside if lowercase_suffix(path) in suffixes and path.is_file()]
 
-    def models(self) -> list[Path]:
+    def model_files(self) -> list[Path]:
         """Return the files of models and snapshots."""
         return self.files((".sql", ".py"), *_MODELS)
 
-    def without_models(self) -> list[Path]:
+    def non_model_folders(self) -> list[Path]:
         """Return the folders whose SQL files are no models of this project."""
         return self.folders(*(setting for setting in _FOLDERS if setting not in _MODELS))
 
@@ -90,19 +90,19 @@ class Layout:
         return ()
 
 
-class Layouts:
+class ProjectLayoutCache:
     """The projects that files belong to. Each is read once."""
 
     def __init__(self) -> None:
-        self._known: dict[Path, Layout] = {}
+        self._known: dict[Path, ProjectLayout] = {}
 
-    def of(self, file: str | Path) -> Layout | None:
+    def layout_for(self, file: str | Path) -> ProjectLayout | None:
         """Return the project around a file, if there is one."""
         if not os.path.exists(file):
             return None
-        for folder in absolute(file).parents:
+        for folder in absolute_path(file).parents:
             if folder not in self._known and os.path.isfile(folder / PROJECT):
-                self._known[folder] = Layout(folder)
+                self._known[folder] = ProjectLayout(folder)
             if folder in self._known:
                 return self._known[folder]
         return None

@@ -1,8 +1,8 @@
 """Describes how the clauses of a query affect its result, for the reports.
 
 Some clauses pick rows by an order, such as `ORDER BY score LIMIT n`. Among tied rows SQL picks
-arbitrarily, and two databases may pick differently. `determined` says which values follow from the
-sort keys, and so are the same for all tied rows.
+arbitrarily, and two databases may pick differently. `determination_test` says which values follow
+from the sort keys, and so are the same for all tied rows.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from sqlglot import ErrorLevel, exp
 
 from bloomish import ir
 from bloomish.ir.walk import child_expressions
-from bloomish.readers.sql.places import Clauses
+from bloomish.readers.sql.clause_positions import TokenizedSql
 
 
 def text_of(node: exp.Expr, dialect: str = "") -> str:
@@ -26,7 +26,7 @@ def text_of(node: exp.Expr, dialect: str = "") -> str:
         return " ".join(repr(node).split())
 
 
-def shortened(node: exp.Expr, most: int = 50) -> str:
+def truncated_sql(node: exp.Expr, most: int = 50) -> str:
     """Return the text of an expression, cut to `most` characters for a message."""
     text = text_of(node)
     return text if len(text) <= most else f"{text[: most - 4]} ..."
@@ -52,7 +52,7 @@ _MOMENTS = {"now", "today", "tomorrow", "yesterday"}
 
 
 @dataclass(frozen=True)
-class Clause:
+class BlamedClause:
     """A clause that can retract rows, or that depends on chance, a clock or arrival order."""
 
     kind: str
@@ -62,7 +62,7 @@ class Clause:
 
 
 @dataclass(frozen=True)
-class Choice:
+class OrderedChoice:
     """A clause that picks rows by their order.
 
     Its atom has `order` columns with the sort keys, then `arguments` columns with the arguments of
@@ -76,7 +76,7 @@ class Choice:
     shown: str
     span: ir.Span
 
-    def tie(self, missing: Sequence[str]) -> Clause:
+    def tie_clause(self, missing: Sequence[str]) -> BlamedClause:
         """Return the clause to report if rows that tie in the order give different results."""
         what = f"rows with equal {self.shown} are picked by chance"
         if not self.shown:
@@ -85,14 +85,16 @@ class Choice:
         if missing:
             also = "also " if self.shown else ""
             fix = f"{also}order by {', '.join(missing)}, which makes the order unique"
-        return Clause("tie", what, self.span, fix)
+        return BlamedClause("tie", what, self.span, fix)
 
 
 Keys = Mapping[str, Sequence[tuple[int, ...]]]
 Covers = Callable[[ir.HeadArg], bool]
 
 
-def determined(given: Iterable[ir.HeadArg], body: Iterable[ir.Literal], keys: Keys) -> Covers:
+def determination_test(
+    given: Iterable[ir.HeadArg], body: Iterable[ir.Literal], keys: Keys
+) -> Covers:
     """Return a function that tells whether the expressions `given` determine an expression.
 
     The dependencies come from the equations in `body` and the `keys` of its collections.
@@ -119,7 +121,7 @@ def determined(given: Iterable[ir.HeadArg], body: Iterable[ir.Literal], keys: Ke
     return covers
 
 
-def volatile(node: exp.Expr, places: Clauses) -> Clause | None:
+def volatility_reason(node: exp.Expr, places: TokenizedSql) -> BlamedClause | None:
     """Return why an expression itself has a different value each time, or None.
 
     Its parts are not looked at.
@@ -127,19 +129,23 @@ def volatile(node: exp.Expr, places: Clauses) -> Clause | None:
     name = node.name.lower() if isinstance(node, exp.Anonymous) else ""
     if isinstance(node, exp.Func) and not name:
         name = node.sql_name().lower()
-    if name in _CLOCKS or name.startswith("current_") or _is_moment(node):
+    if name in _CLOCKS or name.startswith("current_") or _is_current_time_literal(node):
         fix = "take the time from a column of the data"
-        return Clause("clock", f"{node.sql()} depends on when it runs", places.of(node), fix)
+        return BlamedClause(
+            "clock", f"{node.sql()} depends on when it runs", places.span_of(node), fix
+        )
     if name == "rownum":
         fix = "write ORDER BY ... FETCH FIRST n ROWS ONLY"
-        return Clause("tie", "ROWNUM numbers rows as they come", places.of(node), fix)
+        return BlamedClause("tie", "ROWNUM numbers rows as they come", places.span_of(node), fix)
     if name in _CHANCES:
         fix = "compute it from columns of the data, such as a hash of the key"
-        return Clause("chance", f"{node.sql()} differs in each run", places.of(node), fix)
+        return BlamedClause(
+            "chance", f"{node.sql()} differs in each run", places.span_of(node), fix
+        )
     return None
 
 
-def _is_moment(node: exp.Expr) -> bool:
+def _is_current_time_literal(node: exp.Expr) -> bool:
     """Return whether a text becomes the current time, as in `date('now')` and `'now'::date`."""
     text = str(node.this).lower() if isinstance(node, exp.Literal) else ""
     if text not in _MOMENTS:

@@ -12,7 +12,7 @@ from bloomish.ir.errors import ProgramError
 
 
 @dataclass(frozen=True)
-class Places:
+class SourceText:
     """A text, which may begin in the middle of a file."""
 
     text: str
@@ -25,22 +25,22 @@ class Places:
         return self.text.split("\n")
 
     @cached_property
-    def _ends(self) -> list[int]:
+    def _line_end_offsets(self) -> list[int]:
         return list(accumulate(len(line) + 1 for line in self.lines))
 
-    def line(self, offset: int) -> int:
+    def line_number_at(self, offset: int) -> int:
         """Return the number of the line in which a character is."""
-        return bisect(self._ends, offset) + 1
+        return bisect(self._line_end_offsets, offset) + 1
 
-    def at(self, start: int, end: int) -> Span:
+    def span_between(self, start: int, end: int) -> Span:
         """Return the span of the characters from `start` to `end`."""
-        line = self.line(start)
-        column = start - (self._ends[line - 2] if line > 1 else 0) + 1
+        line = self.line_number_at(start)
+        column = start - (self._line_end_offsets[line - 2] if line > 1 else 0) + 1
         shown = " ".join(self.text[start:end].split())
         return Span(self.filename, line + self.first_line - 1, column, shown)
 
 
-def _refusal(code: str, span: Span, what: str, fix: str = "") -> ProgramError:
+def _error_with_column(code: str, span: Span, what: str, fix: str = "") -> ProgramError:
     """Return a `ProgramError` that also names the column.
 
     One line of these notations often holds a whole rule.
@@ -49,6 +49,6 @@ def _refusal(code: str, span: Span, what: str, fix: str = "") -> ProgramError:
     return ProgramError(span, f"{what}{place}", fix, code=code)
 
 
-sql_refusal = partial(_refusal, "SQL01")
-dedalus_refusal = partial(_refusal, "DED01")
-pydatalog_refusal = partial(_refusal, "PDL01")
+sql_refusal = partial(_error_with_column, "SQL01")
+dedalus_refusal = partial(_error_with_column, "DED01")
+pydatalog_refusal = partial(_error_with_column, "PDL01")

@@ -13,10 +13,10 @@ from typing import Literal as OneOf
 from sqlglot import exp
 
 from bloomish import ir
-from bloomish.readers.sql.builder import Builder, Columns
-from bloomish.readers.sql.clauses import PICKING, Choice, Clause, shortened
-from bloomish.readers.sql.model import Frame, Value, variables_in
-from bloomish.readers.sql.values import value
+from bloomish.readers.sql.builder import Columns, RuleBuilder
+from bloomish.readers.sql.clause_effects import PICKING, BlamedClause, OrderedChoice, truncated_sql
+from bloomish.readers.sql.expressions import translate_expression
+from bloomish.readers.sql.model import FromScope, SqlValue, variables_in
 
 Chance = OneOf["row", "arguments", ""]
 """What is nondeterministic if rows tie in an order: the whole row, the arguments, or nothing."""
@@ -24,14 +24,14 @@ _NUMBERING = (exp.RowNumber, exp.Lag, exp.Lead, exp.Ntile)
 """Windows that number the rows, or count from the current one."""
 
 
-def picked(
-    frames: list[Frame],
+def with_pick_condition(
+    frames: list[FromScope],
     order: Mapping[str, exp.Expr],
-    clause: Clause,
-    builder: Builder,
+    clause: BlamedClause,
+    builder: RuleBuilder,
     ties: bool = True,
     by: Sequence[exp.Expr] = (),
-) -> list[Frame]:
+) -> list[FromScope]:
     """Return the frames, each with the condition that an order picks its row.
 
     With `by`, the order picks one row for each value of these expressions.
@@ -40,22 +40,22 @@ def picked(
     so that nothing is left to chance.
     """
     chance: Chance = "row" if ties else ""
-    chosen = _over_all(frames, clause, builder, by, order, chance, numbers=bool(by))
+    chosen = _model_as_aggregate(frames, clause, builder, by, order, chance, numbers=bool(by))
     for frame, choice in zip(frames, chosen, strict=True):
         frame.body.append(ir.Condition(ir.Binary("==", choice.expr, ir.Const(1)), clause.span))
     return frames
 
 
-def _over_all(
-    frames: list[Frame],
-    clause: Clause,
-    builder: Builder,
+def _model_as_aggregate(
+    frames: list[FromScope],
+    clause: BlamedClause,
+    builder: RuleBuilder,
     by: Sequence[exp.Expr],
     order: Mapping[str, exp.Expr],
     chance: Chance,
     arguments: Sequence[exp.Expr] = (),
     numbers: bool = False,
-) -> list[Value]:
+) -> list[SqlValue]:
     """Model a window or a LIMIT as an aggregate, and return its value for each frame.
 
     The value depends on all rows with the same values of `by`.
@@ -65,12 +65,14 @@ def _over_all(
     rows = []
     for frame in frames:
         parts = (*by, *order.values(), *arguments)
-        shown = [value(part, frame, builder).expr for part in parts]
+        shown = [translate_expression(part, frame, builder).expr for part in parts]
         if numbers or chance:  # otherwise equal rows have equal values
             shown.append(ir.TupleExpr(tuple(map(ir.Var, sorted(variables_in(frame.body))))))
         rows.append((frame.body, [*shown, ir.Aggregate("collect", ir.Const(1))]))
     columns: Columns = [(f"c{position}", "Any") for position in range(len(rows[0][1]))]
-    name, compared = builder.helper(builder.part(clause.kind), rows, columns, frames[0].outer)
+    name, compared = builder.add_helper_collection(
+        builder.helper_name(clause.kind), rows, columns, frames[0].outer
+    )
     builder.clauses[name] = clause
     builder.lookups.add(name)
     first, last = len(compared) + len(by), len(compared) + len(columns) - 1
@@ -78,18 +80,20 @@ def _over_all(
     if chance:
         by_row = chance == "row"
         text = ", ".join(order)
-        choice = Choice(first + len(order), len(arguments), by_row, text, clause.span)
+        choice = OrderedChoice(first + len(order), len(arguments), by_row, text, clause.span)
         builder.choices[name] = choice
     if numbers or not chance:
         builder.keys[name] = [(*range(first), last) if numbers else (*range(first + len(order)),)]
     values = []
     for frame, (_, head) in zip(frames, rows, strict=True):
-        values.append(Value(builder.var("chosen")))
+        values.append(SqlValue(builder.fresh_variable("chosen")))
         frame.body.append(ir.Atom(name, (*compared, *head[:-1], values[-1].expr)))  # type: ignore[arg-type]
     return values
 
 
-def windowed(select: exp.Select, frames: list[Frame], builder: Builder) -> list[Frame]:
+def with_window_values(
+    select: exp.Select, frames: list[FromScope], builder: RuleBuilder
+) -> list[FromScope]:
     """Return the frames with the values of all window functions."""
     named = {window.name.lower(): window.args for window in select.args.get("windows") or ()}
     clauses = [*select.expressions, select.args.get("qualify"), select.args.get("order")]
@@ -98,38 +102,38 @@ def windowed(select: exp.Select, frames: list[Frame], builder: Builder) -> list[
             continue
         for node in clause.find_all(exp.Window):
             if node.find_ancestor(exp.Select) is select and node not in frames[0].known:
-                builder.judged_only(node, "a window function")
+                builder.reject_if_exact(node, "a window function")
                 shared = named.get(str(node.args.get("alias") or "").lower(), {})
                 own = {name: argument for name, argument in node.args.items() if argument}
-                values = _window(node, {**shared, **own}, frames, builder)
+                values = _window_values(node, {**shared, **own}, frames, builder)
                 for frame, found in zip(frames, values, strict=True):
                     frame.known[node] = found
     return frames
 
 
-def _window(
-    node: exp.Window, clauses: Mapping[str, Any], frames: list[Frame], builder: Builder
-) -> list[Value]:
+def _window_values(
+    node: exp.Window, clauses: Mapping[str, Any], frames: list[FromScope], builder: RuleBuilder
+) -> list[SqlValue]:
     function = node.this
     while isinstance(function, exp.IgnoreNulls | exp.RespectNulls | exp.Filter):
         function = function.this
     words = [function.sql_name().upper()] if isinstance(function, exp.Func) else []
-    what = f"{shortened(function)} changes as rows arrive in its partition"
-    clause = Clause("window", what, builder.places.of(node, *words))
+    what = f"{truncated_sql(function)} changes as rows arrive in its partition"
+    clause = BlamedClause("window", what, builder.places.span_of(node, *words))
     chance: Chance = "arguments" if isinstance(function, PICKING) else ""
-    if isinstance(function, _NUMBERING) or _counts_rows(node):
+    if isinstance(function, _NUMBERING) or _has_row_based_frame(node):
         chance = "row"
     parts = function.iter_expressions() if chance else ()
     arguments = [part for part in parts if not isinstance(part, exp.Order)]
     order = clauses.get("order") or exp.Order(expressions=[])
-    return _over_all(
+    return _model_as_aggregate(
         frames, clause, builder, clauses.get("partition_by") or [],
         {sort_key.this.sql(): sort_key.this for sort_key in order.expressions},
         chance, arguments, isinstance(function, exp.RowNumber),
     )  # fmt: skip
 
 
-def _counts_rows(node: exp.Window) -> bool:
+def _has_row_based_frame(node: exp.Window) -> bool:
     """Return whether the frame of a window begins or ends at a number of rows."""
     spec = node.args.get("spec")
     if spec is None or spec.text("kind").upper() != "ROWS":

@@ -8,9 +8,16 @@ from dataclasses import dataclass, field, replace
 from sqlglot import exp
 
 from bloomish.ir import Span
+from bloomish.readers.sql.clause_positions import TokenizedSql
 from bloomish.readers.sql.model import OTHERS
-from bloomish.readers.sql.places import Clauses
-from bloomish.readers.sql.words import Words, after, items, named, position, without
+from bloomish.readers.sql.token_tree import (
+    Words,
+    keyword_index,
+    skip_phrases,
+    split_at_commas,
+    split_leading_name,
+    words_after,
+)
 
 _KEYS = ("PRIMARY KEY", "UNIQUE")
 _NO_COLUMNS = (
@@ -38,7 +45,7 @@ class SqlColumn:
 
 
 @dataclass(frozen=True)
-class Key:
+class UniqueKey:
     """Columns that identify a row, and the name of the constraint or index that says so."""
 
     columns: tuple[str, ...]
@@ -52,7 +59,7 @@ class Table:
 
     name: str
     columns: tuple[SqlColumn, ...]
-    keys: tuple[Key, ...] = ()
+    keys: tuple[UniqueKey, ...] = ()
     said: str = ""
     span: Span = field(default_factory=Span)
     continuous: bool = False
@@ -63,34 +70,40 @@ class Table:
         return next((key.columns for key in reversed(self.keys) if key.primary), ())
 
 
-def created(found: Words) -> tuple[str, Words] | None:
+def split_create_table(found: Words) -> tuple[str, Words] | None:
     """Split a CREATE TABLE with a column list into the table's name and the remaining words.
 
     Return None for any other statement, such as CREATE TABLE ... AS SELECT.
     """
-    rest = after(without(after(found, "CREATE") or (), *_MODIFIERS), "TABLE", "SOURCE", "STREAM")
-    name, rest = named(without(rest or (), *IF))
+    rest = words_after(
+        skip_phrases(words_after(found, "CREATE") or (), *_MODIFIERS), "TABLE", "SOURCE", "STREAM"
+    )
+    name, rest = split_leading_name(skip_phrases(rest or (), *IF))
     starts = ("AS WITH", "AS (", "AS VALUES", "AS FROM", "SELECT")
-    queries = (after(rest[place : place + 2], *starts) for place in range(len(rest)))
+    queries = (words_after(rest[place : place + 2], *starts) for place in range(len(rest)))
     closed = rest and rest[0].inside and rest[0].end > rest[0].inside[-1].end
     if not name or not closed or any(query is not None for query in queries):
         return None
     return name, rest
 
 
-def changed(found: Words) -> tuple[str, Words] | None:
+def split_alter_table(found: Words) -> tuple[str, Words] | None:
     """Split ALTER TABLE or CREATE UNIQUE INDEX into the table's name and the words after it.
 
     Return None for other statements.
     """
-    if (rest := after(found, "ALTER TABLE", "ALTER VIEW", "ALTER MATERIALIZED VIEW")) is not None:
-        return named(without(rest, *IF))
-    if after(found, "CREATE UNIQUE") is not None and (on := position(found, "ON")):
-        return named(without(found[on + 1 :], *IF))
+    if (
+        rest := words_after(found, "ALTER TABLE", "ALTER VIEW", "ALTER MATERIALIZED VIEW")
+    ) is not None:
+        return split_leading_name(skip_phrases(rest, *IF))
+    if words_after(found, "CREATE UNIQUE") is not None and (on := keyword_index(found, "ON")):
+        return split_leading_name(skip_phrases(found[on + 1 :], *IF))
     return None
 
 
-def extended(table: Table, tree: exp.Expr, found: Words, places: Clauses) -> Table:
+def with_added_definitions(
+    table: Table, tree: exp.Expr, found: Words, places: TokenizedSql
+) -> Table:
     """Return a table with the columns and keys that a statement adds to it."""
     outermost = (
         definition
@@ -100,16 +113,22 @@ def extended(table: Table, tree: exp.Expr, found: Words, places: Clauses) -> Tab
     typed = {definition.name.lower(): definition for definition in outermost}
     columns = {column.name: column for column in table.columns}
     keys = [*table.keys]
-    for item in _added(found):
-        if after(item, "LIKE", "INHERITS") is not None:
+    for item in _added_definitions(found):
+        if words_after(item, "LIKE", "INHERITS") is not None:
             columns[OTHERS] = SqlColumn(OTHERS)
         elif item[0].name and _is_column(item, typed):
             name = item[0].name
-            columns[name] = _column(name, typed.get(name), places)
-        keys += _keys(item)
-    if after(found, "CREATE UNIQUE") is not None and position(found, "WHERE") is None:
-        index, _ = named(without(found[(position(found, "INDEX") or 0) + 1 :], *IF))
-        keys.append(Key(_listed(found[position(found, "ON") :]), name=index.split(".")[-1]))
+            columns[name] = _parse_column(name, typed.get(name), places)
+        keys += _declared_keys(item)
+    if words_after(found, "CREATE UNIQUE") is not None and keyword_index(found, "WHERE") is None:
+        index, _ = split_leading_name(
+            skip_phrases(found[(keyword_index(found, "INDEX") or 0) + 1 :], *IF)
+        )
+        keys.append(
+            UniqueKey(
+                _names_in_brackets(found[keyword_index(found, "ON") :]), name=index.split(".")[-1]
+            )
+        )
     # If an expression is unique, then so are the columns that it is computed from.
     keys = [
         replace(
@@ -125,36 +144,43 @@ def extended(table: Table, tree: exp.Expr, found: Words, places: Clauses) -> Tab
     return replace(table, columns=tuple(checked))
 
 
-def _added(found: Words) -> Iterator[Words]:
+def _added_definitions(found: Words) -> Iterator[Words]:
     """Yield the columns and constraints that CREATE TABLE declares, or that ALTER TABLE adds."""
-    if (made := created(found)) is not None:
+    if (made := split_create_table(found)) is not None:
         _, rest = made
-        yield from items(rest[0].inside)
+        yield from split_at_commas(rest[0].inside)
         for place, word in enumerate(rest):
-            if word.key == "INHERITS" or after(rest[place:], "PRIMARY KEY (") is not None:
+            if word.key == "INHERITS" or words_after(rest[place:], "PRIMARY KEY (") is not None:
                 yield rest[place : place + 3]
-            elif (more := after(rest[place:], "PARTITIONED BY")) and more[0].inside:
+            elif (more := words_after(rest[place:], "PARTITIONED BY")) and more[0].inside:
                 yield from (
-                    item for item in items(more[0].inside) if item[1:] and not item[1].inside
+                    item
+                    for item in split_at_commas(more[0].inside)
+                    if item[1:] and not item[1].inside
                 )
-    elif after(found, "ALTER") is not None and (altered := changed(found)) is not None:
+    elif (
+        words_after(found, "ALTER") is not None
+        and (altered := split_alter_table(found)) is not None
+    ):
         adding = False
-        for action in items(altered[1]):
-            added = after(without(action, "WITH CHECK", "WITH NOCHECK"), "ADD")
+        for action in split_at_commas(altered[1]):
+            added = words_after(skip_phrases(action, "WITH CHECK", "WITH NOCHECK"), "ADD")
             others = ("DROP", "ALTER", "MODIFY", "CHANGE", "RENAME", "SET", "ALGORITHM", "LOCK")
-            adding = added is not None or (adding and after(action, *others) is None)
-            added = without(added or action, "COLUMN", "COLUMNS", *IF) if adding else ()
-            yield from items(added[0].inside if after(added, "(") is not None else added)
+            adding = added is not None or (adding and words_after(action, *others) is None)
+            added = skip_phrases(added or action, "COLUMN", "COLUMNS", *IF) if adding else ()
+            yield from split_at_commas(
+                added[0].inside if words_after(added, "(") is not None else added
+            )
 
 
 def _is_column(item: Words, typed: Mapping[str, exp.ColumnDef]) -> bool:
-    if after(item, "KEY", "INDEX") is not None:  # an index of MySQL, or a column of that name
+    if words_after(item, "KEY", "INDEX") is not None:  # an index of MySQL, or a column of that name
         brackets = next((word.inside for word in item[1:3] if word.inside), None)
         return not brackets or brackets[0].key.isdigit()
-    return item[0].name in typed or after(item, *_NO_COLUMNS) is None
+    return item[0].name in typed or words_after(item, *_NO_COLUMNS) is None
 
 
-def _column(name: str, item: exp.ColumnDef | None, places: Clauses) -> SqlColumn:
+def _parse_column(name: str, item: exp.ColumnDef | None, places: TokenizedSql) -> SqlColumn:
     """Return a column, with its type if sqlglot could parse its declaration."""
     if item is None:
         return SqlColumn(name, span=Span(places.filename, places.first_line))
@@ -167,22 +193,22 @@ def _column(name: str, item: exp.ColumnDef | None, places: Clauses) -> SqlColumn
         computed = generated
     default = item.find(exp.DefaultColumnConstraint)
     value = default.this if default is not None else None
-    return SqlColumn(name, item.args.get("kind"), nullable, places.of(item), computed, value)
+    return SqlColumn(name, item.args.get("kind"), nullable, places.span_of(item), computed, value)
 
 
-def _keys(item: Words) -> Iterator[Key]:
+def _declared_keys(item: Words) -> Iterator[UniqueKey]:
     """Yield the keys that a column or a constraint declares."""
-    alone = after(item, "CONSTRAINT", *_KEYS) is not None
-    for place in range(len(item) if position(item, "DISABLE") is None else 0):
-        if (rest := after(item[place:], *_KEYS)) is not None:
+    alone = words_after(item, "CONSTRAINT", *_KEYS) is not None
+    for place in range(len(item) if keyword_index(item, "DISABLE") is None else 0):
+        if (rest := words_after(item[place:], *_KEYS)) is not None:
             name = item[place - 1].name if place > 1 and item[place - 2].key == "CONSTRAINT" else ""
-            if index := after(rest, "KEY", "INDEX"):
+            if index := words_after(rest, "KEY", "INDEX"):
                 name = name or index[0].name
-            columns = _listed(rest) if alone else (item[0].name,)
-            yield Key(columns, item[place].key == "PRIMARY", name)
+            columns = _names_in_brackets(rest) if alone else (item[0].name,)
+            yield UniqueKey(columns, item[place].key == "PRIMARY", name)
 
 
-def _listed(found: Words) -> tuple[str, ...]:
+def _names_in_brackets(found: Words) -> tuple[str, ...]:
     """Return the names in the first pair of brackets, at any depth."""
     pending = next((word.inside[::-1] for word in found if word.inside), [])
     names = []

@@ -18,7 +18,7 @@ Args = tuple[ir.HeadArg, ...]
 Body = tuple[ir.Literal, ...]
 
 
-def tidy(args: Args, body: Body, lookups: Set[str]) -> tuple[Args, Body] | None:
+def simplify_rule(args: Args, body: Body, lookups: Set[str]) -> tuple[Args, Body] | None:
     """Return the same rule in a shorter form, or None if it never derives anything.
 
     `lookups` are collections that have a row for every row that reads them. So an atom on one can
@@ -30,7 +30,7 @@ def tidy(args: Args, body: Body, lookups: Set[str]) -> tuple[Args, Body] | None:
             literals += [ir.Condition(test, literal.span) for test in conjuncts(literal.test)]
         else:
             literals.append(literal)
-    if ir.Condition(ir.Const(False)) in literals or _needs_null(literals):
+    if ir.Condition(ir.Const(False)) in literals or _requires_null_equality(literals):
         return None
     same: dict[str, ir.Expr] = {}
 
@@ -52,10 +52,12 @@ def tidy(args: Args, body: Body, lookups: Set[str]) -> tuple[Args, Body] | None:
         kept.append(literal)
     kept = list(dict.fromkeys(transform.transform_literal(literal, renamed) for literal in kept))
     args = tuple(transform.transform_head_arg(arg, renamed) for arg in args)
-    return args, tuple(_blanked(args, _used(args, kept, lookups)))
+    return args, tuple(
+        _wildcard_singleton_variables(args, _drop_unused_lookups(args, kept, lookups))
+    )
 
 
-def _needs_null(body: list[ir.Literal]) -> bool:
+def _requires_null_equality(body: list[ir.Literal]) -> bool:
     """Return whether the body requires a value to be NULL and also equal to another value.
 
     In SQL, that is never true.
@@ -68,18 +70,18 @@ def _needs_null(body: list[ir.Literal]) -> bool:
     return any(pair & nothing for pair in equations if ir.Const(None) not in pair)
 
 
-def _used(args: Args, body: list[ir.Literal], lookups: Set[str]) -> list[ir.Literal]:
+def _drop_unused_lookups(args: Args, body: list[ir.Literal], lookups: Set[str]) -> list[ir.Literal]:
     """Leave out lookups whose value nothing uses."""
     for literal in reversed(body):
         if isinstance(literal, ir.Atom) and not literal.negated and literal.collection in lookups:
             rest = [other for other in body if other is not literal]
             value = variables_of(literal.args[-1])
             if not value & frozenset().union(*map(variables_of, (*args, *rest))):
-                return _used(args, rest, lookups)
+                return _drop_unused_lookups(args, rest, lookups)
     return body
 
 
-def _blanked(args: Args, body: list[ir.Literal]) -> list[ir.Literal]:
+def _wildcard_singleton_variables(args: Args, body: list[ir.Literal]) -> list[ir.Literal]:
     uses = Counter(
         part.name for node in (*args, *body) for part in walk(node) if isinstance(part, ir.Var)
     )

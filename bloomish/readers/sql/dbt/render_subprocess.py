@@ -16,8 +16,8 @@ from dataclasses import asdict
 from pathlib import PurePath
 
 from bloomish.ir.errors import BloomishError
-from bloomish.readers.sql.dbt.layout import Layouts, absolute
-from bloomish.readers.sql.dbt.model import Model, Storage
+from bloomish.readers.sql.dbt.model import DbtModel, Materialization
+from bloomish.readers.sql.dbt.project_layout import ProjectLayoutCache, absolute_path
 from bloomish.readers.sql.lexical import is_template
 from bloomish.readers.sql.limits import TEMPLATE_MEMORY, TEMPLATE_SECONDS
 
@@ -25,15 +25,15 @@ Texts = dict[str, str | None]
 """Texts by the names of their files. None stands for a file that is not read yet."""
 
 
-def rendered(texts: Iterable[tuple[str, str]], dialect: str = "") -> dict[str, Model]:
+def render_templates(texts: Iterable[tuple[str, str]], dialect: str = "") -> dict[str, DbtModel]:
     """Return the models of the texts that are templates, and the models that they read."""
-    pending = _templates(texts, dialect)
-    found: dict[str, Model] = {}
+    pending = _select_templates(texts, dialect)
+    found: dict[str, DbtModel] = {}
     while pending:
-        lines, status = _child(pending, found, dialect)
+        lines, status = _run_child(pending, found, dialect)
         for line in lines:
             data = json.loads(line)
-            model = Model(**{**data, "storage": Storage(**data["storage"])})
+            model = DbtModel(**{**data, "storage": Materialization(**data["storage"])})
             found[model.file] = model
             del pending[model.file]
             pending |= dict.fromkeys(model.needs)
@@ -43,26 +43,26 @@ def rendered(texts: Iterable[tuple[str, str]], dialect: str = "") -> dict[str, M
             what = f"this template takes longer than the limit of {TEMPLATE_SECONDS} seconds"
             if status != -signal.SIGPROF:
                 what = "this template exceeds the limits of memory or of nesting"
-            found[file] = Model(file, PurePath(file).stem.lower(), error=what)
+            found[file] = DbtModel(file, PurePath(file).stem.lower(), error=what)
             del pending[file]
     return found
 
 
-def _templates(texts: Iterable[tuple[str, str]], dialect: str) -> Texts:
-    layouts = Layouts()
+def _select_templates(texts: Iterable[tuple[str, str]], dialect: str) -> Texts:
+    layouts = ProjectLayoutCache()
     return {
         name: text
         for name, text in texts
-        if ((layout := layouts.of(name)) and layout.place(absolute(name)))
+        if ((layout := layouts.layout_for(name)) and layout.place(absolute_path(name)))
         or is_template(text, dialect)
     }
 
 
-def _child(pending: Texts, done: Mapping[str, Model], dialect: str) -> tuple[list[str], int]:
+def _run_child(pending: Texts, done: Mapping[str, DbtModel], dialect: str) -> tuple[list[str], int]:
     """Return a line of JSON for each model that a child finishes, and its exit status."""
     job = {"texts": pending, "done": [*done], "dialect": dialect, "seconds": TEMPLATE_SECONDS}
     # Nothing is imported from the working directory, which may hold the files under check.
-    root = absolute(__file__).parents[4]
+    root = absolute_path(__file__).parents[4]
     code = f"import sys; sys.path.append({str(root)!r}); from {__name__} import main; main()"
     child = subprocess.run(
         [sys.executable, "-P", "-c", code], input=json.dumps(job), capture_output=True, text=True
@@ -76,20 +76,20 @@ def main() -> None:
     """Render the texts on the standard input, and write their models to the standard output."""
     import resource
 
-    from bloomish.readers.sql.dbt.render import Projects
+    from bloomish.readers.sql.dbt.render import ProjectRenderer
 
     job = json.load(sys.stdin)
     with suppress(ValueError, OSError):  # the limit is lower already, or the system has none
         resource.setrlimit(resource.RLIMIT_AS, (TEMPLATE_MEMORY, TEMPLATE_MEMORY))
     signal.signal(signal.SIGPROF, signal.SIG_DFL)
-    projects = Projects(job["dialect"])
+    projects = ProjectRenderer(job["dialect"])
     queue = [*job["texts"].items()]
-    known = {str(absolute(file)) for file in (*job["texts"], *job["done"])}
+    known = {str(absolute_path(file)) for file in (*job["texts"], *job["done"])}
     for file, text in queue:
         signal.setitimer(signal.ITIMER_PROF, 12 * job["seconds"])
         projects.prepare(file)
         signal.setitimer(signal.ITIMER_PROF, job["seconds"])
-        model = projects.model(file, text)
+        model = projects.render_model(file, text)
         model.needs = [needed for needed in dict.fromkeys(model.needs) if needed not in known]
         known.update(model.needs)
         queue += [(needed, None) for needed in model.needs]

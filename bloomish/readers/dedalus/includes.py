@@ -13,14 +13,14 @@ from pathlib import Path
 
 from bloomish import ir
 from bloomish.readers.dedalus.parser import Include, parse
-from bloomish.readers.places import dedalus_refusal as refusal
-from bloomish.readers.text import BadText, read_text
+from bloomish.readers.source_positions import dedalus_refusal as refusal
+from bloomish.readers.text_decoding import BadText, read_text
 
 _LEVELS_UP = 3
 
 
 @dataclass(frozen=True, slots=True)
-class Warn:
+class SourceWarning:
     """A warning about something that is accepted but probably a mistake."""
 
     span: ir.Span
@@ -31,7 +31,7 @@ class Warn:
 
 
 @dataclass
-class Sources:
+class StatementCollector:
     """The rules and facts of some files, and of those that they include.
 
     A file that is included twice is read once, because clauses form a set.
@@ -40,10 +40,10 @@ class Sources:
     directory: Path
     rules: list[ir.Rule] = field(default_factory=list)
     facts: list[ir.Facts] = field(default_factory=list)
-    warnings: list[Warn] = field(default_factory=list)
+    warnings: list[SourceWarning] = field(default_factory=list)
     _seen: set[Path] = field(default_factory=set)
 
-    def file(self, path: Path, span: ir.Span) -> None:
+    def read_file(self, path: Path, span: ir.Span) -> None:
         """Read a file. An error points at `span`, the place that names the file."""
         if path.resolve() in self._seen:
             return
@@ -64,9 +64,9 @@ class Sources:
                 case ir.Facts():
                     self.facts.append(statement)
                 case Include(path, span):
-                    self.file(self._found(path, span), span)
+                    self.read_file(self._resolve_include(path, span), span)
 
-    def _found(self, path: str, span: ir.Span) -> Path:
+    def _resolve_include(self, path: str, span: ir.Span) -> Path:
         first = self.directory / path
         above = self.directory.resolve().parents
         for directory in (self.directory, Path(span.file).parent, *list(above)[:_LEVELS_UP]):
@@ -74,7 +74,7 @@ class Sources:
             if os.path.isfile(found):
                 if found != first:
                     what = f"{path} is not in {self.directory}, the directory of the first file"
-                    self.warnings.append(Warn(span, f"{what}; this reads {found}"))
+                    self.warnings.append(SourceWarning(span, f"{what}; this reads {found}"))
                 return found
         fix = "write the path relative to the directory of the first input file"
         raise refusal(span, f"there is no file {first}", fix)

@@ -13,7 +13,7 @@ from itertools import chain
 
 from bloomish.ir import Span
 from bloomish.ir.errors import ProgramError
-from bloomish.readers.places import pydatalog_refusal as refusal
+from bloomish.readers.source_positions import pydatalog_refusal as refusal
 
 DEPTH = 100
 """The deepest nesting of a statement, not counting `&`."""
@@ -40,7 +40,7 @@ _REFUSED: dict[type[ast.AST], tuple[str, str]] = {
 """What no clause can contain, and what to write instead."""
 
 
-class Text:
+class ParsedText:
     """A parsed text, whose statements may all be indented."""
 
     def __init__(self, text: str, filename: str) -> None:
@@ -58,14 +58,14 @@ class Text:
             span = self._span(line, line, getattr(error, "offset", None) or 1)
             raise refusal(span, f"this is not pyDatalog text: {what}") from error
         except (RecursionError, MemoryError) as error:
-            raise _too_deep(Span(filename)) from error
+            raise _too_deep_error(Span(filename)) from error
         if indented and isinstance(block := self.statements[0], ast.If):
             if block.orelse:
-                raise self.refused(block)
+                raise self.unsupported_syntax_error(block)
             self.statements[:1] = block.body
         for statement in self.statements:
-            if _depth(statement) > DEPTH:
-                raise _too_deep(self.span(statement))
+            if _nesting_depth(statement) > DEPTH:
+                raise _too_deep_error(self.span(statement))
 
     def span(self, node: ast.AST) -> Span:
         """Return the place of a node, with the text of its lines."""
@@ -77,7 +77,7 @@ class Text:
         shown = "\n".join(self.lines[first - 1 : last]).strip()
         return Span(self.filename, first - 1, column, shown)
 
-    def refused(self, node: ast.AST) -> ProgramError:
+    def unsupported_syntax_error(self, node: ast.AST) -> ProgramError:
         """Return the error for a piece of Python that no clause can contain."""
         part: ast.AST = getattr(node, "op", node)
         kind = type(part)
@@ -95,7 +95,7 @@ def conjuncts(node: ast.expr) -> list[ast.expr]:
     return [node, *reversed(found)]
 
 
-def _depth(statement: ast.AST) -> int:
+def _nesting_depth(statement: ast.AST) -> int:
     depth = 0
     level = [statement]
     while level:
@@ -105,6 +105,6 @@ def _depth(statement: ast.AST) -> int:
     return depth
 
 
-def _too_deep(span: Span) -> ProgramError:
+def _too_deep_error(span: Span) -> ProgramError:
     what = f"a statement exceeds the limit of {DEPTH} levels of operators and brackets"
     return refusal(span, what, "give a part of it a variable or a clause of its own")

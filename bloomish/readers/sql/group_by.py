@@ -14,18 +14,27 @@ from dataclasses import dataclass, replace
 from sqlglot import exp
 
 from bloomish import ir
-from bloomish.readers.sql.builder import Builder, Columns
-from bloomish.readers.sql.clauses import PICKING, Choice, Clause, determined, shortened
-from bloomish.readers.sql.conditions import holds
-from bloomish.readers.sql.model import NULL, Frame, Items, Value
-from bloomish.readers.sql.script import identifier
-from bloomish.readers.sql.streaming import bounds, closes
-from bloomish.readers.sql.values import (
+from bloomish.readers.sql.builder import Columns, RuleBuilder
+from bloomish.readers.sql.clause_effects import (
+    PICKING,
+    BlamedClause,
+    OrderedChoice,
+    determination_test,
+    truncated_sql,
+)
+from bloomish.readers.sql.conditions import frames_where
+from bloomish.readers.sql.expressions import (
     AGGREGATES,
-    aggregates,
-    field_of,
-    own_column,
-    value,
+    find_aggregates,
+    resolve_local_column,
+    struct_field,
+    translate_expression,
+)
+from bloomish.readers.sql.model import NULL, FromScope, Items, SqlValue
+from bloomish.readers.sql.script import normalized_identifier
+from bloomish.readers.sql.streaming_extensions import (
+    emits_on_window_close,
+    window_bound_expressions,
 )
 
 _EXACT: dict[type[exp.Expr], ir.AggregateName] = {
@@ -44,7 +53,7 @@ _PICKS = "list|array|concat|any|first|last|latest|earliest"
 
 
 @dataclass(frozen=True)
-class Asked:
+class AggregateCall:
     """An aggregate of a query, with the rows that it covers and their order."""
 
     node: exp.Expr
@@ -58,91 +67,100 @@ class Asked:
 
 def is_grouped(select: exp.Select) -> bool:
     """Return whether a SELECT aggregates its rows."""
-    return bool(select.args.get("group") or select.args.get("having") or _nodes(select))
+    return bool(select.args.get("group") or select.args.get("having") or _aggregate_nodes(select))
 
 
-def grouped(select: exp.Select, frames: Sequence[Frame], builder: Builder) -> list[Frame]:
+def translate_group_by(
+    select: exp.Select, frames: Sequence[FromScope], builder: RuleBuilder
+) -> list[FromScope]:
     """Return one frame for the groups of a SELECT, with the values of its aggregates."""
-    frame = builder.one_frame(frames, "rows")
-    groups = Groups(frame, _keys(select, frame, builder), builder)
-    asked = [_read(node, builder) for node in _nodes(select)]
-    asked += [] if builder.exact else _ungrouped(select, groups, builder)
-    clause = _changes(asked, closes(select), builder) if asked else None
-    if select.args.get("group") and not any(map(groups.covers, asked)):
-        asked.append(Asked(exp.Count(this=exp.Star()), "count"))  # it has a row for each group
+    frame = builder.merge_frames(frames, "rows")
+    groups = GroupedQuery(frame, _grouping_expressions(select, frame, builder), builder)
+    asked = [_parse_aggregate(node, builder) for node in _aggregate_nodes(select)]
+    asked += [] if builder.exact else _ungrouped_columns(select, groups, builder)
+    clause = (
+        _aggregate_blame_clause(asked, emits_on_window_close(select), builder) if asked else None
+    )
+    if select.args.get("group") and not any(map(groups.covers_all_rows, asked)):
+        asked.append(
+            AggregateCall(exp.Count(this=exp.Star()), "count")
+        )  # it has a row for each group
     whole = [
         asked_aggregate
         for asked_aggregate in asked
-        if select.args.get("group") and groups.covers(asked_aggregate)
+        if select.args.get("group") and groups.covers_all_rows(asked_aggregate)
     ]
     for asked_aggregate in sorted(asked, key=lambda asked_aggregate: asked_aggregate not in whole):
-        groups.add(asked_aggregate, clause, asked_aggregate in whole)
+        groups.add_aggregate(asked_aggregate, clause, asked_aggregate in whole)
     return [groups.frame]
 
 
-class Groups:
+class GroupedQuery:
     """The groups of a query, and the frame that reads them."""
 
-    def __init__(self, rows: Frame, keys: Sequence[exp.Expr], builder: Builder) -> None:
+    def __init__(self, rows: FromScope, keys: Sequence[exp.Expr], builder: RuleBuilder) -> None:
         self.builder = builder
         self.rows = rows
-        values = {key: value(key, rows, builder) for key in keys}
+        values = {key: translate_expression(key, rows, builder) for key in keys}
         self.shown = {
-            key_value.expr: replace(key_value, expr=builder.var(key.name or "key", key.sql()))
+            key_value.expr: replace(
+                key_value, expr=builder.fresh_variable(key.name or "key", key.sql())
+            )
             for key, key_value in values.items()
         }
         """Maps the value of each group key to the value that stands for it in the grouped frame."""
         slots = {slot: self.shown.get(cell.expr) for slot, cell in rows.columns.items()}
-        self.frame = rows.also(
+        self.frame = rows.with_literals(
             body=[],
             columns={slot: cell for slot, cell in slots.items() if cell is not None},
             ids=tuple(shown_value.expr for shown_value in self.shown.values()),
             known={
                 node: self.shown[key_value.expr]
                 for key, key_value in values.items()
-                for node in (key, *bounds(key))
+                for node in (key, *window_bound_expressions(key))
             },
             grouped=True,
         )
 
-    def covers(self, asked: Asked) -> bool:
+    def covers_all_rows(self, asked: AggregateCall) -> bool:
         """Return whether an aggregate ranges over all rows, so that each group has a value."""
-        kept = _within(asked, self.rows, self.builder)
+        kept = _aggregated_frames(asked, self.rows, self.builder)
         return [len(frame.body) for frame in kept] == [len(self.rows.body)]
 
-    def add(self, asked: Asked, clause: Clause | None, whole: bool) -> None:
+    def add_aggregate(self, asked: AggregateCall, clause: BlamedClause | None, whole: bool) -> None:
         """Add a collection that computes an aggregate for each group, and let the frame read it."""
         builder = self.builder
         shown = self.shown.values()
         rows = []
         ties = []
         type_: ir.PlainName = "Any"
-        for rest in _within(asked, self.rows, builder):
-            head, type_, tie = _aggregate(asked, [*self.shown], rest, builder)
+        for rest in _aggregated_frames(asked, self.rows, builder):
+            head, type_, tie = _translate_aggregate(asked, [*self.shown], rest, builder)
             rows.append((rest.body, [*self.shown, head]))
             ties += [tie] if tie else []
         columns: Columns = [
-            (builder.label(shown_value.expr), shown_value.column_type) for shown_value in shown
+            (builder.column_label(shown_value.expr), shown_value.column_type)
+            for shown_value in shown
         ]
-        name = builder.part(asked.how)
+        name = builder.helper_name(asked.how)
         typed = [*columns, (asked.how, type_)]
-        _, compared = builder.helper(name, rows, typed, self.frame.outer)
+        _, compared = builder.add_helper_collection(name, rows, typed, self.frame.outer)
         builder.keys[name] = [tuple(range(len(compared) + len(shown)))]
         if clause is not None:
             builder.clauses[name] = clause
-            builder.leave_to_chance(name, ties)
-        found = Value(builder.var(asked.how), type_)
+            builder.record_ties(name, ties)
+        found = SqlValue(builder.fresh_variable(asked.how), type_)
         atom = ir.Atom(name, (*compared, *self.frame.ids, found.expr))
         if builder.exact and not whole:
-            atom, found = self._completed(atom, asked, found, columns)
+            atom, found = self._with_empty_group_default(atom, asked, found, columns)
         if not whole:
             builder.lookups.add(atom.collection)
         self.frame.known[asked.node] = found
         self.frame.body.append(atom)
 
-    def _completed(
-        self, atom: ir.Atom, asked: Asked, found: Value, columns: Columns
-    ) -> tuple[ir.Atom, Value]:
+    def _with_empty_group_default(
+        self, atom: ir.Atom, asked: AggregateCall, found: SqlValue, columns: Columns
+    ) -> tuple[ir.Atom, SqlValue]:
         """Add SQL's result for the groups without rows: 0 for a count, and otherwise NULL."""
         builder = self.builder
         keys = self.frame.ids
@@ -153,24 +171,30 @@ class Groups:
             ([*self.frame.body, missing], [*keys, ir.Const(0) if counts else NULL]),
         ]
         typed = [*columns, (asked.how, "int" if counts else "Any")]
-        name, compared = builder.helper(builder.part(asked.how), rows, typed, self.frame.outer)
-        result = replace(found, expr=builder.var(asked.how), null=not counts)
+        name, compared = builder.add_helper_collection(
+            builder.helper_name(asked.how), rows, typed, self.frame.outer
+        )
+        result = replace(found, expr=builder.fresh_variable(asked.how), null=not counts)
         return ir.Atom(name, (*compared, *keys, result.expr)), result
 
 
-def _within(asked: Asked, frame: Frame, builder: Builder) -> list[Frame]:
+def _aggregated_frames(
+    asked: AggregateCall, frame: FromScope, builder: RuleBuilder
+) -> list[FromScope]:
     """Return the frames of the rows that count: FILTER holds, and the value is not NULL."""
-    frames = [frame.also()] if asked.test is None else holds(asked.test, frame, builder)
+    frames = (
+        [frame.with_literals()] if asked.test is None else frames_where(asked.test, frame, builder)
+    )
     argument = asked.argument if asked.how != "collect" else None
-    if argument is None or not value(argument, frame.also(), builder).null:
+    if argument is None or not translate_expression(argument, frame.with_literals(), builder).null:
         return frames
     null = exp.Is(this=argument, expression=exp.null())
-    return [kept for branch in frames for kept in holds(null, branch, builder, False)]
+    return [kept for branch in frames for kept in frames_where(null, branch, builder, False)]
 
 
-def _aggregate(
-    asked: Asked, keys: Sequence[ir.HeadArg], frame: Frame, builder: Builder
-) -> tuple[ir.Aggregate, ir.PlainName, Clause | None]:
+def _translate_aggregate(
+    asked: AggregateCall, keys: Sequence[ir.HeadArg], frame: FromScope, builder: RuleBuilder
+) -> tuple[ir.Aggregate, ir.PlainName, BlamedClause | None]:
     """Translate a SQL aggregate.
 
     Return the `ir.Aggregate`, its type, and a clause that describes its ties, or None if ties
@@ -178,44 +202,48 @@ def _aggregate(
     """
     if asked.argument is None or (asked.how == "count" and not asked.distinct):
         return ir.Aggregate("count"), "int", None
-    argument = value(asked.argument, frame, builder)
+    argument = translate_expression(asked.argument, frame, builder)
     tie = None
     types: dict[str, ir.PlainName] = {"count": "int", "avg": "float"}
     type_ = types.get(asked.how, "Any" if argument.null else argument.type)
-    given = [*keys, *(value(expr, frame, builder).expr for expr in asked.order)]
-    if asked.picks and not determined(given, frame.body, builder.keys)(argument.expr):
+    given = [*keys, *(translate_expression(expr, frame, builder).expr for expr in asked.order)]
+    if asked.picks and not determination_test(given, frame.body, builder.keys)(argument.expr):
         shown = ", ".join(expr.sql() for expr in asked.order)
-        choice = Choice(0, 0, False, shown, builder.places.of(asked.node))
-        tie = choice.tie(builder.missing(given, [argument.expr], tuple(frame.body)))
+        choice = OrderedChoice(0, 0, False, shown, builder.places.span_of(asked.node))
+        tie = choice.tie_clause(
+            builder.missing_tiebreak_columns(given, [argument.expr], tuple(frame.body))
+        )
     return ir.Aggregate(asked.how, argument.expr), type_, tie
 
 
-def _changes(asked: Sequence[Asked], final: bool, builder: Builder) -> Clause:
-    place = builder.places.of(asked[0].node)
+def _aggregate_blame_clause(
+    asked: Sequence[AggregateCall], final: bool, builder: RuleBuilder
+) -> BlamedClause:
+    place = builder.places.span_of(asked[0].node)
     if final:
         what = "rows that arrive after their window of time has closed are lost"
-        return Clause("late", what, place, "let the WATERMARK wait long enough for late rows")
-    shown = ", ".join(shortened(asked_aggregate.node) for asked_aggregate in asked[:3])
+        return BlamedClause("late", what, place, "let the WATERMARK wait long enough for late rows")
+    shown = ", ".join(truncated_sql(asked_aggregate.node) for asked_aggregate in asked[:3])
     verb = "changes" if len(asked) == 1 else "change"
-    return Clause("aggregate", f"{shown} {verb} as rows arrive", place)
+    return BlamedClause("aggregate", f"{shown} {verb} as rows arrive", place)
 
 
 # --------------------------------------------------------------- what a SELECT asks for
 
 
-def _nodes(select: exp.Select) -> list[exp.Expr]:
+def _aggregate_nodes(select: exp.Select) -> list[exp.Expr]:
     clauses = [
         *select.expressions,
         *(select.args.get(clause_name) for clause_name in ("having", "qualify", "order")),
     ]
     return [
         *dict.fromkeys(
-            expr for clause in clauses if clause is not None for expr in aggregates(clause)
+            expr for clause in clauses if clause is not None for expr in find_aggregates(clause)
         )
     ]
 
 
-def _read(node: exp.Expr, builder: Builder) -> Asked:
+def _parse_aggregate(node: exp.Expr, builder: RuleBuilder) -> AggregateCall:
     function = node
     test = None
     order: list[exp.Expr] = []
@@ -230,7 +258,7 @@ def _read(node: exp.Expr, builder: Builder) -> Asked:
     distinct = isinstance(argument, exp.Distinct)
     several = distinct and (len(argument.expressions) > 1 or how in ("sum", "avg"))
     if how is None or function.expressions or several:
-        builder.judged_only(node, "the aggregate {}")
+        builder.reject_if_exact(node, "the aggregate {}")
         how = how or _ALIKE.get(type(function), "collect")
     argument = argument.expressions[0] if distinct else argument
     if isinstance(argument, exp.Limit):  # ARRAY_AGG(x ORDER BY y LIMIT n)
@@ -240,31 +268,33 @@ def _read(node: exp.Expr, builder: Builder) -> Asked:
         argument = argument.this
     if isinstance(function, exp.ArgMax | exp.ArgMin):
         order = function.expression.unnest().expressions or [function.expression]
-    counts = how == "sum" and not builder.exact and _counts(argument)
+    counts = how == "sum" and not builder.exact and _is_non_negative_summand(argument)
     if counts or not isinstance(argument, exp.Expr) or isinstance(argument, exp.Star):
         how = "count" if counts else how
         argument = None
     picks = isinstance(function, PICKING) and not isinstance(node.parent, _ORDERLESS)
     by = tuple(expr.this if isinstance(expr, exp.Ordered) else expr for expr in order)
-    return Asked(node, how, argument, distinct, test, by, picks)
+    return AggregateCall(node, how, argument, distinct, test, by, picks)
 
 
-def _counts(node: exp.Expr | None) -> bool:
+def _is_non_negative_summand(node: exp.Expr | None) -> bool:
     """Return whether a sum of `node` can only rise, like SUM(CASE WHEN ok THEN 1 ELSE 0 END)."""
     if isinstance(node, exp.Case | exp.If):
         last = node.args.get("default") or node.args.get("false") or exp.Literal.number(0)
         results = [case.args["true"] for case in (node.args.get("ifs") or [node])]
-        return all(map(_counts, [*results, last]))
+        return all(map(_is_non_negative_summand, [*results, last]))
     return isinstance(node, exp.Literal) and not node.is_string
 
 
-def _keys(select: exp.Select, frame: Frame, builder: Builder) -> list[exp.Expr]:
+def _grouping_expressions(
+    select: exp.Select, frame: FromScope, builder: RuleBuilder
+) -> list[exp.Expr]:
     """Return the expressions of GROUP BY. Numbers and names of the SELECT list mean its items."""
     group = select.args.get("group")
     if group is None:
         return []
     if group.args.get("all"):
-        return [expr for _, expr in frame.items if not aggregates(expr)]
+        return [expr for _, expr in frame.items if not find_aggregates(expr)]
     sets = (
         grouping
         for name in ("grouping_sets", "cube", "rollup")
@@ -275,15 +305,17 @@ def _keys(select: exp.Select, frame: Frame, builder: Builder) -> list[exp.Expr]:
     while parts:
         part = parts.pop(0).unnest()
         if isinstance(part, exp.Rollup | exp.Cube | exp.GroupingSets):
-            builder.judged_only(group, part.key.upper(), "GROUP BY", "GROUP")
+            builder.reject_if_exact(group, part.key.upper(), "GROUP BY", "GROUP")
         if isinstance(part, exp.Rollup | exp.Cube | exp.GroupingSets | exp.Tuple):
             parts = [*part.expressions, *parts]
         else:
-            keys[meant(part, frame.items, frame)] = None
+            keys[resolve_select_reference(part, frame.items, frame)] = None
     return [*keys]
 
 
-def meant(node: exp.Expr, items: Items, frame: Frame | None = None) -> exp.Expr:
+def resolve_select_reference(
+    node: exp.Expr, items: Items, frame: FromScope | None = None
+) -> exp.Expr:
     """Return the item of the SELECT list that a number or name stands for, or the node itself.
 
     If the `frame` has a column with that name, the column takes precedence.
@@ -291,12 +323,18 @@ def meant(node: exp.Expr, items: Items, frame: Frame | None = None) -> exp.Expr:
     if isinstance(node, exp.Literal) and node.name.isdigit() and 0 < int(node.name) <= len(items):
         return items[int(node.name) - 1][1]
     columns = {name for _, name in frame.columns} if frame is not None else set()
-    if isinstance(node, exp.Column) and not node.table and identifier(node.this) not in columns:
-        return dict(items).get(identifier(node.this), node)
+    if (
+        isinstance(node, exp.Column)
+        and not node.table
+        and normalized_identifier(node.this) not in columns
+    ):
+        return dict(items).get(normalized_identifier(node.this), node)
     return node
 
 
-def _ungrouped(select: exp.Select, groups: Groups, builder: Builder) -> list[Asked]:
+def _ungrouped_columns(
+    select: exp.Select, groups: GroupedQuery, builder: RuleBuilder
+) -> list[AggregateCall]:
     """Return the columns outside of GROUP BY, and the calls of unknown functions on them.
 
     Some dialects allow an ungrouped column, and take any value of the group. If an unknown function
@@ -304,7 +342,7 @@ def _ungrouped(select: exp.Select, groups: Groups, builder: Builder) -> list[Ask
     """
     rows = groups.rows
     known = groups.frame.known
-    found: dict[exp.Expr, Asked] = {}
+    found: dict[exp.Expr, AggregateCall] = {}
 
     def stops(node: exp.Expr) -> bool:
         return isinstance(node, (*AGGREGATES, exp.Query)) or node in known
@@ -316,12 +354,12 @@ def _ungrouped(select: exp.Select, groups: Groups, builder: Builder) -> list[Ask
         for node in clause.dfs(prune=stops):
             if not isinstance(node, exp.Column) or stops(node) or node.output_name.lower() in named:
                 continue
-            own = own_column(node, rows, builder) or field_of(node, rows, builder)
+            own = resolve_local_column(node, rows, builder) or struct_field(node, rows, builder)
             if own is not None and own.expr not in groups.shown:
                 function = node.find_ancestor(exp.Anonymous, exp.Query)
                 if isinstance(function, exp.Anonymous):
                     picks = re.search(_PICKS, function.name, re.I) is not None
-                    found[function] = Asked(function, "collect", node, picks=picks)
+                    found[function] = AggregateCall(function, "collect", node, picks=picks)
                 else:
-                    found[node] = Asked(node, "collect", node, picks=True)
+                    found[node] = AggregateCall(node, "collect", node, picks=True)
     return [*found.values()]

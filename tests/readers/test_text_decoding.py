@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from bloomish.ir import limits
-from bloomish.readers.text import BadText, lines, read_standard_input, read_text
+from bloomish.readers.text_decoding import BadText, read_standard_input, read_text, stream_lines
 
 TEXT = "größe,preis\n„Gruß“,3 €\n"
 ENCODINGS = ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32", "cp1252"]
@@ -22,7 +22,7 @@ class Trickle(io.BytesIO):
 
 
 def decoded(data, stream=io.BytesIO):
-    return "".join(lines(stream(data), "file"))
+    return "".join(stream_lines(stream(data), "file"))
 
 
 @pytest.mark.parametrize("stream", [io.BytesIO, Trickle])
@@ -70,7 +70,7 @@ def test_other_bytes_are_refused_with_a_fix(data, said):
 def test_a_line_that_is_reported_keeps_its_place():
     faults = []
     data = "é\n".encode() + b"\xff\nb\n"
-    assert list(lines(io.BytesIO(data), "file", faults.append)) == ["é\n", "\n", "b\n"]
+    assert list(stream_lines(io.BytesIO(data), "file", faults.append)) == ["é\n", "\n", "b\n"]
     assert [str(one)[:7] for one in faults] == ["file:2:"]
 
 

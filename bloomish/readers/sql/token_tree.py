@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
-from bloomish.readers.sql.lexical import not_code
+from bloomish.readers.sql.lexical import non_code_pattern
 
 
 @dataclass(frozen=True)
@@ -30,10 +30,10 @@ class Word:
 Words = Sequence[Word]
 
 
-def words(text: str, dialect: str) -> list[Word]:
+def parse_words(text: str, dialect: str) -> list[Word]:
     """Return the words of a statement, without its comments."""
     levels: list[list[Word]] = [[]]
-    pattern = rf"{not_code(dialect)}|(?P<boxed>(?<![\w\]])\[[^\W\d][^\]\n]*+\])|[\w$#@]+|\S"
+    pattern = rf"{non_code_pattern(dialect)}|(?P<boxed>(?<![\w\]])\[[^\W\d][^\]\n]*+\])|[\w$#@]+|\S"
     for found in re.finditer(pattern, text):
         if found["name"] or found["boxed"]:
             levels[-1].append(Word("", found[0][1:-1].lower(), *found.span()))
@@ -50,7 +50,7 @@ def words(text: str, dialect: str) -> list[Word]:
     return levels[0]
 
 
-def after(found: Words, *phrases: str) -> Words | None:
+def words_after(found: Words, *phrases: str) -> Words | None:
     """If `found` begins with one of the `phrases`, return the words after it; otherwise None."""
     for phrase in map(str.split, phrases):
         if [word.key for word in found[: len(phrase)]] == phrase:
@@ -58,14 +58,14 @@ def after(found: Words, *phrases: str) -> Words | None:
     return None
 
 
-def without(found: Words, *phrases: str) -> Words:
+def skip_phrases(found: Words, *phrases: str) -> Words:
     """Return `found` without any leading `phrases`."""
-    while (rest := after(found, *phrases)) is not None:
+    while (rest := words_after(found, *phrases)) is not None:
         found = rest
     return found
 
 
-def named(found: Words) -> tuple[str, Words]:
+def split_leading_name(found: Words) -> tuple[str, Words]:
     """Return the name that some words begin with, which may have dots, and the words after it."""
     size = 1
     while found[size + 1 : size + 2] and found[size].key in (".", "-"):
@@ -73,7 +73,7 @@ def named(found: Words) -> tuple[str, Words]:
     return "".join(word.name or word.key for word in found[:size]), found[size:]
 
 
-def items(found: Words) -> Iterator[Words]:
+def split_at_commas(found: Words) -> Iterator[Words]:
     """Yield the words between commas."""
     start = 0
     for place, word in enumerate((*found, None)):
@@ -82,6 +82,6 @@ def items(found: Words) -> Iterator[Words]:
             start = place + 1
 
 
-def position(found: Words, *keys: str) -> int | None:
+def keyword_index(found: Words, *keys: str) -> int | None:
     """Return the index of the first word that is one of some keywords, or None."""
     return next((place for place, word in enumerate(found) if word.key in keys), None)

@@ -26,13 +26,13 @@ def sql(text: Any, outputs: str | Iterable[str] = (), dialect: str = "") -> None
     here = scope.require_scope("`sql`")
     if not isinstance(text, str):
         fail("TYP14", "`sql` takes a text", 'write `sql("CREATE VIEW ...")`')
-    from bloomish.readers.sql.reader import embedded
+    from bloomish.readers.sql.reader import translate_embedded_views
     from bloomish.readers.sql.scalar import sql_value
 
-    known = _known(here)
+    known = _readable_collections(here)
     wanted = frozenset(outputs.replace(",", " ").split() if isinstance(outputs, str) else outputs)
     declared = {name: found._data for name, found in known.items()}
-    added, views = embedded(text, declared, {*known, *here}, wanted, dialect, span)
+    added, views = translate_embedded_views(text, declared, {*known, *here}, wanted, dialect, span)
     by_name = {found.name: found for found in known.values()}
     for data in added.collections:
         by_name[data.name] = Collection(data, root=here)
@@ -51,7 +51,7 @@ def sql(text: Any, outputs: str | Iterable[str] = (), dialect: str = "") -> None
         here.statements.facts.append(given)
 
 
-def _known(here: scope.Scope) -> dict[str, Collection]:
+def _readable_collections(here: scope.Scope) -> dict[str, Collection]:
     """Return the collections that a view may read, by their SQL names."""
     by_name: dict[str, Collection] = {}
     for base in here.bases:

@@ -24,7 +24,7 @@ _SAME = {
     r"\bSESSION(?=\s*\()": "HOP",  # sqlglot knows no such function
     r"^\s*BEGIN\s+STATEMENT\s+SET\b": "BEGIN",
     r"^\s*EXECUTE\s+STATEMENT\s+SET\s+BEGIN\b": "",
-    r"\bEMIT\s+(ON\s+WINDOW\s+CLOSE|FINAL)\b": "FOR UPDATE",  # see `closes`
+    r"\bEMIT\s+(ON\s+WINDOW\s+CLOSE|FINAL)\b": "FOR UPDATE",  # see `emits_on_window_close`
 }
 """Patterns of dialect syntax, each with a replacement that sqlglot can read."""
 _NEEDLESS = (
@@ -48,14 +48,14 @@ WINDOWS = ("tumble", "hop", "cumulate", "session")
 _BOUNDS = ("start", "end", "rowtime", "proctime")
 
 
-def plain(text: str) -> str:
+def strip_extensions(text: str) -> str:
     """Return a statement without these additions. Everything else keeps its place."""
     for pattern, word in (*_SAME.items(), *((option, "") for option in _NEEDLESS)):
-        text = re.sub(pattern, partial(_over, word), text, flags=re.I | re.S)
+        text = re.sub(pattern, partial(_pad_to_match, word), text, flags=re.I | re.S)
     return _COLUMNS.sub(_without_types, text)
 
 
-def _over(word: str, found: re.Match[str]) -> str:
+def _pad_to_match(word: str, found: re.Match[str]) -> str:
     """Return `word`, padded with blanks to the length of the match that it replaces."""
     return word + re.sub(r"\S", " ", found[0][len(word) :])
 
@@ -71,11 +71,11 @@ def is_continuous(text: str) -> bool:
     return re.search(connects, text, re.I | re.S) is not None
 
 
-def closes(select: exp.Select) -> bool:
+def emits_on_window_close(select: exp.Select) -> bool:
     """Return whether groups only appear when their window of time has closed.
 
-    EMIT ON WINDOW CLOSE says so. `plain` rewrites it as FOR UPDATE, which no other query with
-    groups has. Flink always waits like this for the windows of GROUP BY TUMBLE(...) and FROM
+    EMIT ON WINDOW CLOSE says so. `strip_extensions` rewrites it as FOR UPDATE, which no other query
+    with groups has. Flink always waits like this for the windows of GROUP BY TUMBLE(...) and FROM
     TABLE(TUMBLE(...)).
     """
     group = select.args.get("group")
@@ -91,7 +91,7 @@ def closes(select: exp.Select) -> bool:
     )
 
 
-def bounds(key: exp.Expr) -> list[exp.Expr]:
+def window_bound_expressions(key: exp.Expr) -> list[exp.Expr]:
     """Return the expressions, such as TUMBLE_START(...), that GROUP BY TUMBLE(...) determines."""
     if not isinstance(key, exp.Anonymous) or key.name.lower() not in WINDOWS:
         return []

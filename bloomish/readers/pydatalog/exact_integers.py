@@ -14,17 +14,17 @@ from bloomish import ir
 from bloomish.checks.type_relations import ANY, FLOAT, INT
 from bloomish.ir import transform
 from bloomish.ir.walk import variables_of, walk
-from bloomish.readers.columns import Place, Types, with_columns
+from bloomish.readers.column_inference import Place, Types, infer_columns
 from bloomish.readers.pydatalog.functions import whole
 
 _SMALL = 2**26
 """The product of two integers below this bound is still exact as a float."""
 
 
-def typed(program: ir.Program) -> ir.Program:
+def with_column_types(program: ir.Program) -> ir.Program:
     """Return the program with names and types for its columns."""
-    found, types = _with_columns(program, {})
-    if not _mixed(types) or not _needs_integers(program):
+    found, types = _infer_types(program, {})
+    if not _mixes_int_and_float(types) or not _needs_integers(program):
         return found
     facts = (
         replace(table_facts, rows=tuple(map(whole.__wrapped__, table_facts.rows)))
@@ -33,8 +33,13 @@ def typed(program: ir.Program) -> ir.Program:
     rules = tuple(
         replace(
             rule,
-            args=tuple(transform.transform_head_arg(arg, _made_whole) for arg in rule.args),
-            body=tuple(transform.transform_literal(literal, _made_whole) for literal in rule.body),
+            args=tuple(
+                transform.transform_head_arg(arg, _with_integer_normalization) for arg in rule.args
+            ),
+            body=tuple(
+                transform.transform_literal(literal, _with_integer_normalization)
+                for literal in rule.body
+            ),
         )
         for rule in program.rules
     )
@@ -48,12 +53,12 @@ def typed(program: ir.Program) -> ir.Program:
     floats: dict[Place, ir.Type] = {
         place: ANY for place, evidence in types.items() if FLOAT in evidence
     }
-    return _with_columns(program, floats)[0]
+    return _infer_types(program, floats)[0]
 
 
-def _with_columns(program: ir.Program, given: dict[Place, ir.Type]) -> tuple[ir.Program, Types]:
+def _infer_types(program: ir.Program, given: dict[Place, ir.Type]) -> tuple[ir.Program, Types]:
     """Infer the types. A head column that is computed from an untyped variable becomes `Any`."""
-    found, types = with_columns(program, given)
+    found, types = infer_columns(program, given)
     unknown: dict[Place, ir.Type] = {
         (rule.head, column): ANY
         for number, rule in enumerate(program.rules)
@@ -61,10 +66,10 @@ def _with_columns(program: ir.Program, given: dict[Place, ir.Type]) -> tuple[ir.
         if types.get((rule.head, column)) and not isinstance(arg, ir.Var | ir.Aggregate)
         if not all(types.get((number, name)) for name in variables_of(arg))
     }
-    return with_columns(program, given | unknown) if unknown else (found, types)
+    return infer_columns(program, given | unknown) if unknown else (found, types)
 
 
-def _mixed(types: Types) -> bool:
+def _mixes_int_and_float(types: Types) -> bool:
     return any({INT, FLOAT} <= evidence for evidence in types.values())
 
 
@@ -95,7 +100,7 @@ def _is_large(value: Any) -> bool:
     return isinstance(value, int) and abs(value) > _SMALL
 
 
-def _made_whole(expr: ir.Expr) -> ir.Expr | None:
+def _with_integer_normalization(expr: ir.Expr) -> ir.Expr | None:
     match expr:
         case ir.Const(value):
             return ir.Const(whole.__wrapped__(value))

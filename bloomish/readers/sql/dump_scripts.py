@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from bloomish.readers.sql.lexical import blank, not_code
+from bloomish.readers.sql.lexical import blank_out, non_code_pattern
 
 _SIGNS = {
     "mysql": r"^-- (?:MySQL|MariaDB) dump|^/\*M?!\d{5}|^DELIMITER\s"
@@ -66,7 +66,7 @@ _ROWS = re.compile(
 _DEFINES = re.compile(r"\bCREATE\s+(?:\w+\s+){0,4}VIEW\b", re.I)
 
 
-def guessed(text: str) -> str:
+def guess_dialect(text: str) -> str:
     """Return the dialect of a dump, or "" if nothing shows it."""
     return next((name for name, sign in _SIGNS.items() if re.search(sign, text, _FLAGS)), "")
 
@@ -74,20 +74,22 @@ def guessed(text: str) -> str:
 def statements_only(text: str, dialect: str, with_rows: bool) -> str:
     """Return a script with only its statements. Unless `with_rows`, leave out its data too."""
     text = _UNDO.sub("", text)
-    text = _RETURN.sub(lambda found: f"CREATE OR REPLACE VIEW {found[2]} AS{blank(found[1])}", text)
+    text = _RETURN.sub(
+        lambda found: f"CREATE OR REPLACE VIEW {found[2]} AS{blank_out(found[1])}", text
+    )
     if dialect == "mysql":
-        text = re.sub(f"{_VERSIONED}|{not_code(dialect)}", _unwrapped, text)
-    return _Splitter(text, dialect, with_rows).run()
+        text = re.sub(f"{_VERSIONED}|{non_code_pattern(dialect)}", _mysql_comment_code, text)
+    return _StatementSplitter(text, dialect, with_rows).run()
 
 
-def _unwrapped(found: re.Match[str]) -> str:
+def _mysql_comment_code(found: re.Match[str]) -> str:
     """Return the code in `/*!50001 ... */`, which MySQL executes."""
     if found["code"] is None or found["code"].startswith("\\"):
         return found[0]
     return " " * (found.start("code") - found.start()) + found["code"] + "  "
 
 
-class _Splitter:
+class _StatementSplitter:
     """Goes through a script, one statement at a time."""
 
     def __init__(self, text: str, dialect: str, with_rows: bool) -> None:
@@ -107,46 +109,54 @@ class _Splitter:
         while True:
             space = _SPACE.match(text, self.at)
             assert space is not None
-            self._put(space[0], space.end())
+            self._emit(space[0], space.end())
             if self.at >= len(text):
                 return "".join(self.parts)
             if found := _INCLUDE.match(text, self.at):  # it stays, to be reported as not analysed
-                self._put("INCLUDE " + re.sub(r"[^\w. ]", " ", found[0]) + ";", found.end())
+                self._emit("INCLUDE " + re.sub(r"[^\w. ]", " ", found[0]) + ";", found.end())
             elif found := _COMMAND.match(text, self.at):
                 self.delimiter = found["delimiter"] or self.delimiter
-                self._put("", found.end())
+                self._emit("", found.end())
             else:
-                self._statement()
+                self._consume_statement()
 
-    def _put(self, text: str, end: int) -> None:
+    def _emit(self, text: str, end: int) -> None:
         self.parts.append(text)
         self.at = end
 
-    def _statement(self) -> None:
+    def _consume_statement(self) -> None:
         text = self.text
         start = self.at
         routine = _ROUTINE.match(text, start)
         block = self.slashes and _BLOCK.match(text, start)
         if self.batches and (control := _CONTROL.match(text, start)):
-            end = self._end(control.end(), False, _ANY_NEXT)[0]  # each branch counts as taken
-            self._put(blank(text[start:end]), end)
+            end = self._find_statement_end(control.end(), False, _ANY_NEXT)[
+                0
+            ]  # each branch counts as taken
+            self._emit(blank_out(text[start:end]), end)
             return
         inserts = "" if _WITH_INSERT.match(text, start) else r"|INSERT\b"
-        end, following = self._end(start, bool(routine or block), rf"^[ \t]*(?:{_NEXT}{inserts})")
+        end, following = self._find_statement_end(
+            start, bool(routine or block), rf"^[ \t]*(?:{_NEXT}{inserts})"
+        )
         body = text[start:end]
         # The statement is blanked, but a remark before it still needs a statement to belong to.
         if routine or block or self._is_data(body):
-            hides = _DEFINES.search(body if block else re.sub(not_code(self.dialect), "", body))
+            hides = _DEFINES.search(
+                body if block else re.sub(non_code_pattern(self.dialect), "", body)
+            )
             body = ("BLOCK WITH_VIEWS" if hides else "COMMIT") + "\n" * body.count("\n")
         elif executed := _EXECUTED.match(body):
             code = statements_only(executed["code"].replace("''", "'"), self.dialect, True)
             body = (
-                blank(body[: executed.start("code")]) + code + blank(body[executed.end("code") :])
+                blank_out(body[: executed.start("code")])
+                + code
+                + blank_out(body[executed.end("code") :])
             )
         closed = ";" if end < len(text) else ""
-        self._put(body + closed + blank(text[end:following])[1:], following)
+        self._emit(body + closed + blank_out(text[end:following])[1:], following)
         if _STDIN.match(body) and (data := _DATA_END.search(text, following)):
-            self._put("\n" * text.count("\n", following, data.end()), data.end())
+            self._emit("\n" * text.count("\n", following, data.end()), data.end())
 
     def _is_data(self, body: str) -> bool:
         """Return whether a statement is bulk data, which no check needs.
@@ -158,15 +168,17 @@ class _Splitter:
         if len(body) < 2000 and head[0] not in self.filled:
             self.filled.add(head[0])
             return False
-        return not re.search(r"\b(SELECT|ON)\b", re.sub(not_code(self.dialect), "", body), re.I)
+        return not re.search(
+            r"\b(SELECT|ON)\b", re.sub(non_code_pattern(self.dialect), "", body), re.I
+        )
 
-    def _end(self, start: int, routine: bool, following: str) -> tuple[int, int]:
+    def _find_statement_end(self, start: int, routine: bool, following: str) -> tuple[int, int]:
         """Return where a statement ends, and where the text after its delimiter begins."""
         own = self.delimiter != ";"
         whole = routine and (self.batches or self.slashes)
         ends = [] if whole else [re.escape(self.delimiter)]
         ends += [_GO] * self.batches + [_SLASH] * self.slashes
-        parts = [f"(?P<end>{'|'.join(ends)})", not_code(self.dialect)]
+        parts = [f"(?P<end>{'|'.join(ends)})", non_code_pattern(self.dialect)]
         if self.batches and not routine:
             parts += [f"(?P<next>{following})", r"(?P<open>\()", r"(?P<close>\))"]
         elif routine and not whole and not own:

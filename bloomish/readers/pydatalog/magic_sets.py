@@ -16,8 +16,8 @@ from bloomish import ir
 from bloomish.checks.range_restriction import is_safe
 from bloomish.ir.variable_binding import UnboundVariables, evaluation_order
 from bloomish.ir.walk import variables_of
-from bloomish.readers.pydatalog.literals import ORIGIN, is_function, is_query, unpacked
-from bloomish.readers.pydatalog.overriding import cycles_of, overriding
+from bloomish.readers.pydatalog.clause_overriding import override_guards, recursive_components
+from bloomish.readers.pydatalog.literals import ORIGIN, is_function, is_query, pattern_conditions
 
 Needed = Mapping[str, tuple[int, ...]]
 """Maps each relation to the columns whose values its callers must give."""
@@ -30,59 +30,65 @@ def with_demand(
 
     Also add the guards by which a later clause of a function overrides an earlier one.
     """
-    later = overriding(rules)
+    later = override_guards(rules)
     stated = {fact.collection for fact in facts}
     guards = defaultdict(list, later.guards)
     for place, rule in enumerate(rules):
         if is_function(rule.head) and rule.head in stated:  # a fact overrides all clauses
-            keys = _at(range(len(rule.args) - 1), rule.args)
-            guards[place].insert(0, ir.Atom(given(rule.head), (*keys, ir.Wild()), negated=True))
+            keys = _arguments_at(range(len(rule.args) - 1), rule.args)
+            guards[place].insert(
+                0, ir.Atom(facts_table_name(rule.head), (*keys, ir.Wild()), negated=True)
+            )
     rules = [*rules, *later.helpers]
-    needed = _needed(
+    needed = _required_input_columns(
         [replace(rule, body=(*rule.body, *guards[index])) for index, rule in enumerate(rules)]
     )
     found = []
     calls = list(facts)
-    cycles = cycles_of(rules)
+    cycles = recursive_components(rules)
     outer = []
     for place, rule in enumerate(rules):
         body = (*rule.body, *guards[place])
         if rule.head in needed:  # the guards come first, because they end a recursion
-            first = _called(rule.head, _at(needed[rule.head], rule.args), rule.span)
+            first = _demand_literals(
+                rule.head, _arguments_at(needed[rule.head], rule.args), rule.span
+            )
             body = (*first, *guards[place], *rule.body)
         found.append(replace(rule, body=body))
         for number, literal in enumerate(body):
             if isinstance(literal, ir.Atom) and literal.collection in needed:
-                name = _needs(literal.collection)
-                keys = _at(needed[literal.collection], literal.args)
+                name = _demand_relation_name(literal.collection)
+                keys = _arguments_at(needed[literal.collection], literal.args)
                 if all(isinstance(key, ir.Const) for key in keys):
                     row = tuple(key.value for key in keys if isinstance(key, ir.Const))
                     calls.append(ir.Facts(name, (row,), span=rule.span))
                 else:
                     outer += [len(found)] * (literal.collection not in cycles[rule.head])
-                    before = _runnable(body[:number])
+                    before = _runnable_literals(body[:number])
                     found.append(ir.Rule("", name, keys, "<=", before, ORIGIN, rule.span))
-    _loosen(found, outer)
+    _break_negation_cycles(found, outer)
     for function, alarm in later.alarms:
         if function.collection in needed:
-            first = _called(function.collection, function.args[:-1], alarm.span)
+            first = _demand_literals(function.collection, function.args[:-1], alarm.span)
             alarm = replace(alarm, body=(*first, *alarm.body))
         found.append(alarm)
     return found, calls
 
 
-def _called(relation: str, args: Sequence[ir.Expr], span: ir.Span) -> list[ir.Literal]:
+def _demand_literals(relation: str, args: Sequence[ir.Expr], span: ir.Span) -> list[ir.Literal]:
     """Return literals that bind `args` to the values for which `relation` is called."""
     given = [
         ir.Var(f"given_{position}") if isinstance(arg, ir.TupleExpr) else arg
         for position, arg in enumerate(args)
     ]
     patterns = ((arg, whole) for arg, whole in zip(args, given, strict=True) if arg is not whole)
-    tests = (condition for arg, whole in patterns for condition in unpacked(arg, whole, span))
-    return [ir.Atom(_needs(relation), tuple(given)), *tests]
+    tests = (
+        condition for arg, whole in patterns for condition in pattern_conditions(arg, whole, span)
+    )
+    return [ir.Atom(_demand_relation_name(relation), tuple(given)), *tests]
 
 
-def _runnable(body: Sequence[ir.Literal]) -> tuple[ir.Literal, ...]:
+def _runnable_literals(body: Sequence[ir.Literal]) -> tuple[ir.Literal, ...]:
     """Return the literals whose variables can be bound.
 
     A pattern that only a later call would fill is left out.
@@ -94,7 +100,7 @@ def _runnable(body: Sequence[ir.Literal]) -> tuple[ir.Literal, ...]:
     return tuple(body)
 
 
-def _loosen(rules: list[ir.Rule], calls: Iterable[int]) -> None:
+def _break_negation_cycles(rules: list[ir.Rule], calls: Iterable[int]) -> None:
     """Break each cycle through a negation by dropping atoms from the rules at the indices `calls`.
 
     Those rules then ask for more values than are needed. `calls` has no recursive calls.
@@ -102,7 +108,7 @@ def _loosen(rules: list[ir.Rule], calls: Iterable[int]) -> None:
     Such cycles arise because all calls of a relation share its rows. In `f[X] + f[Y]`, the second
     call waits for the first. If `f` has a negation, the first call in turn waits for all calls.
     """
-    cycles = cycles_of(rules)
+    cycles = recursive_components(rules)
     wrong = {
         name
         for rule in rules
@@ -118,16 +124,19 @@ def _loosen(rules: list[ir.Rule], calls: Iterable[int]) -> None:
             for literal in rule.body[::-1]:
                 if isinstance(literal, ir.Atom) and literal.collection in cycles[rule.head]:
                     fewer = replace(
-                        rule, body=_runnable([other for other in rule.body if other is not literal])
+                        rule,
+                        body=_runnable_literals(
+                            [other for other in rule.body if other is not literal]
+                        ),
                     )
                     rule = fewer if is_safe(fewer) and fewer.body else rule
         rules[place] = rule
 
 
-def _needed(rules: Sequence[ir.Rule]) -> Needed:
+def _required_input_columns(rules: Sequence[ir.Rule]) -> Needed:
     """Return the columns that callers must give, for each relation that has any."""
     needed: dict[str, tuple[int, ...]] = {}
-    offers = _offers(rules)
+    offers = _binding_strengths(rules)
     callers = defaultdict[str, list[ir.Rule]](list)
     for rule in rules:
         for name in {
@@ -164,7 +173,7 @@ def _needed(rules: Sequence[ir.Rule]) -> Needed:
     return needed
 
 
-def _offers(rules: Sequence[ir.Rule]) -> dict[tuple[str, int], int]:
+def _binding_strengths(rules: Sequence[ir.Rule]) -> dict[tuple[str, int], int]:
     """Map each `(relation, column)` to how surely its callers give it a value.
 
     The result is 2 if all callers do, 1 if they might, and 0 if some caller does not.
@@ -190,29 +199,29 @@ def _offers(rules: Sequence[ir.Rule]) -> dict[tuple[str, int], int]:
 
 def _can_run(rule: ir.Rule, given: Iterable[int], needed: Needed) -> bool:
     """Return whether a rule gives a value to all of its variables, if some columns are given."""
-    body = _called(rule.head, _at(given, rule.args), rule.span)
+    body = _demand_literals(rule.head, _arguments_at(given, rule.args), rule.span)
     for literal in rule.body:
         columns = needed.get(literal.collection, ()) if isinstance(literal, ir.Atom) else ()
         if columns and isinstance(literal, ir.Atom) and not literal.negated:
-            call = ir.Call("call", _at(columns, literal.args))
+            call = ir.Call("call", _arguments_at(columns, literal.args))
             others = (arg for place, arg in enumerate(literal.args) if place not in columns)
             literal = ir.Each((*others,), call, literal.span)
         body.append(literal)
     return is_safe(replace(rule, body=tuple(body)))
 
 
-def _at(places: Iterable[int], args: Sequence[ir.HeadArg]) -> tuple[ir.Expr, ...]:
+def _arguments_at(places: Iterable[int], args: Sequence[ir.HeadArg]) -> tuple[ir.Expr, ...]:
     """Return the arguments at these indices, without aggregates, which are never keys."""
     chosen = (args[place] for place in places)
     return tuple(arg for arg in chosen if not isinstance(arg, ir.Aggregate))
 
 
-def _needs(relation: str) -> str:
+def _demand_relation_name(relation: str) -> str:
     # No clause can use this name, and it does not look like the name of a function.
     return f"needs_{relation}."
 
 
-def given(collection: str) -> str:
+def facts_table_name(collection: str) -> str:
     """Return the name for the facts of a collection that also has rules."""
     stem, sign, rest = collection.partition("[" if is_function(collection) else "/")
     return f"{stem}_given{sign}./{rest}"

@@ -15,13 +15,19 @@ from typing import Any
 from sqlglot import Dialect, exp
 
 from bloomish import ir
-from bloomish.readers.sql.builder import Builder
-from bloomish.readers.sql.clauses import PICKING, Clause, shortened, text_of, volatile
+from bloomish.readers.sql.builder import RuleBuilder
+from bloomish.readers.sql.clause_effects import (
+    PICKING,
+    BlamedClause,
+    text_of,
+    truncated_sql,
+    volatility_reason,
+)
 from bloomish.readers.sql.limits import EXPRESSION
-from bloomish.readers.sql.model import NULL, OTHERS, Frame, SqlRelation, Value, is_larger
+from bloomish.readers.sql.model import NULL, OTHERS, FromScope, SqlRelation, SqlValue, exceeds_size
 from bloomish.readers.sql.scalar import Unsupported, compiled, constant
-from bloomish.readers.sql.script import OTHER_DIALECTS, identifier
-from bloomish.readers.sql.streaming import WINDOWS
+from bloomish.readers.sql.script import OTHER_DIALECTS, normalized_identifier
+from bloomish.readers.sql.streaming_extensions import WINDOWS
 
 _OPERATORS: dict[type[exp.Expr], str] = {
     exp.Add: "+", exp.Sub: "-", exp.Mul: "*", exp.EQ: "==", exp.NEQ: "!=", exp.LT: "<",
@@ -35,81 +41,93 @@ _AROUND = (exp.Filter, exp.WithinGroup, exp.IgnoreNulls, exp.RespectNulls)
 _SIMPLE = (exp.Column, exp.Query, exp.Subquery, exp.Exists, exp.AggFunc, exp.Window, *PARAMETERS)
 
 
-def value(node: exp.Expr, frame: Frame, builder: Builder) -> Value:
+def translate_expression(node: exp.Expr, frame: FromScope, builder: RuleBuilder) -> SqlValue:
     """Return the value of an expression. The frame gets the literals that it needs."""
     known = frame.known.get(node)
     if known is not None:
         return known
-    reason = volatile(node, builder.places)
+    reason = volatility_reason(node, builder.places)
     if reason is not None:
-        builder.judged_only(node, "{}")
-        return Value(builder.volatile(reason))
+        builder.reject_if_exact(node, "{}")
+        return SqlValue(builder.volatile_expression(reason))
     match node:
         case exp.Paren() | exp.Alias():
-            return value(node.this, frame, builder)
+            return translate_expression(node.this, frame, builder)
         case exp.Column() if not isinstance(node.this, exp.Star):
             if node.args.get("join_mark"):
                 builder.gap(node, "an outer join with (+) is not supported; write LEFT JOIN")
-            return _column(node, frame, builder)
+            return _require_column(node, frame, builder)
         case exp.Literal() if not builder.exact and _VARIABLE.search(node.name):
-            return _opaque(node, [])
+            return _opaque_value(node, [])
         # A surrogate key identifies its arguments, as a tuple of them does.
         case exp.Anonymous(name="dbt_surrogate_key") if not builder.exact:
-            parts = (value(expression, frame, builder).expr for expression in node.expressions)
-            return Value(ir.TupleExpr(tuple(parts)))
+            parts = (
+                translate_expression(expression, frame, builder).expr
+                for expression in node.expressions
+            )
+            return SqlValue(ir.TupleExpr(tuple(parts)))
         case exp.Null() | exp.Boolean() | exp.Literal() | exp.Neg(this=exp.Literal()):
             try:
-                return _constant(constant(node))
+                return _constant_value(constant(node))
             except ValueError:
                 builder.gap(node, f"{node.name} is not a number")
         case exp.Parameter() | exp.Placeholder() | exp.SessionParameter():
-            builder.judged_only(node, "a parameter")
-            return _opaque(node, [])
+            builder.reject_if_exact(node, "a parameter")
+            return _opaque_value(node, [])
         case exp.Subquery() | exp.Query():
-            if of_own_row(node, builder):
-                return _from_own_row(node, frame, builder)
-            return _subquery(node, frame, builder)
+            if reads_only_outer_row(node, builder):
+                return _outer_row_subquery_value(node, frame, builder)
+            return _scalar_subquery_value(node, frame, builder)
         case exp.Exists(this=query) | exp.In(args={"query": exp.Expr() as query}):
-            if of_own_row(query, builder):
-                tested = [value(node.this, frame, builder)] if query is not node.this else []
-                return _opaque(node, [*tested, _from_own_row(query, frame, builder)])
-            return _asked(node, query, frame, builder)
+            if reads_only_outer_row(query, builder):
+                tested = (
+                    [translate_expression(node.this, frame, builder)]
+                    if query is not node.this
+                    else []
+                )
+                return _opaque_value(
+                    node, [*tested, _outer_row_subquery_value(query, frame, builder)]
+                )
+            return _exists_or_in_value(node, query, frame, builder)
         case exp.Cast() | exp.Filter() if not builder.exact:
-            return value(node.this, frame, builder)
+            return translate_expression(node.this, frame, builder)
         case exp.AggFunc() | exp.Window() if not isinstance(node, exp.Grouping):
             builder.gap(node, f"{node.sql()} is not allowed here")
-    return _operation(node, frame, builder) or _called(node, frame, builder)
+    return _translate_operator(node, frame, builder) or _translate_as_call(node, frame, builder)
 
 
-def _opaque(node: exp.Expr, parts: Iterable[Value]) -> Value:
+def _opaque_value(node: exp.Expr, parts: Iterable[SqlValue]) -> SqlValue:
     """Return an unknown value, of which only the `parts` that it is computed from are known."""
     values = ir.TupleExpr(tuple(dict.fromkeys(part.expr for part in parts)))
-    return Value(ir.Call("sql_value", (ir.Const(text_of(node)), values)))
+    return SqlValue(ir.Call("sql_value", (ir.Const(text_of(node)), values)))
 
 
-def _constant(found: Any) -> Value:
+def _constant_value(found: Any) -> SqlValue:
     """Return a constant with the type that rules have for it."""
     types: dict[type, ir.PlainName] = {bool: "bool", int: "int", float: "float", str: "str"}
-    return Value(ir.Const(found), types.get(type(found), "Any"), found is None)
+    return SqlValue(ir.Const(found), types.get(type(found), "Any"), found is None)
 
 
-def _operation(node: exp.Expr, frame: Frame, builder: Builder) -> Value | None:
+def _translate_operator(node: exp.Expr, frame: FromScope, builder: RuleBuilder) -> SqlValue | None:
     """Translate `node` into an operator of the rules; None if no operator behaves as SQL's."""
     if isinstance(node, exp.Is) and isinstance(node.expression, exp.Null):
-        tested = value(node.this, frame, builder).expr
+        tested = translate_expression(node.this, frame, builder).expr
         known = ir.Const(tested == NULL) if isinstance(tested, ir.Const) else None
-        return Value(known or ir.Binary("==", tested, NULL), "bool")
+        return SqlValue(known or ir.Binary("==", tested, NULL), "bool")
     if isinstance(node, exp.Not):
-        inner = value(node.this, frame, builder)
+        inner = translate_expression(node.this, frame, builder)
         if isinstance(inner.expr, ir.Const) and isinstance(inner.expr.value, bool):
-            return Value(ir.Const(not inner.expr.value), "bool")
+            return SqlValue(ir.Const(not inner.expr.value), "bool")
         if inner.null or (builder.exact and inner.type != "bool"):
             return None
-        return Value(ir.Unary("not", inner.expr), "bool")
+        return SqlValue(ir.Unary("not", inner.expr), "bool")
     operator = _OPERATORS.get(type(node))
     if operator is None:
         return None
-    left, right = value(node.this, frame, builder), value(node.expression, frame, builder)
+    left, right = (
+        translate_expression(node.this, frame, builder),
+        translate_expression(node.expression, frame, builder),
+    )
     types = {left.type, right.type}
     computes = operator in "+-*"
     if builder.exact and len(types - {"Any"}) > 1 and types - {"int", "float", "Any"}:
@@ -120,29 +138,31 @@ def _operation(node: exp.Expr, frame: Frame, builder: Builder) -> Value | None:
         return None
     if builder.exact and (len(types) > 1 or computes and types - {"int", "float"}):
         return None
-    return Value(ir.Binary(operator, left.expr, right.expr), left.type if computes else "bool")  # type: ignore[arg-type]
+    return SqlValue(ir.Binary(operator, left.expr, right.expr), left.type if computes else "bool")  # type: ignore[arg-type]
 
 
-def _called(node: exp.Expr, frame: Frame, builder: Builder) -> Value:
+def _translate_as_call(node: exp.Expr, frame: FromScope, builder: RuleBuilder) -> SqlValue:
     """Return a call that computes an expression from its columns, subqueries and aggregates."""
-    leaves: list[Value] = []
+    leaves: list[SqlValue] = []
 
     def leaf(part: exp.Expr) -> exp.Expr:
         if part is copy or not (
-            isinstance(part, _SIMPLE) or part in frame.known or volatile(part, builder.places)
+            isinstance(part, _SIMPLE)
+            or part in frame.known
+            or volatility_reason(part, builder.places)
         ):
             return part
-        leaves.append(value(part, frame, builder))
+        leaves.append(translate_expression(part, frame, builder))
         return exp.Parameter(this=exp.Literal.number(len(leaves)))
 
     if not builder.exact:
         for part in node.find_all(exp.Anonymous):
             known = part.name.lower().split("_")[0] in (*WINDOWS, "dbt")
-            known = known or part.name.upper() in _functions()
-            if not known and not volatile(part, builder.places):
+            known = known or part.name.upper() in _known_function_names()
+            if not known and not volatility_reason(part, builder.places):
                 builder.functions.setdefault(part.name.lower())
     if any(between.args.get("symmetric") for between in node.find_all(exp.Between)):
-        builder.judged_only(node, "BETWEEN SYMMETRIC")
+        builder.reject_if_exact(node, "BETWEEN SYMMETRIC")
     copy = node.copy()
     text = text_of(copy.transform(leaf, copy=False), "duckdb" if builder.exact else "")
     values = tuple(leaf_value.expr for leaf_value in leaves)
@@ -151,13 +171,13 @@ def _called(node: exp.Expr, frame: Frame, builder: Builder) -> Value:
         try:
             compute = compiled(text)
             if len(constants) == len(values):
-                return _constant(compute(tuple(constants)))
+                return _constant_value(compute(tuple(constants)))
         except Unsupported as what:
-            builder.judged_only(node, f"{{}}{what}")
+            builder.reject_if_exact(node, f"{{}}{what}")
         except (AttributeError, TypeError, ValueError):  # such as LOWER(1)
-            builder.judged_only(node, "{}, which has no value,")
+            builder.reject_if_exact(node, "{}, which has no value,")
     nulls = any(leaf_value.null for leaf_value in leaves) or not isinstance(node, exp.Predicate)
-    return Value(
+    return SqlValue(
         ir.Call("sql_value", (ir.Const(text), ir.TupleExpr(values))), null=builder.exact and nulls
     )
 
@@ -165,46 +185,48 @@ def _called(node: exp.Expr, frame: Frame, builder: Builder) -> Value:
 # ------------------------------------------------------------------------- columns
 
 
-def _column(node: exp.Column, frame: Frame, builder: Builder) -> Value:
+def _require_column(node: exp.Column, frame: FromScope, builder: RuleBuilder) -> SqlValue:
     """Return the value of a column, or report that there is none."""
-    if (found := _named(node, frame, builder)) is not None:
+    if (found := _resolve_column(node, frame, builder)) is not None:
         return found
     if frame.grouped:
-        builder.judged_only(node, "{}, which is neither grouped nor aggregated,")
+        builder.reject_if_exact(node, "{}, which is neither grouped nor aggregated,")
     builder.gap(node, f"this query reads no table with a column {node.sql()}")
-    return Value(NULL, null=True)
+    return SqlValue(NULL, null=True)
 
 
-def _named(node: exp.Column, frame: Frame, builder: Builder) -> Value | None:
+def _resolve_column(node: exp.Column, frame: FromScope, builder: RuleBuilder) -> SqlValue | None:
     """Return the value of a column: of this query, or of the queries around it."""
-    for find in (own_column, field_of):
+    for find in (resolve_local_column, struct_field):
         for scope in frame.scopes():
             found = find(node, scope, builder)
             if found is not None:
                 return found
-    name = identifier(node.this)
-    table = identifier(node.args.get("table"))
+    name = normalized_identifier(node.this)
+    table = normalized_identifier(node.args.get("table"))
     if not table and (meant := dict(frame.items).get(name)) is not None:
         others = [
             item for item in frame.items if item[0] != name
         ]  # an alias cannot refer to itself
-        found = value(meant, replace(frame, items=others), builder)
-        if is_larger(found.expr, EXPRESSION):
+        found = translate_expression(meant, replace(frame, items=others), builder)
+        if exceeds_size(found.expr, EXPRESSION):
             what = f"{name} exceeds the limit of {EXPRESSION:,} parts of an expression"
             raise builder.error(node, what, "compute it in a query of WITH")
         return found
     return None
 
 
-def own_column(node: exp.Column, frame: Frame, builder: Builder) -> Value | None:
+def resolve_local_column(
+    node: exp.Column, frame: FromScope, builder: RuleBuilder
+) -> SqlValue | None:
     """Return the value of a column that this query reads itself, or None."""
-    name = identifier(node.this)
-    table = identifier(node.args.get("table"))
+    name = normalized_identifier(node.this)
+    table = normalized_identifier(node.args.get("table"))
     slots = [
         slot
         for slot in frame.columns
         if slot[1] == name
-        and (slot not in frame.merged if not table else is_called(slot[0], table))
+        and (slot not in frame.merged if not table else alias_matches(slot[0], table))
     ]
     if len(slots) > 1 and builder.exact:
         fix = f"write the table before it, as in t.{name}"
@@ -212,38 +234,38 @@ def own_column(node: exp.Column, frame: Frame, builder: Builder) -> Value | None
     if slots:
         return frame.columns[slots[0]]
     for (alias, column), others in frame.columns.items():
-        if column == OTHERS and (not table or is_called(alias, table)):
-            return _part(others, name, name, builder)
+        if column == OTHERS and (not table or alias_matches(alias, table)):
+            return _opaque_field(others, name, name, builder)
     return None
 
 
-def field_of(node: exp.Column, frame: Frame, builder: Builder) -> Value | None:
+def struct_field(node: exp.Column, frame: FromScope, builder: RuleBuilder) -> SqlValue | None:
     """Return a field of a struct column, as in `item.id` or `t.item.id`, or None."""
     names = node.parts
     for size in range(1, 1 if builder.exact else min(len(names), 3)):
         table = names[0] if size == 2 else None
-        whole = own_column(exp.Column(this=names[size - 1], table=table), frame, builder)
+        whole = resolve_local_column(exp.Column(this=names[size - 1], table=table), frame, builder)
         if whole is not None:
             field = ".".join(expr.name.lower() for expr in names[size:])
-            return _part(whole, field, node.sql(), builder)
+            return _opaque_field(whole, field, node.sql(), builder)
     return None
 
 
-def _part(whole: Value, name: str, label: str, builder: Builder) -> Value:
+def _opaque_field(whole: SqlValue, name: str, label: str, builder: RuleBuilder) -> SqlValue:
     """Return a column of an undeclared table, or a field of a column."""
     computed = ir.Call("sql_column", (ir.Const(name), whole.expr))
     builder.labels.setdefault(computed, label)
-    return Value(computed)
+    return SqlValue(computed)
 
 
-def is_called(alias: str, table: str) -> bool:
+def alias_matches(alias: str, table: str) -> bool:
     return table in (alias, alias.split(".")[-1])
 
 
 # ---------------------------------------------------------------------- subqueries
 
 
-def of_own_row(query: exp.Expr, builder: Builder) -> bool:
+def reads_only_outer_row(query: exp.Expr, builder: RuleBuilder) -> bool:
     """Return whether a subquery only reads arrays of the outer row, and picks none by chance."""
     lists = [*query.find_all(exp.Unnest)]
     if builder.exact or not lists or query.find(exp.Table, exp.Window, *PICKING):
@@ -264,19 +286,19 @@ def of_own_row(query: exp.Expr, builder: Builder) -> bool:
     return True
 
 
-def _from_own_row(query: exp.Expr, frame: Frame, builder: Builder) -> Value:
-    """Return the value of a subquery that `of_own_row` accepts: a function of the outer row."""
-    parts: list[Value | None] = []
+def _outer_row_subquery_value(query: exp.Expr, frame: FromScope, builder: RuleBuilder) -> SqlValue:
+    """Return the value of a subquery that reads only the outer row, as a function of that row."""
+    parts: list[SqlValue | None] = []
     for node in query.walk():
-        if volatile(node, builder.places):
-            parts.append(value(node, frame, builder))
+        if volatility_reason(node, builder.places):
+            parts.append(translate_expression(node, frame, builder))
         elif isinstance(node, exp.Column) and not isinstance(node.this, exp.Star):
-            # `_named` gives None if the name is no column, but an item of an array.
-            parts.append(_named(node, frame, builder))
-    return _opaque(query, filter(None, parts))
+            # `_resolve_column` gives None if the name is no column, but an item of an array.
+            parts.append(_resolve_column(node, frame, builder))
+    return _opaque_value(query, filter(None, parts))
 
 
-def _subquery(node: exp.Expr, frame: Frame, builder: Builder) -> Value:
+def _scalar_subquery_value(node: exp.Expr, frame: FromScope, builder: RuleBuilder) -> SqlValue:
     """Return the value of a subquery, which aggregates its rows into one or has one row."""
     relation = builder.query(node, frame, builder)
     (row, *more) = relation.rows
@@ -284,8 +306,8 @@ def _subquery(node: exp.Expr, frame: Frame, builder: Builder) -> Value:
         frame.body += row.body
         frame.known[node] = row.values[0]
         return row.values[0]
-    builder.judged_only(node, "a subquery that is used as a value, and may have several rows,")
-    return _looked_up(node, relation, "collect", frame, builder)
+    builder.reject_if_exact(node, "a subquery that is used as a value, and may have several rows,")
+    return _correlated_aggregate(node, relation, "collect", frame, builder)
 
 
 def _has_one_row(node: exp.Expr) -> bool:
@@ -296,44 +318,50 @@ def _has_one_row(node: exp.Expr) -> bool:
     plain = isinstance(node, exp.Select) and not any(
         node.args.get(clause_name) for clause_name in clauses
     )
-    return plain and all(map(aggregates, node.expressions))
+    return plain and all(map(find_aggregates, node.expressions))
 
 
-def _asked(node: exp.Expr, query: exp.Expr, frame: Frame, builder: Builder) -> Value:
+def _exists_or_in_value(
+    node: exp.Expr, query: exp.Expr, frame: FromScope, builder: RuleBuilder
+) -> SqlValue:
     """Return EXISTS or IN as a value.
 
     The analysis treats it like a count of the subquery's rows.
     """
-    builder.judged_only(node, f"{node.key.upper()} as a value")
+    builder.reject_if_exact(node, f"{node.key.upper()} as a value")
     relation = builder.query(query, frame, builder)
-    counted = _looked_up(node, relation, "count", frame, builder)
-    return Value(ir.Binary(">=", counted.expr, ir.Const(1)), "bool")
+    counted = _correlated_aggregate(node, relation, "count", frame, builder)
+    return SqlValue(ir.Binary(">=", counted.expr, ir.Const(1)), "bool")
 
 
-def _looked_up(
-    node: exp.Expr, relation: SqlRelation, how: ir.AggregateName, frame: Frame, builder: Builder
-) -> Value:
+def _correlated_aggregate(
+    node: exp.Expr,
+    relation: SqlRelation,
+    how: ir.AggregateName,
+    frame: FromScope,
+    builder: RuleBuilder,
+) -> SqlValue:
     """Return an aggregate over the rows of a subquery that belong to this row."""
     rows = [(row.body, [ir.Aggregate(how, row.values[0].expr)]) for row in relation.rows]
-    wanted = builder.part("value")
-    name, compared = builder.helper(wanted, rows, [("value", "Any")], frame)
-    what = f"{shortened(node)} changes when rows arrive"
-    builder.clauses[name] = Clause("subquery", what, builder.places.of(node, "("))
+    wanted = builder.helper_name("value")
+    name, compared = builder.add_helper_collection(wanted, rows, [("value", "Any")], frame)
+    what = f"{truncated_sql(node)} changes when rows arrive"
+    builder.clauses[name] = BlamedClause("subquery", what, builder.places.span_of(node, "("))
     builder.lookups.add(name)
-    found = builder.var("value")
+    found = builder.fresh_variable("value")
     frame.body.append(ir.Atom(name, (*compared, found)))
-    frame.known[node] = Value(found)
-    return Value(found)
+    frame.known[node] = SqlValue(found)
+    return SqlValue(found)
 
 
 @cache
-def _functions() -> frozenset[str]:
+def _known_function_names() -> frozenset[str]:
     """Return the names of all functions that a common dialect has."""
     parsers = (Dialect.get_or_raise(dialect).parser_class for dialect in (None, *OTHER_DIALECTS))
     return frozenset(name for parser in parsers for name in parser.FUNCTIONS)
 
 
-def aggregates(node: exp.Expr) -> list[exp.Expr]:
+def find_aggregates(node: exp.Expr) -> list[exp.Expr]:
     """Return the aggregates in an expression of a SELECT list, skipping subqueries."""
 
     def stops(part: exp.Expr) -> bool:

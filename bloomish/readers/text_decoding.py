@@ -62,28 +62,30 @@ class BadText(BloomishError):
 Report = Callable[[BloomishError], object]
 
 
-def suffix(path: str | Path) -> str:
+def lowercase_suffix(path: str | Path) -> str:
     """Return the suffix of a file in lower case: `.sql` for `MODEL.SQL`."""
     return Path(path).suffix.lower()
 
 
 def read_text(path: str | Path) -> str:
     """Return the text of a file, or raise BadText."""
-    return _whole(file_lines(path), str(path))
+    return _join_within_limit(file_lines(path), str(path))
 
 
 def read_standard_input() -> str:
     """Return the text of the standard input, or raise BadText."""
-    return _whole(input_lines(), STANDARD_INPUT)
+    return _join_within_limit(input_lines(), STANDARD_INPUT)
 
 
 def file_lines(path: str | Path, report: Report | None = None) -> Iterator[str]:
     """Yield the lines of a file, or raise BadText."""
-    with _opened(path) as stream:
-        yield from lines(stream, str(path), report, is_table=suffix(path) == ".csv")
+    with _open_binary(path) as stream:
+        yield from stream_lines(
+            stream, str(path), report, is_table=lowercase_suffix(path) == ".csv"
+        )
 
 
-def _opened(path: str | Path) -> io.BufferedReader:
+def _open_binary(path: str | Path) -> io.BufferedReader:
     try:
         return open(path, "rb")
     except (OSError, ValueError) as fault:  # ValueError: a NUL in the name
@@ -91,9 +93,9 @@ def _opened(path: str | Path) -> io.BufferedReader:
 
 
 @contextmanager
-def unpacked(path: str) -> Iterator[IO[bytes]]:
+def open_maybe_gzipped(path: str) -> Iterator[IO[bytes]]:
     """Open a file that may be compressed with gzip.  Raise BadText."""
-    with _opened(path) as stream:
+    with _open_binary(path) as stream:
         is_packed = stream.peek(2).startswith(b"\x1f\x8b")
         try:
             yield cast(IO[bytes], gzip.GzipFile(fileobj=stream)) if is_packed else stream
@@ -104,10 +106,10 @@ def unpacked(path: str) -> Iterator[IO[bytes]]:
 def input_lines(report: Report | None = None) -> Iterator[str]:
     """Yield the lines of the standard input, or raise BadText."""
     stream = getattr(sys.stdin, "buffer", None)  # a notebook's input has none
-    return lines(stream or io.BytesIO(sys.stdin.read().encode()), STANDARD_INPUT, report)
+    return stream_lines(stream or io.BytesIO(sys.stdin.read().encode()), STANDARD_INPUT, report)
 
 
-def lines(
+def stream_lines(
     stream: IO[bytes],
     name: str,
     report: Report | None = None,
@@ -128,10 +130,10 @@ def lines(
         if head.startswith(magic):
             raise BadText(f"{name}: this is not text: it is {kind}", cure=fix)
     encoding = next((known for start, known in _ENCODINGS if start.match(head)), "utf-8")
-    legacy = _Legacy(name, "" if encoding == "utf-8" else encoding.upper())
+    legacy = _EncodingDetector(name, "" if encoding == "utf-8" else encoding.upper())
     verbatim = is_table and encoding == "utf-8" and bool(re.match(rb"[^\r\n]*\n", head))
     number = quotes = 0
-    for batch in _split(chain([head], chunks), encoding, name, idle, verbatim):
+    for batch in _decode_chunks(chain([head], chunks), encoding, name, idle, verbatim):
         if (whole := "".join(batch)).isascii() and '"' not in whole and "\0" not in whole:
             number += len(batch) if whole else 0
             yield from batch
@@ -143,7 +145,7 @@ def lines(
             try:
                 if "\0" in line and (not verbatim or "\0" in "".join(line.split('"')[in_cell::2])):
                     raise BadText(f"{name}:{number}: this line has a NUL", cure=_NUL)
-                text = line if line.isascii() else legacy.decoded(line, number)
+                text = line if line.isascii() else legacy.decode_line(line, number)
                 # Files that were joined by `cat` keep their byte order marks.
                 yield text if in_cell else text.lstrip("\ufeff")
             except BadText as fault:
@@ -153,7 +155,7 @@ def lines(
                 yield "\n" * line.endswith("\n")
 
 
-def _split(
+def _decode_chunks(
     chunks: Iterable[bytes], encoding: str, name: str, idle: Callable[[], bool], verbatim: bool
 ) -> Iterator[list[str]]:
     """Yield the lines of each chunk.  Bytes that the encoding forbids are lone surrogates there."""
@@ -181,14 +183,14 @@ def _split(
         yield [last]
 
 
-class _Legacy:
+class _EncodingDetector:
     """Decides between Unicode and Windows-1252 at the first line that is not ASCII."""
 
     def __init__(self, name: str, encoding: str) -> None:
         self._name = name
         self._encoding = encoding
 
-    def decoded(self, line: str, number: int) -> str:
+    def decode_line(self, line: str, number: int) -> str:
         """Return a line as text, or raise BadText."""
         where = f"{self._name}:{number}"
         if not _UNDECODED.search(line):
@@ -196,16 +198,18 @@ class _Legacy:
                 raise BadText(f"{where}: this line is UTF-8, but earlier ones are not", cure=_SAVE)
             self._encoding = self._encoding or "UTF-8"
             return line
-        if self._encoding in ("", "Windows-1252") and (western := _western(line)):
+        if self._encoding in ("", "Windows-1252") and (western := _decode_windows_1252(line)):
             if not self._encoding:
-                _note(f"NOTE: {where}: this is not UTF-8, so the file is read as Windows-1252")
+                _log_warning(
+                    f"NOTE: {where}: this is not UTF-8, so the file is read as Windows-1252"
+                )
             self._encoding = "Windows-1252"
             return western
         known = self._encoding or "UTF-8"
         raise BadText(f"{where}: this line is not {known} text", cure=_SAVE)
 
 
-def _western(line: str) -> str:
+def _decode_windows_1252(line: str) -> str:
     """Return a line decoded as Windows-1252, or "" if it does not look like that."""
     data = line.encode("utf-8", "surrogateescape")
     if _DECODED.search(line) or _OTHER_SCRIPT.search(data):
@@ -217,11 +221,11 @@ def _western(line: str) -> str:
 
 
 @cache  # some files are read several times
-def _note(text: str) -> None:
+def _log_warning(text: str) -> None:
     logging.getLogger("bloomish.text").warning("%s", text)
 
 
-def _whole(all_lines: Iterable[str], name: str) -> str:
+def _join_within_limit(all_lines: Iterable[str], name: str) -> str:
     text = io.StringIO()
     for line in all_lines:
         text.write(line)

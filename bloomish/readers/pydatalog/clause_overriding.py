@@ -17,13 +17,13 @@ from bloomish import ir
 from bloomish.ir import transform
 from bloomish.ir.variable_binding import as_assignment
 from bloomish.ir.walk import variables_of
-from bloomish.readers.pydatalog.literals import ORIGIN, is_function, unpacked
+from bloomish.readers.pydatalog.literals import ORIGIN, is_function, pattern_conditions
 
 Body = tuple[ir.Literal, ...]
 
 
 @dataclass
-class Overriding:
+class OverrideGuards:
     """The guards and helper rules which ensure that only one clause gives a function's value."""
 
     guards: dict[int, list[ir.Literal]] = field(default_factory=dict)
@@ -34,7 +34,7 @@ class Overriding:
     comes with an atom that names the function and the key."""
 
 
-def cycles_of(rules: Sequence[ir.Rule]) -> dict[str, set[str]]:
+def recursive_components(rules: Sequence[ir.Rule]) -> dict[str, set[str]]:
     """Return, for each relation, itself and the relations that are mutually recursive with it."""
     graph = nx.DiGraph()
     for rule in rules:
@@ -45,39 +45,40 @@ def cycles_of(rules: Sequence[ir.Rule]) -> dict[str, set[str]]:
     return {name: cycle for cycle in nx.strongly_connected_components(graph) for name in cycle}
 
 
-def overriding(rules: Sequence[ir.Rule]) -> Overriding:
+def override_guards(rules: Sequence[ir.Rule]) -> OverrideGuards:
     """Return the guards for the clauses of all functions that have several."""
-    cycles = cycles_of(rules)
+    cycles = recursive_components(rules)
     clauses = dict[str, list[int]]()
     for place, rule in enumerate(rules):
         clauses.setdefault(rule.head, []).append(place)
-    found = Overriding()
+    found = OverrideGuards()
     for head, places in clauses.items():
         if not is_function(head) or len(places) == 1:
             continue
-        tests = [_Applies(rules[place], place, cycles[head]) for place in places]
+        tests = [_ApplicabilityTest(rules[place], place, cycles[head]) for place in places]
         found.helpers += [test.helper for test in tests[1:] if test.helper]
         for number, earlier in enumerate(tests):
             keys = earlier.rule.args[:-1]
             later = tests[number + 1 :]
             found.guards[places[number]] = [
-                later_test.at(keys, negated=True) for later_test in later
+                later_test.literal_for(keys, negated=True) for later_test in later
             ]
         for number, test in enumerate(tests):
             if number and not test.exact:
                 found.alarms += [
-                    _alarm(earlier_test, test, places[number]) for earlier_test in tests[:number]
+                    _fallback_failure_rule(earlier_test, test, places[number])
+                    for earlier_test in tests[:number]
                 ]
     return found
 
 
-class _Applies:
+class _ApplicabilityTest:
     """The test whether a clause gives a value for a key, without its recursive calls."""
 
     def __init__(self, rule: ir.Rule, place: int, cycle: Container[str]) -> None:
         self.rule = rule
         self.keys = tuple(ir.Var(f"key_{number}") for number in range(len(rule.args) - 1))
-        self.body = tuple(_without_calls(rule.body, rule.args[:-1], cycle))
+        self.body = tuple(_without_recursive_calls(rule.body, rule.args[:-1], cycle))
         self.exact = len(self.body) == len(rule.body)
         self.condition = self._condition()
         self.helper = None
@@ -93,36 +94,38 @@ class _Applies:
         matches = (
             condition
             for key, given in pairs
-            for condition in unpacked(key, given, self.rule.span)  # type: ignore[arg-type]
+            for condition in pattern_conditions(key, given, self.rule.span)  # type: ignore[arg-type]
         )
         for literal in (*matches, *self.body):
             if pair := as_assignment(literal, values.keys()):
-                values[pair[0]] = _replaced(pair[1], values)
+                values[pair[0]] = _substitute(pair[1], values)
             elif isinstance(literal, ir.Atom) or variables_of(literal) - values.keys():
                 return None
             elif isinstance(literal, ir.Each):
-                tests.append(_replaced(ir.Call("has", (literal.source, *literal.items)), values))
+                tests.append(_substitute(ir.Call("has", (literal.source, *literal.items)), values))
             else:
-                tests.append(_replaced(literal.test, values))
+                tests.append(_substitute(literal.test, values))
         return reduce(lambda a, b: ir.Binary("and", a, b), tests) if tests else ir.Const(True)
 
-    def at(self, keys: Sequence[ir.HeadArg], negated: bool) -> ir.Literal:
+    def literal_for(self, keys: Sequence[ir.HeadArg], negated: bool) -> ir.Literal:
         """Return a literal that holds if the clause applies to `keys`; with `negated`, if not."""
         given = tuple(arg for arg in keys if not isinstance(arg, ir.Aggregate))
         if self.condition is None:
             assert self.helper is not None
             return ir.Atom(self.helper.head, given, negated, span=self.rule.span)
-        test = _replaced(self.condition, {x.name: y for x, y in zip(self.keys, given, strict=True)})
+        test = _substitute(
+            self.condition, {x.name: y for x, y in zip(self.keys, given, strict=True)}
+        )
         return ir.Condition(ir.Unary("not", test) if negated else test, self.rule.span)
 
 
-def _replaced(expr: ir.Expr, values: dict[str, ir.Expr]) -> ir.Expr:
+def _substitute(expr: ir.Expr, values: dict[str, ir.Expr]) -> ir.Expr:
     return transform.transform_expr(
         expr, lambda part: values[part.name] if isinstance(part, ir.Var) else None
     )
 
 
-def _without_calls(
+def _without_recursive_calls(
     body: Body, keys: Sequence[ir.HeadArg], cycle: Container[str]
 ) -> Iterator[ir.Literal]:
     """Yield the literals that neither call a function of a cycle nor use the result of a call."""
@@ -137,12 +140,14 @@ def _without_calls(
             yield literal
 
 
-def _alarm(earlier: _Applies, later: _Applies, place: int) -> tuple[ir.Atom, ir.Rule]:
+def _fallback_failure_rule(
+    earlier: _ApplicabilityTest, later: _ApplicabilityTest, place: int
+) -> tuple[ir.Atom, ir.Rule]:
     """Return a rule that fails where pyDatalog would fall back to an earlier clause."""
     rule = earlier.rule
     keys = tuple(arg for arg in rule.args[:-1] if not isinstance(arg, ir.Aggregate))
     missing = ir.Atom(rule.head, (*keys, ir.Wild()), negated=True, span=rule.span)
-    body = (*earlier.body, later.at(keys, negated=False), missing)
+    body = (*earlier.body, later.literal_for(keys, negated=False), missing)
     fails = ir.Call("no_value", (ir.Const(later.rule.span.line), ir.TupleExpr(keys)))
     name = f"{rule.head.partition('[')[0]}_without_value/{place}."
     return missing, replace(rule, head=name, args=(fails,), body=body, origin=ORIGIN)

@@ -11,7 +11,7 @@ from dataclasses import replace
 from bloomish import ir
 
 
-def over_distinct(
+def split_for_distinct(
     rule: ir.Rule, row: tuple[ir.Expr, ...], helper: str, origin: str
 ) -> list[ir.Rule]:
     """Split a rule in two, so that it aggregates over the distinct values of `row`.
