@@ -23,7 +23,7 @@ from bloomish.checks.stratification import strata
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.notation.cluster import CompiledCluster
-from bloomish.targets.externals import find_externals
+from bloomish.targets.external_lookup import find_externals
 
 
 def check(

@@ -13,7 +13,7 @@ from bloomish.ir.limits import tick_values
 from bloomish.ir.service import Written, is_source
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.elaborate import Compiled
-from bloomish.targets.externals import find_external
+from bloomish.targets.external_lookup import find_external
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
 

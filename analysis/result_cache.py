@@ -26,7 +26,7 @@ from bloomish.analysis.cache_folder import cache_folder
 from bloomish.ir.externals import Externals
 from bloomish.ir.json import from_json, to_json
 from bloomish.notation.cluster import CompiledCluster
-from bloomish.targets.externals import find_externals
+from bloomish.targets.external_lookup import find_externals
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
 

@@ -23,7 +23,7 @@ from bloomish.ir.json import to_json
 from bloomish.ir.limits import tick_values
 from bloomish.ir.service import is_source
 from bloomish.targets.load import Target, load
-from bloomish.targets.roles import unfilled_rosters
+from bloomish.targets.roles import unfilled_roster_warnings
 from bloomish.targets.spec import TargetSpec
 
 FORMATS = ("text", "json", "sarif")
@@ -203,7 +203,7 @@ def check(
     if _has_a_service(program) and page is not None:
         raise BloomishError("--page draws schedules, and a service has none; use --format html")
     if replicas == 1:
-        program = replace(program, warnings=(*program.warnings, *unfilled_rosters(program)))
+        program = replace(program, warnings=(*program.warnings, *unfilled_roster_warnings(program)))
     checked: Checkable = program
     is_coordinated = target.coordinate and not _has_a_service(program)
     if is_coordinated or form not in FORMATS or why not in (None, "all"):

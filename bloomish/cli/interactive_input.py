@@ -17,7 +17,7 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
 from bloomish.runtime.inspect.why.values import written_value
 from bloomish.runtime.operate.feeds import select
-from bloomish.targets.roles import Role, Roles
+from bloomish.targets.roles import Roles, TargetRole
 
 _LINE = re.compile(r"(?:(?P<who>[\w*-]+)(?:\s*:\s*|\s+))?(?P<name>[\w.]+)\s*(?P<values>\(.*)")
 NAMED = 8
@@ -26,7 +26,7 @@ BACKGROUND = 0.5
 """Seconds between two looks at the terminal, while another job has it."""
 
 
-def user_inputs(declared: Roles) -> list[tuple[Role, ir.Collection]]:
+def user_inputs(declared: Roles) -> list[tuple[TargetRole, ir.Collection]]:
     """Return the inputs that the user has declared.  A service takes calls instead."""
     return [
         (role, collection)

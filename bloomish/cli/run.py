@@ -67,7 +67,7 @@ from bloomish.runtime.operate.feeds import (
     parse_feed,
     select,
 )
-from bloomish.targets.roles import Roles, service_roles, unfilled_rosters
+from bloomish.targets.roles import Roles, service_roles, unfilled_roster_warnings
 from bloomish.targets.spec import TargetSpec
 
 if TYPE_CHECKING:
@@ -261,7 +261,7 @@ def run(
     of_api = api_cert, api_cert_key, api_authorize, api_caller, web_authorize
     web = _web_server(api, *of_api, origins=origins, error_details=api_error_details)
     output = RunPrinter(declared, form)
-    for warning in unfilled_rosters(declared.target):
+    for warning in unfilled_roster_warnings(declared.target):
         output.print_message(f"WARNING: {warning}")
     cluster = launch(
         declared,

@@ -24,7 +24,7 @@ from bloomish.notation.embedding import Embedding
 from bloomish.notation.lint import lint_declarations, warnings_by_program
 from bloomish.notation.program import Program, ProgramMeta, RoleNodes
 from bloomish.readers.text_decoding import read_text
-from bloomish.targets.modules import import_module, run_file
+from bloomish.targets.module_loading import import_module, run_file
 from bloomish.targets.spec import TargetSpec
 
 
@@ -46,7 +46,7 @@ class Target:
 Reader = Callable[[Path], tuple[tuple[Compiled, ...], tuple[str, ...]]]
 
 
-def _dedalus(path: Path) -> tuple[tuple[Compiled, ...], tuple[str, ...]]:
+def _load_dedalus(path: Path) -> tuple[tuple[Compiled, ...], tuple[str, ...]]:
     from bloomish.readers.dedalus import read_dedalus
 
     reading = read_dedalus([path])
@@ -55,36 +55,36 @@ def _dedalus(path: Path) -> tuple[tuple[Compiled, ...], tuple[str, ...]]:
     return (Compiled(reading.program, Externals()),), tuple(map(str, reading.warnings))
 
 
-def _pydatalog(path: Path) -> tuple[tuple[Compiled, ...], tuple[str, ...]]:
+def _load_pydatalog(path: Path) -> tuple[tuple[Compiled, ...], tuple[str, ...]]:
     from bloomish.readers.pydatalog import read
 
     return (read(read_text(path), str(path)),), ()
 
 
-def _sql(path: Path) -> tuple[tuple[Compiled, ...], tuple[str, ...]]:
+def _load_sql(path: Path) -> tuple[tuple[Compiled, ...], tuple[str, ...]]:
     from bloomish.readers.sql.reader import read_sql
 
     return (read_sql(read_text(path), str(path)),), ()
 
 
 READERS: dict[str, Reader] = {
-    ".ded": _dedalus,
-    ".dl": _pydatalog,
-    ".pydatalog": _pydatalog,
-    ".sql": _sql,
+    ".ded": _load_dedalus,
+    ".dl": _load_pydatalog,
+    ".pydatalog": _load_pydatalog,
+    ".sql": _load_sql,
 }
 """The readers of other notations, by the suffix of their files."""
 
 
 def load(target: str) -> Target:
     """Find and compile what a TARGET names; raise BloomishError if something is wrong with it."""
-    where, name = _split(target)
+    where, name = _split_path_and_name(target)
     suffix = Path(where).suffix.lower()
     if suffix in READERS:
         if name:
             raise BloomishError(f"{target}: a {suffix} file is one program and takes no `:{name}`")
         try:
-            programs, warnings = READERS[suffix](_existing(Path(where)))
+            programs, warnings = READERS[suffix](_require_file(Path(where)))
         except (RecursionError, MemoryError):  # Python's parser raises the second for deep text
             raise BloomishError(
                 f"{where}: the file is too large, or an expression is nested deeper than the "
@@ -94,17 +94,17 @@ def load(target: str) -> Target:
     path = Path(where)
     folder = path.is_dir() and not (path / "__init__.py").exists()
     if suffix == ".py" or os.sep in where or path.is_file() or folder:
-        _existing(path)
+        _require_file(path)
         if suffix != ".py":
             known = ", ".join((".py", *READERS))
             raise BloomishError(f"{where}: not a program file; it ends in one of {known}")
         module = run_file(path)
     else:
         module = import_module(where)
-    return _choose(target, module, name)
+    return _select_from_module(target, module, name)
 
 
-def _split(target: str) -> tuple[str, str]:
+def _split_path_and_name(target: str) -> tuple[str, str]:
     where, colon, name = target.rpartition(":")
     if colon and re.fullmatch(r"[^\W\d]\w*(\.[^\W\d]\w*)*", name):
         return where, name
@@ -115,7 +115,7 @@ def _split(target: str) -> tuple[str, str]:
     return target, ""
 
 
-def _existing(path: Path) -> Path:
+def _require_file(path: Path) -> Path:
     if path.is_dir():
         programs = sorted(path.glob("*.py"))
         example = f", such as {programs[0]}" if programs else ""
@@ -125,7 +125,7 @@ def _existing(path: Path) -> Path:
     return path
 
 
-def _choose(target: str, module: types.ModuleType, name: str) -> Target:
+def _select_from_module(target: str, module: types.ModuleType, name: str) -> Target:
     """Return what `name` stands for in a module; without a name, its only cluster or program."""
     clusters = {
         attribute: value for attribute, value in vars(module).items() if isinstance(value, Cluster)
@@ -142,24 +142,26 @@ def _choose(target: str, module: types.ModuleType, name: str) -> Target:
         for part in name.split("."):
             value = getattr(value, part, None)
         if isinstance(value, Cluster):
-            return _cluster(target, name, value)
+            return _cluster_target(target, name, value)
         if isinstance(value, RoleNodes):
-            return _cluster(target, name, Cluster(**{value.program.__name__.lower(): value}))
+            return _cluster_target(target, name, Cluster(**{value.program.__name__.lower(): value}))
         if isinstance(value, ProgramMeta):
             return _program(target, value)
-        raise BloomishError(f"{target}: there is no `{name}`; {_choices(clusters, programs)}")
+        raise BloomishError(
+            f"{target}: there is no `{name}`; {_available_targets_text(clusters, programs)}"
+        )
     if len(clusters) == 1:
         ((only, cluster),) = clusters.items()
-        return _cluster(target, only, cluster)
+        return _cluster_target(target, only, cluster)
     if not clusters:
-        outer = _outermost(programs)
+        outer = _top_level_programs(programs)
         if len(outer) == 1:
             return _program(target, outer[0])
         if not outer:
             raise BloomishError(f"{target}: no Program class and no Cluster in it")
-    where = _split(target)[0]
+    where = _split_path_and_name(target)[0]
     raise BloomishError(
-        f"{target}: which one is meant? {_choices(clusters, programs)}",
+        f"{target}: which one is meant? {_available_targets_text(clusters, programs)}",
         cure=f"write {where}:{next(iter(clusters or programs))}",
     )
 
@@ -169,14 +171,14 @@ def _program(target: str, cls: type[Any]) -> Target:
     return Target(TargetSpec(target), (compiled(cls),), diagnostics=warnings_by_program([cls]))
 
 
-def _cluster(target: str, name: str, cluster: Cluster) -> Target:
+def _cluster_target(target: str, name: str, cluster: Cluster) -> Target:
     compiled_cluster = cluster.compile(name)
     programs = {id(role.program): compiled(role.program) for role in cluster.roles.values()}
     diagnostics = warnings_by_program(role.program for role in cluster.roles.values())
     return Target(TargetSpec(target), tuple(programs.values()), compiled_cluster, (), diagnostics)
 
 
-def _outermost(programs: dict[str, Any]) -> list[Any]:
+def _top_level_programs(programs: dict[str, Any]) -> list[Any]:
     """Return the programs that no other program of the module inherits or uses."""
     inner: set[Any] = set()
     for cls in programs.values():
@@ -187,7 +189,7 @@ def _outermost(programs: dict[str, Any]) -> list[Any]:
     return list(dict.fromkeys(cls for cls in programs.values() if cls not in inner))
 
 
-def _choices(clusters: dict[str, Any], programs: dict[str, Any]) -> str:
+def _available_targets_text(clusters: dict[str, Any], programs: dict[str, Any]) -> str:
     listed = [f"the cluster {name}" for name in clusters] + [
         f"the program {name}" for name in programs
     ]

@@ -23,7 +23,7 @@ class NoSuchRole(BloomishError):
 
 
 @dataclass(frozen=True)
-class Role:
+class TargetRole:
     """One role: its program, that program's Python functions, and the addresses of its nodes."""
 
     name: str
@@ -50,7 +50,7 @@ class Roles:
 
     name: str
     target: Target
-    roles: tuple[Role, ...]
+    roles: tuple[TargetRole, ...]
     rosters: Mapping[str, tuple[str, ...]]
 
     @property
@@ -58,7 +58,7 @@ class Roles:
         """What was asked for when the target was loaded."""
         return self.target.spec
 
-    def role(self, name: str) -> Role:
+    def role(self, name: str) -> TargetRole:
         """Return the role with this name."""
         for role in self.roles:
             if role.name == name:
@@ -66,7 +66,7 @@ class Roles:
         known = ", ".join(role.name for role in self.roles)
         raise NoSuchRole(f"{self.name} has no role {name!r}; it has: {known}")
 
-    def of(self, node: str) -> Role:
+    def of(self, node: str) -> TargetRole:
         """Return the role that a node runs."""
         for role in self.roles:
             if node in role.nodes:
@@ -105,7 +105,7 @@ def roles(target: Target, nodes: Sequence[str] = ()) -> Roles:
     if target.cluster is not None:
         deployment = target.cluster.deployment
         rosters = (
-            _by_role(nodes, [role.name for role in deployment.roles], deployment.name)
+            _nodes_by_role(nodes, [role.name for role in deployment.roles], deployment.name)
             if nodes
             else {
                 role.name: tuple(f"{role.name}-{number}" for number in range(role.size))
@@ -115,11 +115,11 @@ def roles(target: Target, nodes: Sequence[str] = ()) -> Roles:
         programs = with_durable_sink_paths({role.name: role.program for role in deployment.roles})
         found = []
         for role in deployment.roles:
-            groups = _groups(role, rosters[role.name], bool(nodes)) if role.members else {}
+            groups = _replica_groups(role, rosters[role.name], bool(nodes)) if role.members else {}
             rosters[role.name] = tuple(groups) or rosters[role.name]
             program = programs[role.name]
             externals = target.cluster.externals[role.name]
-            found.append(Role(role.name, program, externals, rosters[role.name], groups))
+            found.append(TargetRole(role.name, program, externals, rosters[role.name], groups))
         return Roles(deployment.name, target, tuple(found), rosters)
     if len(target.programs) != 1:
         names = ", ".join(compiled.program.name for compiled in target.programs)
@@ -138,11 +138,15 @@ def roles(target: Target, nodes: Sequence[str] = ()) -> Roles:
         for collection in program.collections
         if collection.kind == "roster"
     }
-    only = Role(name, with_durable_sink_paths({name: program})[name], compiled.externals, running)
+    only = TargetRole(
+        name, with_durable_sink_paths({name: program})[name], compiled.externals, running
+    )
     return Roles(program.name, target, (only,), rosters | {name: running})
 
 
-def _groups(role: ir.Role, names: Sequence[str], are_members: bool) -> dict[str, tuple[str, ...]]:
+def _replica_groups(
+    role: ir.Role, names: Sequence[str], are_members: bool
+) -> dict[str, tuple[str, ...]]:
     """Return the members of each node of a replicated role, given its nodes or their members."""
     if not are_members:
         return {node: tuple(f"{node}-{number}" for number in range(role.members)) for node in names}
@@ -159,7 +163,7 @@ def _groups(role: ir.Role, names: Sequence[str], are_members: bool) -> dict[str,
     return groups
 
 
-def _by_role(
+def _nodes_by_role(
     nodes: Sequence[str], declared: Sequence[str], cluster: str
 ) -> dict[str, tuple[str, ...]]:
     """Group `nodes` by role.  A node's name begins with that of its role, as in `replica-0`."""
@@ -176,7 +180,7 @@ def _by_role(
     return {role: tuple(names) for role, names in found.items()}
 
 
-def service_roles(declared: Roles) -> list[Role]:
+def service_roles(declared: Roles) -> list[TargetRole]:
     """Return the roles that run a service.
 
     The groups of a partitioned service count as one role, as in its declaration.
@@ -197,7 +201,7 @@ def service_roles(declared: Roles) -> list[Role]:
     return found
 
 
-def unfilled_rosters(target: Target) -> tuple[str, ...]:
+def unfilled_roster_warnings(target: Target) -> tuple[str, ...]:
     """Return a warning if a file has a program with a roster, but no cluster that fills it."""
     is_whole_file = target.spec.text.endswith(".py")
     if target.cluster is not None or not is_whole_file or len(target.programs) != 1:

@@ -33,7 +33,7 @@ from bloomish.runtime.input.end_of_input import EndOfInput
 from bloomish.runtime.input.row_text import RowReader
 from bloomish.runtime.input.times import Times
 from bloomish.runtime.operate.feed_jumps import FeedJumps, Sorted
-from bloomish.targets.roles import Role, Roles
+from bloomish.targets.roles import Roles, TargetRole
 
 BATCH = 256
 """Rows per insert.  The rows of an insert share a tick."""
@@ -124,7 +124,7 @@ def select(text: str, declared: Roles, kinds: Sequence[str], what: str) -> Selec
     return Selection(collection, _role(text, who, declared, having).nodes)
 
 
-def _role(text: str, name: str, declared: Roles, having: Sequence[Role]) -> Role:
+def _role(text: str, name: str, declared: Roles, having: Sequence[TargetRole]) -> TargetRole:
     for role in having:
         if role.name == name:
             return role
@@ -136,7 +136,7 @@ def _role(text: str, name: str, declared: Roles, having: Sequence[Role]) -> Role
     raise BadOption(f"{text!r}: {name} {wrong}", cure=f"choose one of: {choices}")
 
 
-def _find(role: Role, collection: str, kinds: Sequence[str]) -> ir.Collection | None:
+def _find(role: TargetRole, collection: str, kinds: Sequence[str]) -> ir.Collection | None:
     for candidate in role.program.collections:
         if candidate.name == collection and candidate.kind in kinds:
             return candidate

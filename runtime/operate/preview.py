@@ -59,7 +59,7 @@ from bloomish.runtime.store.upgrade import (
     upgraded,
 )
 from bloomish.runtime.store.way_back import is_rollback, obstacles
-from bloomish.targets.externals import find_external
+from bloomish.targets.external_lookup import find_external
 from bloomish.targets.roles import roles
 from bloomish.targets.spec import TargetSpec
 

@@ -50,7 +50,7 @@ from bloomish.runtime.operate.beginning import require_waiting, send_stores
 from bloomish.runtime.operate.cluster.statuses import as_operator, statuses_of
 from bloomish.runtime.store.copies import require_whole
 from bloomish.runtime.store.disk import make_private
-from bloomish.targets.roles import Role, Roles
+from bloomish.targets.roles import Roles, TargetRole
 
 FORMAT = 1
 ATTEMPTS = 8
@@ -142,7 +142,7 @@ def _primary(node: str, members: Sequence[str], statuses: Statuses) -> str:
     return name
 
 
-def _has_store(role: Role, name: str, status: Status | str) -> bool:
+def _has_store(role: TargetRole, name: str, status: Status | str) -> bool:
     if isinstance(status, str):
         if role.durable:
             raise BloomishError(f"{name} does not answer: {status}", cure=SEE_STATUS)
@@ -339,7 +339,7 @@ def _require_same_nodes(
         )
 
 
-def _renew(draft: Path, backup: Path, role: Role, identity: str) -> None:
+def _renew(draft: Path, backup: Path, role: TargetRole, identity: str) -> None:
     """Give a store the identity of the new cluster, so that it refuses the old nodes."""
     version = version_of(role.program, role.externals)
     with opened_backup(draft, backup, version, as_written=True) as (node, store, program):

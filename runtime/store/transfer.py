@@ -48,7 +48,7 @@ from bloomish.runtime.store.upgrade import (
     saved_program,
 )
 from bloomish.runtime.trace.keys import without_keys
-from bloomish.targets.externals import find_externals
+from bloomish.targets.external_lookup import find_externals
 
 RIGHTS = f"{SERVING}.rights"
 LAST_EDIT = f"{SERVING}.last_edit"

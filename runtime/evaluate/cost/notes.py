@@ -32,7 +32,7 @@ from bloomish.runtime.evaluate.cost.sources import written_names
 from bloomish.runtime.evaluate.cost.waste import Waste, wastes
 from bloomish.runtime.evaluate.plan.data import AtomStep, RulePlan
 from bloomish.runtime.evaluate.plan.planner import plan
-from bloomish.targets.externals import find_externals
+from bloomish.targets.external_lookup import find_externals
 
 _LOOK_UP = "store what it tests in a column, and look that column up"
 _KEEP = "select the rows in a scratch that reads no event"

@@ -37,7 +37,7 @@ from bloomish.runtime.evaluate.plan.data import (
     ValueStep,
 )
 from bloomish.runtime.evaluate.plan.planner import plan
-from bloomish.targets.roles import Role, Roles
+from bloomish.targets.roles import Roles, TargetRole
 
 Remarks = Callable[[RulePlan], Sequence[str] | None]
 """Returns the lines to print below the head of a rule, or None to leave the rule out."""
@@ -65,7 +65,7 @@ def plans_text(target: Roles, wanted: str = "") -> str:
     return "\n".join(texts)
 
 
-def _remarks(role: Role, running: ir.Program, wanted: str) -> Remarks:
+def _remarks(role: TargetRole, running: ir.Program, wanted: str) -> Remarks:
     """Return what gives each rule its source, and the note of `check` on its cost."""
     rules = {rule.name: rule for rule in running.rules}
     heads = {(rule.span, rule.head) for rule in role.program.rules}

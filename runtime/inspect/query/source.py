@@ -25,7 +25,7 @@ from bloomish.runtime.inspect.query.pending import (
     with_pending,
 )
 from bloomish.runtime.inspect.query.views import Views
-from bloomish.targets.externals import find_external
+from bloomish.targets.external_lookup import find_external
 from bloomish.targets.load import Target
 
 Read = Callable[[Sequence[Selection]], Awaitable[list[list[Row]]]]

@@ -20,8 +20,8 @@ from bloomish.runtime.node.pipes.rules import with_pipes
 from bloomish.runtime.node.replica.digests import digest
 from bloomish.runtime.node.replica.membership import log_prefixes
 from bloomish.runtime.node.replica.versions import Version, version_of
-from bloomish.targets.externals import find_external
-from bloomish.targets.roles import Role, Roles
+from bloomish.targets.external_lookup import find_external
+from bloomish.targets.roles import Roles, TargetRole
 
 ROLE = "replica"
 """The role of the members in the keeper's rules."""
@@ -56,7 +56,7 @@ class Head(NamedTuple):
         return Head(*rows[0][1:]) if rows else Head(0, "", "", 0)
 
 
-def require_replicable(role: Role) -> None:
+def require_replicable(role: TargetRole) -> None:
     """Raise BloomishError if a replicated role keeps a log of its own."""
     if role.groups and log_prefixes(role.program):
         raise BloomishError(
@@ -66,7 +66,7 @@ def require_replicable(role: Role) -> None:
         )
 
 
-def hosted_version(declared: Roles, role: Role) -> Version:
+def hosted_version(declared: Roles, role: TargetRole) -> Version:
     """Return the program that the primaries of a replicated role run."""
     version = version_of(role.program, role.externals)
     return replace(version, program=with_pipes(version.program, declared))
@@ -135,13 +135,13 @@ def hosted_by(keeper: Version, newest: Version) -> Version:
 
 def on_processes(declared: Roles) -> Roles:
     """Return a cluster as its processes see it: each group is a role of replicas, with a keeper."""
-    found: list[Role] = []
+    found: list[TargetRole] = []
     for role in declared.roles:
         require_replicable(role)
         if role.groups:
             keeper = keeper_of(hosted_version(declared, role))
             layout = (keeper.program, keeper.externals)
-            found += (Role(node, *layout, members) for node, members in role.groups.items())
+            found += (TargetRole(node, *layout, members) for node, members in role.groups.items())
         else:
             found.append(role)
     return replace(declared, roles=tuple(found))

@@ -18,7 +18,7 @@ from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.database import PROGRAM
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import replace_store, saved_note, saved_program
-from bloomish.targets.externals import find_externals
+from bloomish.targets.external_lookup import find_externals
 
 
 def is_of_a_member(store: Path) -> bool:

@@ -18,7 +18,7 @@ from bloomish import ir
 from bloomish.ir.inserted_waits import MODULES as STREAMS
 from bloomish.ir.walk import atoms_of, group_by_columns, variables_of, walk
 from bloomish.runtime.node.replica.membership import log_prefixes
-from bloomish.targets.roles import Role, Roles
+from bloomish.targets.roles import Roles, TargetRole
 
 REMEMBERING = {
     "bloomish.programs.log.turns:Turns",
@@ -62,7 +62,7 @@ def needs_its_disk(program: ir.Program) -> bool:
     return not log_prefixes(program) and not REMEMBERING.isdisjoint(sources)
 
 
-def fixed_rosters(declared: Roles, own: Role) -> Rosters:
+def fixed_rosters(declared: Roles, own: TargetRole) -> Rosters:
     """Return the rosters that must not change for a node of the role `own`.
 
     These are the rosters by which its rules place rows or close windows.  If the node has no log,

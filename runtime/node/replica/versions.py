@@ -58,7 +58,7 @@ from bloomish.runtime.store.upgrade import (
     upgraded,
 )
 from bloomish.runtime.store.way_back import has_run
-from bloomish.targets.externals import find_external
+from bloomish.targets.external_lookup import find_external
 from bloomish.version import __version__
 
 log = logging.getLogger("bloomish.store")

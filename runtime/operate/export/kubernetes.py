@@ -39,7 +39,7 @@ from bloomish.runtime.operate.export.files import (
 )
 from bloomish.runtime.operate.export.template import fill
 from bloomish.runtime.operate.export.wheel import own_wheel
-from bloomish.targets.roles import Role, Roles, roles, service_roles
+from bloomish.targets.roles import Roles, TargetRole, roles, service_roles
 
 PORT = 7000
 ROLE = re.compile(
@@ -228,7 +228,7 @@ def _digest(data: object) -> str:
     return blake2b(json.dumps(data).encode(), digest_size=8).hexdigest()
 
 
-def _service(role: Role) -> str:
+def _service(role: TargetRole) -> str:
     """Return the name prefix of a role's pods.  The pods are numbered from 0."""
     name = role.nodes[0].rpartition("-")[0]
     wanted = {f"{name}-{number}" for number in range(len(role.nodes))}
@@ -256,7 +256,12 @@ def _check_config_map(files: Mapping[str, str]) -> None:
 
 
 def _manifest(
-    role: Role, file: ClusterFile, image: str, maps: list[str], memory: str | None, waits: bool
+    role: TargetRole,
+    file: ClusterFile,
+    image: str,
+    maps: list[str],
+    memory: str | None,
+    waits: bool,
 ) -> str:
     count = len(role.nodes)
     partition = role.program.service and role.program.service.partition
@@ -281,7 +286,7 @@ def _manifest(
     return fill("role.yaml", values, conditions, items=items, sources=sources)
 
 
-def _key_folders(role: Role) -> Iterator[dict[str, str]]:
+def _key_folders(role: TargetRole) -> Iterator[dict[str, str]]:
     """Yield the TLS files of each node's folder.
 
     The node's key is also the client key for commands that run in its pod.

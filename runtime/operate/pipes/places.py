@@ -9,7 +9,7 @@ from typing import Any
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.operate.pipes.files import FileSink, FileSource
 from bloomish.runtime.operate.pipes.interface import Sink, Source
-from bloomish.targets.modules import run_file
+from bloomish.targets.module_loading import run_file
 
 OWN = re.compile(r"(.+\.py):(\w+)")
 SQLITE = (".sqlite", ".sqlite3", ".db")

@@ -17,7 +17,7 @@ from bloomish.ir.externals import Externals
 from bloomish.ir.service import is_source
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.elaborate import Compiled
-from bloomish.targets.externals import find_externals
+from bloomish.targets.external_lookup import find_externals
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
 

@@ -20,7 +20,7 @@ from bloomish.analysis.load import load_coordinated
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import from_json, to_json
 from bloomish.notation.elaborate import Compiled
-from bloomish.targets.externals import find_externals
+from bloomish.targets.external_lookup import find_externals
 from bloomish.targets.load import Target, load
 from bloomish.targets.roles import roles
 from bloomish.targets.spec import TargetSpec

@@ -22,7 +22,7 @@ from bloomish.programs.serving.functions import secret_of_call
 from bloomish.runtime.simulation.services.invent import Inventor
 from bloomish.runtime.simulation.services.machine import Machine
 from bloomish.runtime.trace.keys import TEST_KEY
-from bloomish.targets.roles import Role, roles
+from bloomish.targets.roles import TargetRole, roles
 from bloomish.targets.spec import TargetSpec
 
 JOURNAL = "torture.journal"
@@ -56,7 +56,7 @@ def is_needed(machine: Machine) -> bool:
     )
 
 
-def _class_of(role: Role) -> Any:
+def _class_of(role: TargetRole) -> Any:
     compiled = Compiled(role.program, role.externals)
     if role.program.service is not None:
         machine = Machine(role.program, role.externals)

@@ -19,7 +19,7 @@ from bloomish.runtime.simulation.services.real_groups import RealGroups
 from bloomish.runtime.simulation.services.real_service import RealService
 from bloomish.runtime.simulation.torture.process_faults import AttackedCluster, inject_faults
 from bloomish.runtime.simulation.torture.run import TortureResult, TortureSettings, run_torture
-from bloomish.targets.roles import Role, roles
+from bloomish.targets.roles import TargetRole, roles
 from bloomish.targets.spec import TargetSpec
 
 
@@ -46,7 +46,7 @@ async def _work(
     settings: TortureSettings, seed: int, outcome: TortureResult, cluster: AttackedCluster
 ) -> None:
     begun = time.monotonic()
-    groups: dict[object, list[Role]] = {}
+    groups: dict[object, list[TargetRole]] = {}
     for role in settings.declared.roles:
         if (declared := role.program.service) is not None:
             key = declared.partition.roles if declared.partition else role.name

@@ -30,7 +30,7 @@ from bloomish.runtime.simulation.services.real_service import (
     RealService,
 )
 from bloomish.runtime.simulation.services.serializable import serializable
-from bloomish.targets.roles import Role
+from bloomish.targets.roles import TargetRole
 
 MICROSECONDS = 1_000_000
 
@@ -46,7 +46,7 @@ def _moments() -> Iterator[int]:
 class RealGroups(RealService):
     """A service with a log in each group."""
 
-    def __init__(self, groups: Sequence[Role], cluster: RunningCluster, seed: int) -> None:
+    def __init__(self, groups: Sequence[TargetRole], cluster: RunningCluster, seed: int) -> None:
         super().__init__(groups, cluster, seed)
         self._history.is_partitioned = True
         self._events = _moments()

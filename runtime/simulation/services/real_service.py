@@ -26,7 +26,7 @@ from bloomish.runtime.simulation.services.judge import Verdict, judge
 from bloomish.runtime.simulation.services.machine import Call, Machine
 from bloomish.runtime.simulation.services.replicas import entries_of, pending_call
 from bloomish.runtime.simulation.torture.run import TortureSettings
-from bloomish.targets.roles import Role
+from bloomish.targets.roles import TargetRole
 
 FIRST = 2
 """The log position after the log's first turn.  A complete journal begins there."""
@@ -54,7 +54,7 @@ class RealAttempts(Attempts):
 class RealService:
     """A service with one log."""
 
-    def __init__(self, groups: Sequence[Role], cluster: RunningCluster, seed: int) -> None:
+    def __init__(self, groups: Sequence[TargetRole], cluster: RunningCluster, seed: int) -> None:
         role = groups[0]
         assert role.program.service is not None
         self.machine = Machine(role.program, role.externals)

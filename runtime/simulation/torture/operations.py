@@ -47,7 +47,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.readers.text_decoding import read_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.linearizability.models import MODELS
-from bloomish.targets.roles import Role, Roles
+from bloomish.targets.roles import Roles, TargetRole
 
 NAMES = ("process", "number", "id", "node", "key", "value", "old", "new", "owner")
 ANSWER = "answer"
@@ -115,7 +115,7 @@ class OperationsSection:
     initial: Any
     mappings: Mapping[str, OperationMapping]
     """The rows for each operation."""
-    role: Role
+    role: TargetRole
     columns: Mapping[str, tuple[ir.Column, ...]] = field(default_factory=dict)
     """The columns of each input."""
     first: str = ""

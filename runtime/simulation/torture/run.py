@@ -42,7 +42,7 @@ from bloomish.runtime.simulation.torture.load_generator import LoadGenerator
 from bloomish.runtime.simulation.torture.operations import OperationsSection
 from bloomish.runtime.simulation.torture.process_faults import AttackedCluster, launch_for_attack
 from bloomish.runtime.simulation.world.fault_schedule import FaultSchedule, format_schedule
-from bloomish.targets.roles import NoSuchRole, Role, Roles
+from bloomish.targets.roles import NoSuchRole, Roles, TargetRole
 
 UNDER_FAULTS = 0.75
 """The share of a run in which faults happen."""
@@ -118,7 +118,7 @@ def resized(declared: Roles, sizes: Mapping[str, int]) -> Roles:
             known = ", ".join(role.name for role in declared.roles)
             raise NoSuchRole(f"{declared.name} has no role {name!r}; it has: {known}")
 
-    def with_size(role: Role) -> Role:
+    def with_size(role: TargetRole) -> TargetRole:
         nodes = tuple(
             f"{role.name}-{number}" for number in range(sizes.get(role.name, len(role.nodes)))
         )

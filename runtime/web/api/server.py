@@ -20,7 +20,7 @@ from bloomish.runtime.network.directory import host_port_text
 from bloomish.runtime.network.transport import open_listener
 from bloomish.runtime.node.reloading import of_earlier_version, same_at_each_reload
 from bloomish.runtime.web.api.guard import checked_origins, is_loopback
-from bloomish.targets.modules import import_module, run_file
+from bloomish.targets.module_loading import import_module, run_file
 
 ADDRESS = re.compile(r"(?:(.*):)?([0-9]{1,5})")
 """`[HOST:]PORT`."""

@@ -23,7 +23,7 @@ from bloomish.runtime.web.api.server import WebServer
 from bloomish.runtime.web.api.serving import with_readiness
 from bloomish.runtime.web.console.app import Console
 from bloomish.runtime.web.console.guard import ConsoleGuard
-from bloomish.targets.roles import Role, service_roles
+from bloomish.targets.roles import TargetRole, service_roles
 
 PAUSE = 2.0
 """Seconds between two polls of the nodes by `status --web`, also while no page is open."""
@@ -112,7 +112,7 @@ async def console_and_apis(
         yield
 
 
-def _reads_caller(role: Role) -> bool:
+def _reads_caller(role: TargetRole) -> bool:
     service = role.program.service
     return service is not None and any(operation.has_caller for operation in service.operations)
 

@@ -9,7 +9,7 @@ import pytest
 from bloomish.programs.log.rounds import batched
 from bloomish.runtime.node.replica.digests import code_digest
 from bloomish.runtime.node.replica.token_digests import OUR_FUNCTIONS, had_digest
-from bloomish.targets.modules import run_file
+from bloomish.targets.module_loading import run_file
 
 SOURCE = """
 WRITES = frozenset({"put", "cas", "delete", "append"})

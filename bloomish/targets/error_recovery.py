@@ -18,41 +18,45 @@ MOST = 20
 _DEFINITIONS = (ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
 
 
-def more_mistakes(first: ProgramError, text: str, names: dict[str, Any]) -> list[ProgramError]:
+def collect_further_errors(
+    first: ProgramError, text: str, names: dict[str, Any]
+) -> list[ProgramError]:
     """Return the further mistakes of a file, whose globals are `names`, in the order of lines."""
     file = names["__file__"]
     found = [first]
     statements = ast.parse(text).body
-    wrong = _around(statements, first, file)
+    wrong = _statement_at_error(statements, first, file)
     if not isinstance(wrong, ast.ClassDef):
         return []
     missing: set[str] = set()
     error: ProgramError | None = first
     for statement in statements[statements.index(wrong) :]:
-        if not _declares(statement):
-            missing |= _assigned(statement)
+        if not _is_pure_declaration(statement):
+            missing |= _names_assigned(statement)
             continue
         while len(found) < MOST:
-            if error is not None and not _leave_out(statement, error, file, missing):
-                missing |= _assigned(statement)
+            if error is not None and not _remove_failing_statement(statement, error, file, missing):
+                missing |= _names_assigned(statement)
                 break
-            if (error := _run(statement, names, missing)) is None:
+            if (error := _run_statement(statement, names, missing)) is None:
                 break
             found.append(error)
         error = None
     return sorted(found[1:], key=lambda mistake: mistake.span.line)
 
 
-def _run(statement: ast.stmt, names: dict[str, Any], missing: set[str]) -> ProgramError | None:
+def _run_statement(
+    statement: ast.stmt, names: dict[str, Any], missing: set[str]
+) -> ProgramError | None:
     """Run a statement without the parts that need a missing name, and return its error, if any."""
     if isinstance(statement, ast.ClassDef):
         for part in list(statement.body):
-            if _named(part) & missing:
+            if _names_used(part) & missing:
                 statement.body.remove(part)
-                missing |= _assigned(part)
+                missing |= _names_assigned(part)
         statement.body = statement.body or [ast.copy_location(ast.Pass(), statement)]
-    if _named(statement) & missing:
-        missing |= _assigned(statement)
+    if _names_used(statement) & missing:
+        missing |= _names_assigned(statement)
         return None
     try:
         code = compile(ast.Module([statement], []), names["__file__"], "exec", dont_inherit=True)
@@ -61,22 +65,26 @@ def _run(statement: ast.stmt, names: dict[str, Any], missing: set[str]) -> Progr
     except ProgramError as error:
         return error
     except Exception:  # perhaps caused by what was left out; if not, the next load reports it
-        missing |= _assigned(statement)
+        missing |= _names_assigned(statement)
     return None
 
 
-def _leave_out(statement: ast.stmt, error: ProgramError, file: str, missing: set[str]) -> bool:
+def _remove_failing_statement(
+    statement: ast.stmt, error: ProgramError, file: str, missing: set[str]
+) -> bool:
     """Take the wrong part out of a class; return whether there is such a part."""
     if not isinstance(statement, ast.ClassDef):
         return False
-    wrong = _around(statement.body, error, file)
+    wrong = _statement_at_error(statement.body, error, file)
     if wrong is not None:
         statement.body.remove(wrong)
-        missing |= _assigned(wrong)
+        missing |= _names_assigned(wrong)
     return wrong is not None
 
 
-def _around(statements: list[ast.stmt], error: ProgramError, file: str) -> ast.stmt | None:
+def _statement_at_error(
+    statements: list[ast.stmt], error: ProgramError, file: str
+) -> ast.stmt | None:
     if error.span.file != file:
         return None
     line = error.span.line
@@ -90,7 +98,7 @@ def _around(statements: list[ast.stmt], error: ProgramError, file: str) -> ast.s
     )
 
 
-def _declares(statement: ast.stmt) -> bool:
+def _is_pure_declaration(statement: ast.stmt) -> bool:
     """Return whether a statement only defines names, and calls nothing but `variables`."""
     if isinstance(statement, (*_DEFINITIONS, ast.Import, ast.ImportFrom)):
         return True
@@ -99,7 +107,7 @@ def _declares(statement: ast.stmt) -> bool:
     return is_assignment and all(ast.unparse(call.func) == "variables" for call in calls)
 
 
-def _named(statement: ast.stmt) -> set[str]:
+def _names_used(statement: ast.stmt) -> set[str]:
     parts = ast.walk(statement)
     return {
         part.id if isinstance(part, ast.Name) else part.attr
@@ -108,7 +116,7 @@ def _named(statement: ast.stmt) -> set[str]:
     }
 
 
-def _assigned(statement: ast.stmt) -> set[str]:
+def _names_assigned(statement: ast.stmt) -> set[str]:
     if isinstance(statement, _DEFINITIONS):
         return {statement.name}
     names = (part for part in ast.walk(statement) if isinstance(part, ast.Name))

@@ -18,7 +18,7 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError, ProgramError
 from bloomish.ir.limits import EXPRESSION
 from bloomish.readers.text_decoding import read_text
-from bloomish.targets.more_mistakes import more_mistakes
+from bloomish.targets.error_recovery import collect_further_errors
 
 _RELATIVE = re.compile(r"^\s*from\s+\.", re.MULTILINE)
 
@@ -33,7 +33,7 @@ def run_file(path: Path) -> types.ModuleType:
     if folder not in sys.path:
         sys.path.insert(0, folder)
     if _RELATIVE.search(text) and (path.parent / "__init__.py").exists():
-        return import_module(_dotted(path))
+        return import_module(_importable_module_name(path))
     name = path.stem
     known = sys.modules.get(name)
     known_file = getattr(known, "__file__", None)
@@ -49,18 +49,18 @@ def run_file(path: Path) -> types.ModuleType:
     try:
         exec(compile(text, str(path), "exec", dont_inherit=True), module.__dict__)
     except SyntaxError as error:
-        _refuse_syntax(error)
+        _raise_syntax_error(error)
     except ProgramError as error:
-        error.more = tuple(more_mistakes(error, text, module.__dict__))
+        error.more = tuple(collect_further_errors(error, text, module.__dict__))
         raise
     except BloomishError:
         raise
     except (Exception, SystemExit) as error:
-        _refuse_exception(error, str(path))
+        _raise_load_error(error, str(path))
     return module
 
 
-def _dotted(path: Path) -> str:
+def _importable_module_name(path: Path) -> str:
     """Return the module name of a file in a package, and make the package importable."""
     parts = [path.stem]
     folder = path.resolve().parent
@@ -89,16 +89,16 @@ def import_module(name: str) -> types.ModuleType:
                 f"{name}: there is no such module, and no file {name.replace('.', '/')}.py",
                 cure="write path/to/file.py or package.module",
             ) from None
-        _refuse_exception(error, "")
+        _raise_load_error(error, "")
     except SyntaxError as error:
-        _refuse_syntax(error)
+        _raise_syntax_error(error)
     except BloomishError:
         raise
     except (Exception, SystemExit) as error:
-        _refuse_exception(error, "")
+        _raise_load_error(error, "")
 
 
-def _refuse_syntax(error: SyntaxError) -> NoReturn:
+def _raise_syntax_error(error: SyntaxError) -> NoReturn:
     text = (error.text or "").strip()
     span = ir.Span(error.filename or "", error.lineno or 0, error.offset or 0, text)
     assigned = re.match(r"(\w+)\s*=[^=]", text)
@@ -155,7 +155,7 @@ _HINTS = (
 )
 
 
-def _refuse_exception(error: BaseException, file: str) -> NoReturn:
+def _raise_load_error(error: BaseException, file: str) -> NoReturn:
     """Refuse a program file that raised an exception, at its innermost line in that file."""
     frames = traceback.extract_tb(error.__traceback__)
     ours = os.path.dirname(os.path.abspath(__file__))
