@@ -21,8 +21,8 @@ SELECTION := --tier quick tests/releases/test_surface.py tests/releases/test_for
 	tests/language/test_messages.py tests/analysis/sql/test_verdicts.py \
 	tests/readers/test_pydatalog.py tests/runtime/node/replica/test_digests.py \
 	tests/runtime/network/test_certificates.py tests/runtime/network/test_framing.py \
-	tests/runtime/client/test_waking.py tests/runtime/network/test_native_tls.py \
-	tests/runtime/client/service/test_plain_calls.py
+	tests/runtime/client/test_future_wakeup.py tests/runtime/network/test_native_tls.py \
+	tests/runtime/client/service/test_fast_path_calls.py
 DEPENDENCIES = $(BIN)/python -c 'import tomllib; \
 	print(*tomllib.load(open("pyproject.toml", "rb"))["project"]["dependencies"], sep="\n")'
 

@@ -24,8 +24,8 @@ from benchmarks.embedded import free_ports
 from benchmarks.row import Row, beside
 from benchmarks.turns import medians, processor_seconds, settled
 from bloomish import connect
-from bloomish.runtime.client.state.entries import Item
 from bloomish.runtime.client.state.map import Map
+from bloomish.runtime.client.state.map_base import Item
 
 log = logging.getLogger(__name__)
 SMALL, WATCHERS, CALLS = 1000, 200, 200

@@ -23,9 +23,9 @@ from bloomish import Cluster
 from bloomish.ir.service import REPLY
 from bloomish.notation.elaborate import compiled
 from bloomish.programs.protocols.sharding import shard_of
-from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.collection_info import CollectionInfo
+from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.tokens import NEW
-from bloomish.runtime.client.service.wire import Attempts, Signature
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
@@ -123,7 +123,7 @@ class _Metered(World):
     def call(self, node: str, name: str, *args: int, after: int = 0, latest: bool = False) -> str:
         """Make a call after some virtual time, and return the name of its request."""
         signature, request = Signature(name, self._collections), next(self._requests)
-        row = Attempts(signature, args, NEW, f"id {request}", latest=latest).row(request)
+        row = CallAttempts(signature, args, NEW, f"id {request}", latest=latest).row(request)
         self._begun[request] = self.now + after
         self.at(self.now + after, self.insert, node, name, [tuple(row)])
         return request

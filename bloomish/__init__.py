@@ -246,7 +246,7 @@ if TYPE_CHECKING:
         connect,
     )
     from bloomish.runtime.client.errors import ChangesMissed, TimedOut
-    from bloomish.runtime.client.service.acting import Acting
+    from bloomish.runtime.client.service.acting_as_user import Acting
     from bloomish.runtime.client.service.answers import (
         CursorExpired,
         Failed,
@@ -274,7 +274,7 @@ _TOOLS = {
     "launch": "bloomish.runtime.operate.cluster.cluster",
     "StartFailed": "bloomish.runtime.operate.cluster.launcher",
     "Token": "bloomish.runtime.client.service.tokens",
-    "Acting": "bloomish.runtime.client.service.acting",
+    "Acting": "bloomish.runtime.client.service.acting_as_user",
     **dict.fromkeys(
         ["CursorExpired", "Failed", "Ok", "Refused", "RowChange", "SessionLost", "FeedSnapshot"],
         "bloomish.runtime.client.service.answers",

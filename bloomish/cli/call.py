@@ -21,7 +21,7 @@ from bloomish.lattices.composed_types import is_optional
 from bloomish.lattices.values import Values
 from bloomish.runtime.client.client import OutcomeUnknown, RemoteNode, RowsRejected
 from bloomish.runtime.client.service.answers import Failed, Refused
-from bloomish.runtime.client.service.wire import OWN_COLUMNS, Signature, callable_inputs
+from bloomish.runtime.client.service.call_encoding import OWN_COLUMNS, Signature, callable_inputs
 from bloomish.runtime.input.cells import Numbers, cell_parser
 from bloomish.runtime.input.json_values import json_value
 from bloomish.runtime.inspect.query.questions import QueryResult

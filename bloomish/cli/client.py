@@ -7,8 +7,8 @@ import click
 from bloomish import ir
 from bloomish.cli.options import TARGET
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.client.methods import methods
-from bloomish.runtime.client.typescript.module import typescript
+from bloomish.runtime.client.python_codegen import generate_python_client
+from bloomish.runtime.client.typescript.codegen import generate_typescript
 from bloomish.targets.load import load
 from bloomish.targets.roles import roles
 
@@ -49,14 +49,17 @@ def client(target: str, role: str | None, blocking: bool, language: str) -> int:
         )
     program = found[names[0]]
     if language == "python":
-        click.echo(methods(program, target, blocking), nl=False)
+        click.echo(generate_python_client(program, target, blocking), nl=False)
     elif program.service is None:
         raise BloomishError(
             f"{program.name} is no service, so it has no HTTP API for a TypeScript client",
             cure="derive the class from `Service`, and declare operations and queries",
         )
     else:
-        click.echo(typescript(program, f"bloomish client {target} --language typescript"), nl=False)
+        click.echo(
+            generate_typescript(program, f"bloomish client {target} --language typescript"),
+            nl=False,
+        )
     return 0
 
 

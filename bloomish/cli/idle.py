@@ -8,7 +8,7 @@ import click
 
 from bloomish.cli.options import CLUSTER_FILE
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.client.copies import request
+from bloomish.runtime.client.store_download import request_if_supported
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.cluster.statuses import answering, as_operator
 
@@ -44,5 +44,5 @@ async def _declare_partition_idle(file: ClusterFile, partition: str) -> None:
         )
     for name in nodes:
         async with as_operator(name, cluster=file.path) as node:
-            await request(node, "declare_idle", partition)
+            await request_if_supported(node, "declare_idle", partition)
         click.echo(f"{name}: {partition} is idle until its next record")

@@ -15,7 +15,7 @@ import click
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.runtime.client.client import connect
-from bloomish.runtime.client.dialing import declared_roles
+from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.inspect.query.source import Source, externals_in
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.targets.load import Target, load

@@ -10,7 +10,7 @@ from bloomish.cli.operator_timeout import run_change_with_timeout
 from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import REPAIR_FROM, REPAIRS
-from bloomish.runtime.client.dialing import group_of_node
+from bloomish.runtime.client.dialer import group_of_node
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_status import LogStatus
 from bloomish.runtime.operate.cluster.statuses import answering, as_operator, in_log

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.evaluate.evaluator import Row
 
 
@@ -22,7 +22,7 @@ class Answer(tuple[Any, ...]):
         raise AttributeError(f"{self.collection} has no column {name!r}, only {self.columns}")
 
 
-def answer_of(collections: Mapping[str, CollectionInfo], output: str, row: Row) -> Answer:
+def answer_from_row(collections: Mapping[str, CollectionInfo], output: str, row: Row) -> Answer:
     """Convert a row of `output`, as the node has sent it, to an `Answer`."""
     answering = collections[output]
     answer = Answer(answering.received([row])[0][1:])

@@ -22,9 +22,14 @@ from typing import TYPE_CHECKING, Any, cast, overload
 from bloomish.deprecated import former_keywords, former_name
 from bloomish.ir.service import PENDING_CALLS, REPLY, SERVING
 from bloomish.ir.sink_collections import ASIDE
-from bloomish.runtime.client.answer import Answer, answer_of
-from bloomish.runtime.client.collection import UNKNOWN, CollectionInfo, collections_in
-from bloomish.runtime.client.dialing import Dialer
+from bloomish.runtime.client.answer import Answer, answer_from_row
+from bloomish.runtime.client.collection_info import (
+    UNKNOWN,
+    CollectionInfo,
+    collections_from_welcome,
+)
+from bloomish.runtime.client.context_manager import Opening
+from bloomish.runtime.client.dialer import Dialer
 from bloomish.runtime.client.errors import (
     LeaseLost,
     NodeUnavailable,
@@ -32,10 +37,9 @@ from bloomish.runtime.client.errors import (
     RequestFailed,
     RowsRejected,
 )
-from bloomish.runtime.client.opening import Opening
-from bloomish.runtime.client.requests import USUAL, Request, unsendable
+from bloomish.runtime.client.requests import USUAL, Request, unsendable_error
 from bloomish.runtime.client.session import Dial, Session
-from bloomish.runtime.client.state.objects import SharedState
+from bloomish.runtime.client.state.shared_state import SharedState
 from bloomish.runtime.client.watch import Change, Item, Watch
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, RejectedRow, Row, is_same_rejection
 from bloomish.runtime.evaluate.evaluators import engine_built
@@ -47,9 +51,9 @@ from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.network.tls import Credentials
 
 if TYPE_CHECKING:
-    from bloomish.runtime.client.service.acting import Acting
+    from bloomish.runtime.client.service.acting_as_user import Acting
     from bloomish.runtime.client.service.answers import FeedSnapshot, RowChange
-    from bloomish.runtime.client.service.caller import Caller
+    from bloomish.runtime.client.service.caller import ServiceCaller
 
 __all__ = [
     "Answer",
@@ -80,21 +84,23 @@ class RemoteNode(SharedState):
     """A running node, seen by a client."""
 
     def __init__(self, dial: Dial, patience: float) -> None:
-        self._session = Session(dial, patience, self._welcomed)
+        self._session = Session(dial, patience, self._on_welcome)
         self._dial = dial
 
     @cached_property
-    def calls(self) -> Caller:
+    def calls(self) -> ServiceCaller:
         """The calls of this connection, if the node runs a service."""
-        from bloomish.runtime.client.service.caller import Caller  # most clients never need it
+        from bloomish.runtime.client.service.caller import (
+            ServiceCaller,  # most clients never need it
+        )
 
-        return Caller(self._session, lambda: self.collections, self._dial)
+        return ServiceCaller(self._session, lambda: self.collections, self._dial)
 
     async def open(self) -> None:
         """Connect, or raise NodeUnavailable."""
         await self._session.open()
 
-    def _welcomed(self, welcome: Mapping[str, Any]) -> None:
+    def _on_welcome(self, welcome: Mapping[str, Any]) -> None:
         """Store the node's description from its WELCOME message.
 
         After a restart, the node may run another program.
@@ -107,7 +113,7 @@ class RemoteNode(SharedState):
         """What the node's clock showed when the connection began."""
         self.program: str = welcome["program"]
         self.evaluator: str = welcome["evaluator"]
-        self.collections = collections_in(welcome)
+        self.collections = collections_from_welcome(welcome)
         self._has_taught = False
 
     def _known(self, collection: str) -> CollectionInfo:
@@ -133,9 +139,9 @@ class RemoteNode(SharedState):
                 f"{odd!r} is not a row: `insert({collection!r}, ...)` takes a list of tuples"
             )
         try:
-            parts = list(_parts(self._known(collection).sendable(given)))
+            parts = list(_split_into_messages(self._known(collection).sendable(given)))
         except (TypeError, ValueError, OverflowError, RecursionError) as fault:
-            raise unsendable(fault) from None
+            raise unsendable_error(fault) from None
         requests = [self._session.request("insert", collection, part) for part in parts]
         answers = await asyncio.gather(*requests, return_exceptions=True)
         count = 0
@@ -186,11 +192,11 @@ class RemoteNode(SharedState):
             and (future := plain.ask(question, values, repeatable, read_only)) is not None
         ):
             if plain.is_due:
-                self._session.send_plain()
+                self._session.flush_fast_path()
             try:
                 success = await future
             except asyncio.CancelledError:
-                self._session.plain_cancelled(future)
+                self._session.cancel_fast_path_request(future)
                 raise
             except (TimeoutError, RequestFailed):
                 # Only a request that the engine has handed back to Python can fail.  `go_on` meets
@@ -209,30 +215,34 @@ class RemoteNode(SharedState):
             given = self._question_row(question, values, named)
         (row,) = asked.sendable((given,))
         output, answer = await self._session.ask(question, row, timeout, repeatable, read_only)
-        return answer_of(self.collections, output, answer)
+        return answer_from_row(self.collections, output, answer)
 
     def _prepare_plain_questions(self) -> None:
-        """Enable the engine's fast path for this connection's questions (see `plain.py`).
+        """Enable the engine's fast path for this connection's questions (see `fast_path.py`).
 
         This applies only if the node runs a program.  The calls of a service take another path.
         """
         session = self._session
         self._has_taught = session.takes_batches
         if self._has_taught and REPLY not in self.collections and engine_built():
-            from bloomish.runtime.client.plain import PlainQuestions  # it needs the engine
+            from bloomish.runtime.client.fast_path import FastPathQuestions  # it needs the engine
 
-            if not isinstance(session.plain, PlainQuestions):
-                session.plain = PlainQuestions(self._go_on, asyncio.get_running_loop())
-            session.plain.teach(self.collections)
+            if not isinstance(session.plain, FastPathQuestions):
+                session.plain = FastPathQuestions(
+                    self._finish_in_python, asyncio.get_running_loop()
+                )
+            session.plain.register_collections(self.collections)
 
-    async def _go_on(self, request: Request) -> Answer:
-        """Finish a plain question that the engine has handed back to Python: see `plain.py`."""
+    async def _finish_in_python(self, request: Request) -> Answer:
+        """Finish a plain question that the engine has handed back to Python: see `fast_path.py`."""
         output, answer = await self._session.outcome(request, USUAL)
-        return answer_of(self.collections, output, answer)
+        return answer_from_row(self.collections, output, answer)
 
     def acting_as(self, caller: str) -> Acting:
         """Return an object whose `ask` and `watch` call a service as this user: see `caller()`."""
-        from bloomish.runtime.client.service.acting import Acting  # most clients never need it
+        from bloomish.runtime.client.service.acting_as_user import (
+            Acting,  # most clients never need it
+        )
 
         if REPLY not in self.collections:
             raise RequestFailed(f"{self.program} is a program, and only a service has callers")
@@ -335,10 +345,10 @@ class RemoteNode(SharedState):
         """
         if collection is None:
             from bloomish.runtime.client.service import (
-                changes as feed,  # most clients never need it
+                change_feed as feed,  # most clients never need it
             )
 
-            return feed.changes(self, after)
+            return feed.follow_changes(self, after)
         if after is not None:
             raise RequestFailed(
                 "a cursor belongs to the whole feed", cure="write `changes(after=cursor)`"
@@ -353,18 +363,20 @@ class RemoteNode(SharedState):
 
     async def snapshot(self) -> FeedSnapshot:
         """Return the rows of all tables in the `change_feed` of a service, with a cursor."""
-        from bloomish.runtime.client.service import changes as feed  # most clients never need it
+        from bloomish.runtime.client.service import (
+            change_feed as feed,  # most clients never need it
+        )
 
-        return await feed.snapshot(self)
+        return await feed.take_snapshot(self)
 
-    async def _of_role(self, role: str) -> RemoteNode:
+    async def _connection_to_role(self, role: str) -> RemoteNode:
         """Return a new connection to a group of the same partitioned service."""
         if not (isinstance(self._dial, Dialer) and self._dial.has_cluster):
             raise RequestFailed(
                 "this needs a connection to each group",
                 cure='connect with the cluster file: `connect("cluster.toml")`',
             )
-        other = RemoteNode(self._dial.of_role(role), self._dial.timeout)
+        other = RemoteNode(self._dial.for_role(role), self._dial.timeout)
         await other.open()
         return other
 
@@ -512,7 +524,10 @@ class RemoteNode(SharedState):
         await self._session.ask(LEAVE, [""], None, True, False)
 
     async def copy_of_store(self) -> bytes:
-        """Return the node's store as one file.  For a store of any size, use `copies.py`."""
+        """Return the node's store as one file.
+
+        For a store of any size, use `store_download.py`.
+        """
         pieces: list[Any] = await self._session.rows("copy_of_store")
         return b"".join(piece for (piece,) in pieces)
 
@@ -529,7 +544,7 @@ class RemoteNode(SharedState):
 
     async def gone(self) -> str:
         """Wait until the connection ends, and return why."""
-        return await self._session.gone()
+        return await self._session.wait_until_disconnected()
 
 
 class connect(Opening[RemoteNode]):
@@ -589,13 +604,13 @@ class connect(Opening[RemoteNode]):
             await asyncio.sleep(RETRY)
 
 
-def _parts(rows: Sequence[Sequence[object]]) -> Iterable[Sequence[Sequence[object]]]:
+def _split_into_messages(rows: Sequence[Sequence[object]]) -> Iterable[Sequence[Sequence[object]]]:
     """Split the rows of an insert so that each part fits into one message."""
     if len(rows) > 1 and len(pack(rows[:1])) * len(rows) > FRAME_MAXIMUM // 16:
         # Measuring the rows takes time, so it is done only if they are many or long.
         if len(pack(rows)) > FRAME_MAXIMUM - (1 << 16):
             half = len(rows) // 2
-            yield from _parts(rows[:half])
-            yield from _parts(rows[half:])
+            yield from _split_into_messages(rows[:half])
+            yield from _split_into_messages(rows[half:])
             return
     yield rows

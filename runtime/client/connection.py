@@ -25,22 +25,22 @@ _ANSWERS = int(Kind.ANSWERS)
 class Receiver(Protocol):
     """Handles what a node sends."""
 
-    def without_successes(self, body: bytes) -> bytes:
+    def complete_fast_path_calls(self, body: bytes) -> bytes:
         """Complete the fast-path calls whose success a message reports.  Return the rest of it."""
 
-    def read_done(self) -> None:
+    def on_read_done(self) -> None:
         """Finish one read from the socket, after all its messages have been passed on."""
 
-    def replied(self, number: int, error: str | None, result: Any) -> None:
+    def on_reply(self, number: int, error: str | None, result: Any) -> None:
         """Handle the answer to a request."""
 
-    def answered(self, output: str, numbers: Sequence[int], rows: Sequence[Any]) -> None:
+    def on_answers(self, output: str, numbers: Sequence[int], rows: Sequence[Any]) -> None:
         """Handle the answers to several questions."""
 
-    def updated(self, number: int, tick: int, added: Any, removed: Any, first: bool) -> None:
+    def on_update(self, number: int, tick: int, added: Any, removed: Any, first: bool) -> None:
         """Handle rows that a `watch` or `contents` request has asked for."""
 
-    def disconnected(self, connection: NodeConnection) -> None:
+    def on_disconnect(self, connection: NodeConnection) -> None:
         """Handle the end of the connection."""
 
 
@@ -57,7 +57,7 @@ class NodeConnection(FramedConnection):
     ) -> None:
         super().__init__()
         self._options = options or {}
-        self._hello = hello(cluster, "", node, 0, batches=True, **self._options)
+        self._handle_hello = hello(cluster, "", node, 0, batches=True, **self._options)
         self.node = node
         """The address that the node must have; "" if any node will do."""
         self._secured = secured
@@ -76,7 +76,7 @@ class NodeConnection(FramedConnection):
         self.has_others = False
         """Whether the client may go on at another replica."""
         self.heard = False
-        """Whether any data has arrived since the last check by `keep_watch`."""
+        """Whether any data has arrived since the last check by `monitor_connection`."""
         self.unconfirmed = 0
         """How many bytes have arrived since the session last confirmed its answers."""
         self._writable = asyncio.Event()
@@ -91,7 +91,7 @@ class NodeConnection(FramedConnection):
                 self.protocol_error(wrong)
                 return
         self.allow_large_frames()  # WELCOME names all columns of the program
-        self.send(self._hello)
+        self.send(self._handle_hello)
 
     async def writable(self) -> None:
         """Wait until the connection can take more data."""
@@ -119,21 +119,21 @@ class NodeConnection(FramedConnection):
 
     def frame_received(self, body: bytes) -> None:
         """Handle a message of the node."""
-        if body and not (body := self._receiver.without_successes(body)):
+        if body and not (body := self._receiver.complete_fast_path_calls(body)):
             return
         try:
             message = unpack(body)
             kind = message[0]
             if kind == _REPLY:
-                self._receiver.replied(*message[1:])
+                self._receiver.on_reply(*message[1:])
             elif kind == _ANSWERS:
-                self._receiver.answered(*message[1:])
+                self._receiver.on_answers(*message[1:])
             elif kind == Kind.WELCOME and not self.welcome.done():
                 if self._options.get("checksums"):
-                    self.check_welcome(self._hello, body, message[1])
+                    self.check_welcome(self._handle_hello, body, message[1])
                 self.welcome.set_result(message[1])
             elif kind == Kind.UPDATE:
-                self._receiver.updated(*message[1:])
+                self._receiver.on_update(*message[1:])
             elif kind == Kind.REFUSED:
                 early = "" if self.welcome.done() else "the node refuses this client: "
                 self.reason = f"{early}{message[1]}"
@@ -147,7 +147,7 @@ class NodeConnection(FramedConnection):
 
     def batch_done(self) -> None:
         """Tell the receiver that all frames of one read have been passed on."""
-        self._receiver.read_done()
+        self._receiver.on_read_done()
 
     def protocol_error(self, reason: str) -> None:
         """Close the connection, because the node sent something invalid."""
@@ -166,4 +166,4 @@ class NodeConnection(FramedConnection):
             self.welcome.exception()  # otherwise asyncio complains if nobody awaits the future
         if not self.ended.done():
             self.ended.set_result(None)
-        self._receiver.disconnected(self)
+        self._receiver.on_disconnect(self)

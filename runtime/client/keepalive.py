@@ -21,7 +21,7 @@ PROBE = 2.0
 """Seconds that the machine may take to accept a connection."""
 
 
-async def keep_watch(
+async def monitor_connection(
     connection: NodeConnection,
     ping: Callable[[], asyncio.Future[Any]],
     is_waiting: Callable[[], bool],

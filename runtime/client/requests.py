@@ -51,12 +51,12 @@ class Request:
         return self.sent and self.verb in EFFECTS
 
 
-def packed(number: int, request: Request) -> bytes:
+def pack_request(number: int, request: Request) -> bytes:
     """Return the message of a request.  Raise RequestFailed if no node would take it."""
     try:
         body = pack((_REQUEST, number, request.verb, request.arguments))
     except (TypeError, ValueError, OverflowError, RecursionError) as fault:
-        raise unsendable(fault) from None
+        raise unsendable_error(fault) from None
     limit = QUESTION_MAXIMUM if request.verb == "ask" else FRAME_MAXIMUM
     if len(body) > limit:
         raise RequestFailed(
@@ -66,7 +66,7 @@ def packed(number: int, request: Request) -> bytes:
     return body
 
 
-def packed_together(first: int, questions: Sequence[Sequence[object]]) -> bytes:
+def pack_batch(first: int, questions: Sequence[Sequence[object]]) -> bytes:
     """Return the message of a batch, or b"" if the batch is too big or cannot be packed.
 
     The caller then packs the questions one by one.
@@ -78,7 +78,7 @@ def packed_together(first: int, questions: Sequence[Sequence[object]]) -> bytes:
     return body if len(body) <= QUESTION_MAXIMUM else b""
 
 
-def unsendable(fault: Exception) -> RequestFailed:
+def unsendable_error(fault: Exception) -> RequestFailed:
     """Return the error for a value that cannot be packed."""
     return RequestFailed(
         str(fault),
@@ -87,14 +87,14 @@ def unsendable(fault: Exception) -> RequestFailed:
     )
 
 
-def fail(request: Request, reason: str) -> None:
+def fail_request(request: Request, reason: str) -> None:
     """Fail a request, unless it has an answer."""
     if not request.answer.done():
-        request.answer.set_exception(unavailable(request, reason))
+        request.answer.set_exception(unavailable_error(request, reason))
         request.answer.exception()  # otherwise asyncio complains if nobody awaits the answer
 
 
-def unavailable(request: Request, reason: str) -> NodeUnavailable:
+def unavailable_error(request: Request, reason: str) -> NodeUnavailable:
     """Return an error that says whether the outcome of a request is known."""
     if request.outcome_unknown and not request.read_only:
         why = Message.of(reason)

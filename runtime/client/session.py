@@ -15,7 +15,7 @@ because it lacks what the client has seen.  A process that is a fork begins a se
 
 The questions of one turn of the event loop are a *batch*: they are packed and sent together.
 In all other respects, each of them is a request of its own.  The engine keeps plain requests
-until it releases them: see `plain.py`.
+until it releases them: see `fast_path.py`.
 """
 
 from __future__ import annotations
@@ -31,25 +31,25 @@ from weakref import WeakSet
 from bloomish.ir.service import REPLY
 from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.client.errors import NodeUnavailable, QueryTooBig, RequestFailed
-from bloomish.runtime.client.keepalive import keep_watch
+from bloomish.runtime.client.future_wakeup import set_results
+from bloomish.runtime.client.keepalive import monitor_connection
 from bloomish.runtime.client.requests import (
     BATCH,
     BATCH_OF_READS,
     USUAL,
     Request,
-    fail,
-    packed,
-    packed_together,
-    unavailable,
+    fail_request,
+    pack_batch,
+    pack_request,
+    unavailable_error,
 )
-from bloomish.runtime.client.waking import set_results
 from bloomish.runtime.client.watch import ToItems, Watch
 from bloomish.runtime.evaluate.evaluator import MIB, Row
 from bloomish.runtime.network.framing import EFFECTS, TOO_BIG
 from bloomish.runtime.network.origin import Origin
 
 if TYPE_CHECKING:
-    from bloomish.runtime.client.plain import PlainRequests
+    from bloomish.runtime.client.fast_path import FastPathRequests
 
 CONFIRM = 64
 """A client confirms its answers after this many answers.  The node then forgets them."""
@@ -72,20 +72,20 @@ Dial = Callable[[Receiver], Awaitable[NodeConnection]]
 """Opens a connection.  Returns it when the node has welcomed it, or raises NodeUnavailable."""
 
 
-class _Process:
+class _ProcessIdCache:
     """Caches the process id, so that checking for a fork costs no system call per question."""
 
     id = os.getpid()
     sessions: WeakSet[Session] = WeakSet()
 
     @classmethod
-    def has_forked(cls) -> None:
+    def after_fork(cls) -> None:
         cls.id = os.getpid()
         for session in cls.sessions:
             session.plain = None  # so Python makes the next call, and begins another session
 
 
-os.register_at_fork(after_in_child=_Process.has_forked)
+os.register_at_fork(after_in_child=_ProcessIdCache.after_fork)
 
 
 class Session:
@@ -104,10 +104,10 @@ class Session:
         self.welcomes = 0
         """How many connections the session has had.  The node may run another program at each
         one."""
-        self._begin()
-        _Process.sessions.add(self)
+        self._reset_state()
+        _ProcessIdCache.sessions.add(self)
 
-    def _begin(self) -> None:
+    def _reset_state(self) -> None:
         self.name = token_hex(8)
         self._process = os.getpid()
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -128,7 +128,7 @@ class Session:
         self._is_alone = False
         """Whether the last question was the only open one."""
         self._requests: dict[int, Request] = {}
-        self.plain: PlainRequests | None = None
+        self.plain: FastPathRequests | None = None
         self._has_read_more = False
         """Whether the current read had messages other than successes of plain requests.
 
@@ -153,7 +153,7 @@ class Session:
         """Leave the connection to the parent process, and open another one."""
         if not self._closed:
             INHERITED.append(dict(vars(self)))
-            self._begin()
+            self._reset_state()
             self._reconnecting = asyncio.get_running_loop().create_task(self._reconnect())
 
     @property
@@ -164,7 +164,7 @@ class Session:
     @property
     def takes_batches(self) -> bool:
         """Whether this process can send a batch now."""
-        return self._ready and self._takes_batches and self._process == _Process.id
+        return self._ready and self._takes_batches and self._process == _ProcessIdCache.id
 
     # -- connecting
 
@@ -172,16 +172,16 @@ class Session:
         """Connect for the first time.  Raise NodeUnavailable if that fails."""
         connection = await self._dial(self)
         self._is_foreign(connection)
-        self._greet(connection)
-        self._connected(connection)
+        self._send_session_name(connection)
+        self._on_connected(connection)
         if self.welcome.get("founding"):
-            self.request("origin").add_done_callback(self._founded)
+            self.request("origin").add_done_callback(self._record_origin)
 
-    def _founded(self, answer: asyncio.Future[Any]) -> None:
+    def _record_origin(self, answer: asyncio.Future[Any]) -> None:
         if not answer.cancelled() and answer.exception() is None:
             self._origin = Origin.of(answer.result())
 
-    def _connected(self, connection: NodeConnection) -> None:
+    def _on_connected(self, connection: NodeConnection) -> None:
         """Use a new connection, which may have failed already."""
         self._connection = connection
         self._problem = ""
@@ -197,10 +197,10 @@ class Session:
         if self._watching is not None:
             self._watching.cancel()
         self._watching = asyncio.get_running_loop().create_task(
-            keep_watch(connection, self._ping, self._is_waiting, self._busy_seconds)
+            monitor_connection(connection, self._ping, self._is_waiting, self._busy_seconds)
         )
         if not connection.open:
-            self.disconnected(connection)
+            self.on_disconnect(connection)
 
     def _ping(self) -> asyncio.Future[Any]:
         if self._connection is not None and self._connection.has_others:
@@ -214,7 +214,7 @@ class Session:
 
     def _busy_seconds(self) -> float:
         """Return for how long a question of this client may keep the node from answering."""
-        self._take_over()
+        self._take_over_from_engine()
         limits = self.welcome.get("long_calls", {})
         waiting = (request for request in self._requests.values() if not request.answer.done())
         asked = {request.arguments[0] for request in waiting if request.verb == "ask"}
@@ -228,7 +228,7 @@ class Session:
             self._origin = origin
         return is_foreign
 
-    def _greet(self, connection: NodeConnection) -> asyncio.Future[Any]:
+    def _send_session_name(self, connection: NodeConnection) -> asyncio.Future[Any]:
         """Send the name of this session.  The node replies with the last request that it took."""
         answer: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
         node = connection.welcome.result()["node"]
@@ -243,7 +243,7 @@ class Session:
         _send(connection, number, self._requests[number])
         return answer
 
-    def disconnected(self, connection: NodeConnection) -> None:
+    def on_disconnect(self, connection: NodeConnection) -> None:
         """Reconnect, unless the session is closed, or one side has rejected the other's message."""
         if connection is not self._connection:
             return
@@ -254,14 +254,14 @@ class Session:
             if connection.lagged and not watch.is_view:
                 self._watches.pop(number).fail(NodeUnavailable(connection.reason))
         if connection.refused:
-            self._end(connection.reason)
+            self._end_session(connection.reason)
         elif self._reconnecting is None:
             self._reconnecting = asyncio.get_running_loop().create_task(self._reconnect())
 
     def _stop_sending(self) -> None:
         self._ready = False
         self._send_batch()  # only what can be packed is sent again
-        self._take_over()
+        self._take_over_from_engine()
         if self.plain is not None:
             self.plain.forget()
 
@@ -279,12 +279,12 @@ class Session:
                     raise NodeUnavailable(f"{connection.node}: {welcome['why_not_ready']}")
                 if self._is_foreign(connection):
                     connection.close()
-                    self._end(
+                    self._end_session(
                         f"{connection.node} belongs to another cluster now, which was founded anew "
                         "or restored from a backup\n  help: connect anew"
                     )
                     return
-                greeting = self._greet(connection)
+                greeting = self._send_session_name(connection)
                 await asyncio.wait(
                     {greeting, connection.ended}, return_when=asyncio.FIRST_COMPLETED
                 )
@@ -298,10 +298,10 @@ class Session:
                 self._fail_requests()
             await asyncio.sleep(wait)
             wait = min(2 * wait, LAST_WAIT)
-        self._send_again(connection, greeting.result())
-        self._connected(connection)
+        self._resend_requests(connection, greeting.result())
+        self._on_connected(connection)
 
-    def _send_again(self, connection: NodeConnection, taken: int | None) -> None:
+    def _resend_requests(self, connection: NodeConnection, taken: int | None) -> None:
         """Send all unanswered requests and all watches again, in their original order.
 
         `taken` is the number of the last request that the node took, or None if it was restarted.
@@ -311,15 +311,19 @@ class Session:
             if number in self._watches:
                 watch = self._watches[number]
                 watch.begins_again()
-                _send(connection, number, _watching(watch))
+                _send(connection, number, _watch_request(watch))
                 continue
             request = self._requests[number]
             if request.outcome_unknown and taken is not None and number <= taken:
                 continue  # the answer will come
             if request.outcome_unknown and taken is None and not request.repeatable:
-                fail(request, "the node has been restarted" if stays else "its replica has failed")
-            if request.verb == "ask" and self._is_outdated(request.arguments[0], connection):
-                fail(request, "the service has been upgraded")
+                fail_request(
+                    request, "the node has been restarted" if stays else "its replica has failed"
+                )
+            if request.verb == "ask" and self._has_changed_signature(
+                request.arguments[0], connection
+            ):
+                fail_request(request, "the service has been upgraded")
             if request.answer.done():
                 del self._requests[number]
                 continue
@@ -329,7 +333,7 @@ class Session:
                 self._contents[number].clear()
             _send(connection, number, request)
 
-    def _is_outdated(self, name: object, connection: NodeConnection) -> bool:
+    def _has_changed_signature(self, name: object, connection: NodeConnection) -> bool:
         """Return whether the parameters of the operation `name` differ on the new `connection`."""
         if not self.welcome:  # the first connection of a fork
             return False
@@ -359,9 +363,9 @@ class Session:
     def _submit(self, number: int, request: Request) -> None:
         """Send a request on its own, now or when there is a connection."""
         if self._problem:
-            fail(request, self._problem)
+            fail_request(request, self._problem)
             return
-        body = packed(number, request)
+        body = pack_request(number, request)
         self._requests[number] = request
         if self._ready and self._connection is not None:
             request.sent = True
@@ -384,7 +388,7 @@ class Session:
         answer.add_done_callback(ended)
         return answer
 
-    def announce(self, timeout: float) -> None:
+    def announce_timeout(self, timeout: float) -> None:
         """Tell the node the time-out of the next questions.  Release 0.5.0 ignores it."""
         if timeout != self.timeout:
             self.request("timeout", timeout).add_done_callback(lambda done: done.exception())
@@ -392,7 +396,7 @@ class Session:
             if self.plain is not None:
                 self.plain.forget()
 
-    def question(
+    def send_question(
         self,
         collection: str,
         row: Sequence[object],
@@ -405,7 +409,7 @@ class Session:
         The caller must await `outcome(request, ...)`, unless the future `request.answer` has
         succeeded.
         """
-        if self._process != _Process.id:
+        if self._process != _ProcessIdCache.id:
             self._after_fork()
         loop = self._loop or asyncio.get_running_loop()
         deadline = inf if timeout is None else loop.time() + timeout
@@ -418,7 +422,7 @@ class Session:
         )
         if batched:
             batch = self._batch
-            is_alone = self._is_alone and not self._unanswered()
+            is_alone = self._is_alone and not self._unanswered_count()
             self._requests[number] = request
             batch.append(arguments)
             if is_alone or len(batch) >= (BATCH_OF_READS if read_only else BATCH):
@@ -443,7 +447,7 @@ class Session:
             deadline = self._loop.time() + USUAL
             self._last_number += plain.unsent
             bodies.append(plain.take_batch(first, deadline))
-            self._is_alone = self._unanswered() == 1
+            self._is_alone = self._unanswered_count() == 1
             if deadline < self._deadline:
                 self._set_timer(deadline)
         if bodies and at_once:
@@ -452,20 +456,20 @@ class Session:
             for body in bodies:
                 connection.send(body)
 
-    def _unanswered(self) -> int:
+    def _unanswered_count(self) -> int:
         return len(self._requests) + (0 if self.plain is None else self.plain.unanswered)
 
     def _take_batch(self) -> list[bytes]:
         """Return the messages for the questions that Python packs."""
         batch, self._batch = self._batch, []
         first = self._last_number + 1 - len(batch)
-        self._is_alone = self._unanswered() == 1
-        if len(batch) > 1 and (body := packed_together(first, batch)):
+        self._is_alone = self._unanswered_count() == 1
+        if len(batch) > 1 and (body := pack_batch(first, batch)):
             return [body]
         bodies = []
         for number in range(first, first + len(batch)):
             try:
-                bodies.append(packed(number, self._requests[number]))
+                bodies.append(pack_request(number, self._requests[number]))
             except RequestFailed as fault:
                 if not (answer := self._requests.pop(number).answer).done():
                     answer.set_exception(fault)
@@ -483,14 +487,14 @@ class Session:
             if cause := await self._why_no_answer(timeout * WHY):
                 reason += f", because {cause}"
             reason += "\n  help: `bloomish status --cluster FILE` shows what is wrong"
-            fault = unavailable(request, reason)
+            fault = unavailable_error(request, reason)
             fault.cause = cause
             raise fault from None
         except asyncio.CancelledError:
-            self.cancelled(request)
+            self.cancel_question(request)
             raise
 
-    def cancelled(self, request: Request) -> None:
+    def cancel_question(self, request: Request) -> None:
         """Tell the node that nobody waits for the answer to a question any more."""
         if request.answer.cancelled() and request.sent:
             self.request("give_up", request.number)
@@ -506,20 +510,22 @@ class Session:
         """Ask a question, and wait for its `outcome`."""
         if self.plain is not None and self.plain.unsent:
             self._send_batch(at_once=False)  # questions keep their order
-        return self.outcome(self.question(collection, row, timeout, repeatable, read_only), timeout)
+        return self.outcome(
+            self.send_question(collection, row, timeout, repeatable, read_only), timeout
+        )
 
     def _set_timer(self, deadline: float) -> None:
         if self._timer is not None:
             self._timer.cancel()
         self._deadline = deadline
-        self._timer = asyncio.get_running_loop().call_at(deadline, self._time_out)
+        self._timer = asyncio.get_running_loop().call_at(deadline, self._expire_questions)
 
-    def _time_out(self) -> None:
+    def _expire_questions(self) -> None:
         """End the questions whose time is over."""
         now = max(self._deadline, asyncio.get_running_loop().time())
         self._deadline = inf
         first = inf
-        self._take_over()
+        self._take_over_from_engine()
         for request in self._requests.values():
             if request.answer.done():
                 continue
@@ -561,7 +567,7 @@ class Session:
             return watch
         self._watches[number] = watch
         if self._ready and self._connection is not None:
-            _send(self._connection, number, _watching(watch))
+            _send(self._connection, number, _watch_request(watch))
         return watch
 
     def _end_watch(self, number: int) -> None:
@@ -575,53 +581,53 @@ class Session:
 
     # -- plain requests
 
-    def send_plain(self) -> None:
+    def flush_fast_path(self) -> None:
         """Send the batch now if it is full or nobody else is calling; otherwise after this turn."""
         assert self.plain is not None and self._loop is not None
-        if self.plain.unsent > 1 or (self._is_alone and not self._unanswered()):
+        if self.plain.unsent > 1 or (self._is_alone and not self._unanswered_count()):
             self._send_batch()
         else:
             self._loop.call_soon(self._send_batch)
 
-    def without_successes(self, body: bytes) -> bytes:
+    def complete_fast_path_calls(self, body: bytes) -> bytes:
         """Handle the successes of plain requests in a message.  Return the rest of it, if any."""
         if (plain := self.plain) is None:
             return body
-        if plain.unanswered and not (body := plain.without_successes(body)):
+        if plain.unanswered and not (body := plain.complete_fast_path_calls(body)):
             self._count_answer()
         else:
             plain.wake(at_once=False)
             self._has_read_more = True
         return body
 
-    def read_done(self) -> None:
+    def on_read_done(self) -> None:
         """Finish one read from the socket, after all its messages have been passed on."""
         if self.plain is not None:
             has_read_more, self._has_read_more = self._has_read_more, False
             self.plain.wake(at_once=not has_read_more)
 
-    def _take_over(self, numbers: Sequence[int] | None = None) -> None:
+    def _take_over_from_engine(self, numbers: Sequence[int] | None = None) -> None:
         """Move sent requests from the engine to Python: those with these `numbers`, or all."""
         if self.plain is not None and self.plain.unanswered:
             self._requests |= {request.number: request for request in self.plain.requests(numbers)}
 
-    def plain_cancelled(self, answer: asyncio.Future[Any]) -> None:
+    def cancel_fast_path_request(self, answer: asyncio.Future[Any]) -> None:
         """Tell the node that nobody waits for a plain request any more."""
         self._send_batch()
-        self._take_over()
+        self._take_over_from_engine()
         if self.plain is not None and answer in self.plain.released:
-            self.cancelled(self.plain.released.pop(answer)[0])
+            self.cancel_question(self.plain.released.pop(answer)[0])
 
     # -- what the node sends
 
-    def updated(self, number: int, tick: int, added: Any, removed: Any, first: bool) -> None:
+    def on_update(self, number: int, tick: int, added: Any, removed: Any, first: bool) -> None:
         """Handle rows that a `watch` or `contents` request has asked for."""
         if number in self._watches:
             self._watches[number].updated(tick, added, removed, first)
         elif number in self._contents:
             self._contents[number].extend(added)
 
-    def replied(self, number: int, error: str | None, result: Any) -> None:
+    def on_reply(self, number: int, error: str | None, result: Any) -> None:
         """Handle the answer to a request."""
         if number in self._watches:
             if error is None:
@@ -629,7 +635,7 @@ class Session:
             else:
                 self._watches.pop(number).fail(RequestFailed(error))
             return
-        self._take_over((number,))
+        self._take_over_from_engine((number,))
         request = self._requests.pop(number, None)
         if request is None:
             return
@@ -645,9 +651,9 @@ class Session:
             request.answer.set_exception(RequestFailed(error))
             request.answer.exception()  # otherwise asyncio complains if nobody awaits the answer
 
-    def answered(self, output: str, numbers: Sequence[int], rows: Sequence[Row]) -> None:
+    def on_answers(self, output: str, numbers: Sequence[int], rows: Sequence[Row]) -> None:
         """Handle a message with several answers.  It counts as one answer for `confirm`."""
-        self._take_over(numbers)
+        self._take_over_from_engine(numbers)
         take = self._requests.pop
         pairs = zip(numbers, rows, strict=True)
         set_results(
@@ -672,9 +678,9 @@ class Session:
 
     def _fail_requests(self) -> None:
         for request in self._requests.values():
-            fail(request, self._problem)
+            fail_request(request, self._problem)
 
-    def _end(self, reason: str) -> None:
+    def _end_session(self, reason: str) -> None:
         """End the session: fail all open requests and watches, and all later ones."""
         self._stop_sending()
         self._closed = True
@@ -698,22 +704,22 @@ class Session:
         if self._reconnecting is not None:
             self._reconnecting.cancel()
         if not self._closed:
-            self._end("the connection to the node is closed")
+            self._end_session("the connection to the node is closed")
         if self._connection is not None:
             self._connection.close()
             await self._connection.ended
 
-    async def gone(self) -> str:
+    async def wait_until_disconnected(self) -> str:
         """Wait until the current connection ends, and return why."""
         assert self._connection is not None
         await asyncio.shield(self._connection.ended)
         return self._connection.reason
 
 
-def _watching(watch: Watch[Any]) -> Request:
+def _watch_request(watch: Watch[Any]) -> Request:
     return Request("watch", (watch.collection,), watch.begun, True)
 
 
 def _send(connection: NodeConnection, number: int, request: Request) -> None:
     request.sent = True
-    connection.send(packed(number, request))
+    connection.send(pack_request(number, request))

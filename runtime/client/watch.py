@@ -81,9 +81,9 @@ class Watch(Generic[Item]):
         return self._known is not None
 
     def __await__(self) -> Generator[Any, None, Watch[Item]]:
-        return self._begin().__await__()
+        return self._wait_until_started().__await__()
 
-    async def _begin(self) -> Watch[Item]:
+    async def _wait_until_started(self) -> Watch[Item]:
         await asyncio.wait({self.begun})
         if self._error is not None:
             raise self._error
@@ -107,7 +107,7 @@ class Watch(Generic[Item]):
         elif again is not None and self._known is not None:
             known, self._known = self._known, again
             if self._queued is None:
-                self._add(self._tick, again - known, known - again, False)
+                self._queue_changes(self._tick, again - known, known - again, False)
         if not self.begun.done():
             self.begun.set_result(None)
 
@@ -128,15 +128,15 @@ class Watch(Generic[Item]):
             self._known.difference_update(removed)
             self._known.update(added)
         if self._queued is None:
-            self._add(tick, added, removed, first)
+            self._queue_changes(tick, added, removed, first)
 
-    def _catch_up(self) -> None:
+    def _queue_missed_changes(self) -> None:
         """Queue the changes that lead from the last queued state of a view to its current rows."""
         if self._queued is not None and self._known is not None:
             queued, self._queued = self._queued, None
-            self._add(self._tick, self._known - queued, queued - self._known, False)
+            self._queue_changes(self._tick, self._known - queued, queued - self._known, False)
 
-    def _add(self, tick: int, added: Any, removed: Any, first: bool) -> None:
+    def _queue_changes(self, tick: int, added: Any, removed: Any, first: bool) -> None:
         before = len(self._items)
         self._items.extend(self._to_items(tick, added, removed, first))
         if first:
@@ -166,7 +166,7 @@ class Watch(Generic[Item]):
 
     async def __anext__(self) -> Item:
         if not self._items:
-            self._catch_up()
+            self._queue_missed_changes()
         while not self._items:
             if self._closed:
                 raise StopAsyncIteration
@@ -182,7 +182,7 @@ class Watch(Generic[Item]):
 
     def ready(self) -> list[Item]:
         """Return the items that have already come, without waiting."""
-        self._catch_up()
+        self._queue_missed_changes()
         items = list(self._items)
         self._items.clear()
         return items

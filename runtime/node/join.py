@@ -20,13 +20,13 @@ from dataclasses import replace
 from pathlib import Path
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.client.blocking import BackgroundLoop
+from bloomish.runtime.client.blocking_proxy import BackgroundLoop
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.connection import NodeConnection, Receiver
-from bloomish.runtime.client.dialing import Dialer
+from bloomish.runtime.client.context_manager import Opening
+from bloomish.runtime.client.dialer import Dialer
 from bloomish.runtime.client.errors import NodeUnavailable
-from bloomish.runtime.client.local import local_connection
-from bloomish.runtime.client.opening import Opening
+from bloomish.runtime.client.local_connection import local_connection
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import parse_host_port
 from bloomish.runtime.network.tls import Credentials

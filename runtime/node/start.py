@@ -720,12 +720,12 @@ def _start_tasks(
     if service is None or all(operation.kind != "task" for operation in service.operations):
         return []
     # These take long to import, and few need them.
-    from bloomish.runtime.client.local import in_loop, local_connection
-    from bloomish.runtime.client.service.tasks import run_tasks
+    from bloomish.runtime.client.local_connection import local_connection, run_in_loop
+    from bloomish.runtime.client.service.task_runner import run_tasks
 
     assert isinstance(node.transport, Transport)
     functions = newest.externals.functions
     running = node.administration.running_tasks
     dial = partial(local_connection, node.transport, loop=loop and asyncio.get_running_loop())
     tasks = run_tasks(dial, service, functions, running, node.log, node.transport.context.log_rows)
-    return [asyncio.create_task(in_loop(loop, tasks))]
+    return [asyncio.create_task(run_in_loop(loop, tasks))]

@@ -32,7 +32,7 @@ from bloomish.programs.log.interface import APPLIED, CURRENT, RUNNING
 from bloomish.programs.log.restoring import Tables
 from bloomish.programs.serving.partitions import cuts
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
-from bloomish.runtime.client.copies import OpenCopy, close_copy, fetch_copy, open_copy
+from bloomish.runtime.client.store_download import OpenCopy, close_copy, fetch_copy, open_copy
 from bloomish.runtime.evaluate.selection import Selection
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_status import LogStatus, Status

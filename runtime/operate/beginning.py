@@ -11,8 +11,8 @@ from typing import Any
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.client import RemoteNode, connect
-from bloomish.runtime.client.copies import UnknownRequest, request
 from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
+from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.node.replica.waiting import SENT
@@ -72,7 +72,10 @@ async def require_waiting(
         running = "an earlier release of bloomish"
         async with _connect(file, name) as node:
             try:
-                running = f"version {await request(node, 'beginning', 'version')} of the program"
+                running = (
+                    f"version {await request_if_supported(node, 'beginning', 'version')} of the "
+                    "program"
+                )
             except RequestFailed as fault:
                 if "unknown order" not in str(fault):
                     raise BloomishError(f"{name}: {fault}") from fault
@@ -117,7 +120,7 @@ async def send_stores(
     for name in stores:
         with suppress(NodeUnavailable):  # the node has followed another replica, and is starting
             async with _connect(file, name) as node:
-                await request(node, "beginning", "start", identity)
+                await request_if_supported(node, "beginning", "start", identity)
     await _states(file, stores, patience, tell, until="begun")
 
 
@@ -127,7 +130,7 @@ def _connect(file: ClusterFile, name: str) -> connect:
 
 async def _order(node: RemoteNode, *order: object) -> Any:
     try:
-        return await request(node, "beginning", *order)
+        return await request_if_supported(node, "beginning", *order)
     except RequestFailed as fault:
         raise BloomishError(f"{node.address}: {fault}") from fault
 
@@ -151,7 +154,7 @@ async def _states(
         with suppress(RequestFailed):
             async with _connect(file, name) as node:
                 try:
-                    states[name] = await request(node, "beginning", "state", of_all)
+                    states[name] = await request_if_supported(node, "beginning", "state", of_all)
                 except UnknownRequest:  # an earlier release answers only when it has begun
                     states[name] = "begun" if node.identity is not None else ""
             if until in ("", states[name]):

@@ -20,8 +20,8 @@ from bloomish.programs.log.interface import (
     Configuration,
 )
 from bloomish.runtime.client.client import LEAVE, NodeUnavailable, RemoteNode, RequestFailed
-from bloomish.runtime.client.copies import UnknownRequest, request
-from bloomish.runtime.client.dialing import group_of_node
+from bloomish.runtime.client.dialer import group_of_node
+from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import HostPort, role_name
@@ -181,7 +181,7 @@ async def accept_loss(file: ClusterFile, name: str, say: Callable[[str], None]) 
     """Let a node without a log go on with its present disk.  Return whether it had lost one."""
     node = await _connected(file, name, say)
     try:
-        return bool(await request(node, "accept_loss"))
+        return bool(await request_if_supported(node, "accept_loss"))
     except UnknownRequest:  # an earlier release notices no loss
         return False
     except RequestFailed as fault:
@@ -324,7 +324,9 @@ async def _catch_up(
         nonlocal goal, since
         theirs = await log.state()
         try:
-            can_learn = await request(node, "learning", log.path + INVITE, [*zip(teachers)])
+            can_learn = await request_if_supported(
+                node, "learning", log.path + INVITE, [*zip(teachers)]
+            )
             status = await node.status()
         except UnknownRequest:
             return ""

@@ -33,7 +33,7 @@ from bloomish.ir.version_diff import (
 )
 from bloomish.ir.walk import atoms_of, walk
 from bloomish.runtime.client.client import RequestFailed, connect
-from bloomish.runtime.client.copies import fetch_store
+from bloomish.runtime.client.store_download import fetch_store
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.cluster_file import ClusterFile

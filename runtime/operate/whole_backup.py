@@ -22,7 +22,12 @@ from zipfile import BadZipFile, ZipFile
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.programs.log.restoring import Tables, new_identity
 from bloomish.runtime.client.client import RemoteNode, RequestFailed
-from bloomish.runtime.client.copies import OpenCopy, UnknownRequest, close_copy, request
+from bloomish.runtime.client.store_download import (
+    OpenCopy,
+    UnknownRequest,
+    close_copy,
+    request_if_supported,
+)
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_status import Status, Statuses
 from bloomish.runtime.node.group.keeper import portable_name
@@ -209,7 +214,7 @@ async def _asked(node: RemoteNode, verb: str, *arguments: object) -> Any:
     """Return the answer to a request, or else the error.  The other holds must end in any case."""
     try:
         async with asyncio.timeout(ANSWER):
-            return await request(node, verb, *arguments)
+            return await request_if_supported(node, verb, *arguments)
     except UnknownRequest:
         return BloomishError(
             f"{node.address} runs an earlier release, which cannot take part in this backup",

@@ -25,7 +25,7 @@ from bloomish import (
 )
 from bloomish.ir.json import from_json, to_json
 from bloomish.notation.printer import program_text
-from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 
 i, n, x, y = variables("i n x y")

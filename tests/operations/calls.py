@@ -9,9 +9,9 @@ from typing import Any
 
 from bloomish.analysis.load import load_target
 from bloomish.programs.serving import records
-from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.collection_info import CollectionInfo
+from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.tokens import NEW
-from bloomish.runtime.client.service.wire import Attempts, Signature
 from bloomish.runtime.node.replica.versions import Version, version_of
 from bloomish.targets.roles import roles
 from bloomish.targets.spec import TargetSpec
@@ -38,7 +38,7 @@ def call_of(
 
     def row(word: str) -> Any:
         arguments = (*keys(word), word)
-        return Attempts(signature, arguments, NEW, signature.id_of(word, arguments)).row(word)
+        return CallAttempts(signature, arguments, NEW, signature.call_id(word, arguments)).row(word)
 
     is_early = name in program.service.free
     return Write(name, row, table, -1, is_early, ends_as(records.OK), ends_as(records.FAILED))

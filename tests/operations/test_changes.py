@@ -20,9 +20,9 @@ from bloomish.analysis.services.compiler.partition_groups import compile_groups
 from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.ir.migrations import CLOSING
 from bloomish.ir.operation_signatures import unrecognised_retries
-from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.collection_info import CollectionInfo
+from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.tokens import NEW
-from bloomish.runtime.client.service.wire import Attempts, Signature
 from bloomish.runtime.node.replica.versions import version_of
 from bloomish.runtime.store.migrations import needs_trial
 from bloomish.runtime.store.upgrade import check_upgrade, upgraded
@@ -41,7 +41,7 @@ PATIENCE = 0.6
 @dataclass
 class Call:
     payment: Payment
-    attempts: Attempts | None = None
+    attempts: CallAttempts | None = None
 
 
 def _payments(ledger: Ledger, groups: list[Any]) -> Any:
@@ -234,7 +234,9 @@ class Operator:
         if call.attempts is None:
             values = (*[user] * (not signature.has_caller), shop, key, cents)
             caller = user * signature.has_caller
-            call.attempts = Attempts(signature, signature.arguments(values, {}, caller), NEW)
+            call.attempts = CallAttempts(
+                signature, signature.canonical_arguments(values, {}, caller), NEW
+            )
             call.attempts.caller = caller
             call.attempts.use_key(key)
         machine.insert("pay", call.attempts.row(request))

@@ -19,9 +19,9 @@ from bloomish import RequestFailed
 from bloomish.analysis.services.compiler.partition_groups import compile_groups
 from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES
-from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.collection_info import CollectionInfo
+from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.tokens import NEW
-from bloomish.runtime.client.service.wire import Attempts, Signature
 from bloomish.runtime.node.replica.versions import version_of
 from bloomish.runtime.store.upgrade import check_upgrade, unfit_rows
 from bloomish.targets.load import load
@@ -53,7 +53,7 @@ def built(release: Release, folder: Path) -> list[Software]:
 class Call:
     step: Step
     is_repetition: bool
-    attempts: Attempts | None = None
+    attempts: CallAttempts | None = None
 
 
 class Operator:
@@ -248,8 +248,8 @@ class Operator:
         signature = self._signature(machine, step.operation)
         try:
             if call.attempts is None:
-                arguments = signature.arguments(step.arguments, {})
-                call.attempts = Attempts(signature, arguments, self.tokens[step.user])
+                arguments = signature.canonical_arguments(step.arguments, {})
+                call.attempts = CallAttempts(signature, arguments, self.tokens[step.user])
                 call.attempts.use_key(step.key)
             elif call.attempts.signature is not signature:
                 call.attempts.upgrade(signature)

@@ -11,9 +11,9 @@ from typing import Any
 
 from bloomish.analysis.load import load_target
 from bloomish.programs.serving import records
-from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.collection_info import CollectionInfo
+from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.tokens import NEW
-from bloomish.runtime.client.service.wire import Attempts, Signature
 from bloomish.runtime.node.replica.versions import Version, version_of
 from bloomish.targets.roles import roles
 from bloomish.targets.spec import TargetSpec
@@ -94,7 +94,7 @@ def _service(target: str, ordered: str, table: str) -> Workload:
         signature = Signature(name, declared)
 
         def row(word: str) -> Any:
-            return Attempts(signature, (word,), NEW, signature.id_of(word, (word,))).row(word)
+            return CallAttempts(signature, (word,), NEW, signature.call_id(word, (word,))).row(word)
 
         return Write(name, row, table, 0, is_local, ends_as(records.OK), ends_as(records.FAILED))
 

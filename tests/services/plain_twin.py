@@ -6,27 +6,27 @@ from types import SimpleNamespace
 
 import pytest
 
-from bloomish.runtime.client.service.wire import Attempts
+from bloomish.runtime.client.service.call_encoding import CallAttempts
 from bloomish.runtime.evaluate.evaluators import engine_built
 from bloomish.runtime.network.framing import Kind, pack, unpack
 
 
 def twin_of(attempts, reply, loop):
     """Return what the engine makes of a reply: an `Ok`, or None if it leaves that to Python."""
-    from bloomish.runtime.client.service.plain_calls import PlainCalls
+    from bloomish.runtime.client.service.fast_path_calls import FastPathCalls
 
     signature, caller = attempts.signature, SimpleNamespace(token=attempts.token, go_on=print)
-    calls = PlainCalls(caller, loop)
-    signature.teach(calls)
+    calls = FastPathCalls(caller, loop)
+    signature.enable_fast_path(calls)
     future = calls.ask(signature.name, tuple(attempts.arguments), False, False)
     assert future is not None
     _, number, _, question = unpack(calls.take_batch(7, 0.0))
     id = "" if signature.is_query else question[1][2][0]
-    first = Attempts(signature, attempts.arguments, attempts.token, id)
+    first = CallAttempts(signature, attempts.arguments, attempts.token, id)
     assert pack(question) == pack((signature.name, first.row(), False))
 
     message = pack([Kind.REPLY, number, None, ["serving.reply", reply]])
-    if calls.without_successes(message) == message:
+    if calls.complete_fast_path_calls(message) == message:
         assert [pack(one.arguments) for one in calls.requests(None)] == [pack(question)]
         return None
     assert (future.result().id, caller.token) == (id, future.result().token)
@@ -35,7 +35,7 @@ def twin_of(attempts, reply, loop):
 
 @pytest.fixture
 def plain_twin(monkeypatch):
-    answer = Attempts.answer
+    answer = CallAttempts.answer
 
     def compare(attempts, reply):
         signature = attempts.signature
@@ -52,5 +52,5 @@ def plain_twin(monkeypatch):
 
     with closing(asyncio.new_event_loop()) as loop:
         if engine_built():
-            monkeypatch.setattr(Attempts, "answer", compare)
+            monkeypatch.setattr(CallAttempts, "answer", compare)
         yield

@@ -11,7 +11,7 @@ from bloomish.analysis.services.compiler.slow_operations import may_take_long
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.ir.service import Written
 from bloomish.programs.services.shop import Shop
-from bloomish.runtime.client.keepalive import MOVE, keep_watch
+from bloomish.runtime.client.keepalive import MOVE, monitor_connection
 from bloomish.runtime.node.status.health import _warnings_of
 from tests.runtime.client.service.test_calls import until
 from tests.services.programs import slow
@@ -101,7 +101,7 @@ def test_a_client_does_not_take_its_long_call_to_the_next_replica(monkeypatch):
 
         with monkeypatch.context() as patched:
             patched.setattr(asyncio, "sleep", sleep)
-            await keep_watch(Silent(), asyncio.Future, lambda: True, lambda: busy)
+            await monitor_connection(Silent(), asyncio.Future, lambda: True, lambda: busy)
         return sum(slept)
 
     assert [asyncio.run(looks(busy)) for busy in (0, 20)] == [MOVE, MOVE + 20]

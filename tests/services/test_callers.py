@@ -26,7 +26,7 @@ from bloomish import (
     variables,
 )  # fmt: skip
 from bloomish.cli.main import run as main
-from bloomish.runtime.client.methods import methods
+from bloomish.runtime.client.python_codegen import generate_python_client
 from bloomish.runtime.simulation.services.machine import Call
 from tests.runtime.node.support import async_test
 from tests.runtime.web.api.test_asgi import FAR, request
@@ -168,7 +168,7 @@ async def test_over_http_only_the_function_names_the_caller(tmp_path):
         assert (await request(app, "/feed?cursor=AAAA", None, ada)).status == 422
 
         client = {}
-        exec(methods(compile(club.Club).program, "club", blocking=False), client)
+        exec(generate_python_client(compile(club.Club).program, "club", blocking=False), client)
         typed = client["Club"](node.acting_as("ada"))
         await typed.post(2, "more")
         assert (await typed.feed(cursor=(await typed.feed()).cursor)).rows == []

@@ -20,7 +20,7 @@ from bloomish import (
     variables,
 )
 from bloomish.ir.json import from_json, to_json
-from bloomish.runtime.client.service import cursors
+from bloomish.runtime.client.service import page_cursors
 from bloomish.runtime.simulation.random.runs import run_seed
 from bloomish.runtime.simulation.services.machine import Call
 from tests.runtime.operate.edits.sites import site_of
@@ -105,7 +105,7 @@ def test_pages_of_any_size_have_each_row_once_and_in_order(run):
 
 @pytest.mark.slow
 def test_a_client_that_knows_only_one_sort_column_pages_by_whole_rows(tmp_path, monkeypatch):
-    monkeypatch.setattr(cursors, "sorted_input", lambda query: "unknown")
+    monkeypatch.setattr(page_cursors, "sorted_input", lambda query: "unknown")
     (tmp_path / "one_board.py").write_text(
         f"from {__name__} import Board, Cluster\ncluster = Cluster(b=Board * 1)"
     )

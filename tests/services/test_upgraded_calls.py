@@ -13,9 +13,9 @@ from bloomish import BloomishError, Failed, NodeUnavailable, connect, join
 from bloomish.ir.call_compatibility import call_incompatibilities
 from bloomish.ir.operation_signatures import EARLIER, unrecognised_retries
 from bloomish.programs.serving.functions import key_of
-from bloomish.runtime.client.collection import collections_in
+from bloomish.runtime.client.collection_info import collections_from_welcome
+from bloomish.runtime.client.service.call_encoding import SORTED, CallAttempts, Signature
 from bloomish.runtime.client.service.tokens import NEW
-from bloomish.runtime.client.service.wire import SORTED, Attempts, Signature
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade
 from bloomish.targets.load import load
@@ -155,7 +155,9 @@ def test_a_key_outlives_new_parameters(tmp_path):
         "by=Default(str, 'nobody')").replace("answer(i)", "answer(i, caller())")  # fmt: skip
     with started(tmp_path, "after.py", changed) as node:
         until(lambda: len(node.collections["serving.returns.pay"].columns[0].type.items) == 2)
-        assert collections_in(node._session.welcome | {"collections": {}}) == {}  # as peers get it
+        assert (
+            collections_from_welcome(node._session.welcome | {"collections": {}}) == {}
+        )  # as peers get it
         ada, key = node.acting_as("ada"), {"idempotency_key": "k"}
         again = ada.ask("pay", amount=5, details=(("b", 1), ("a", 2)), **key)
         assert (again.id, again.rows) == (first.id, [(first.id, "nobody")])
@@ -167,7 +169,7 @@ def test_a_key_outlives_new_parameters(tmp_path):
         assert others[0] == others[1] != first.id and len(node.contents("paid")) == 2
         # Release 0.5.0 sends its own hash, and shows the reason of the reply.
         signature = Signature("pay", node.collections)
-        old = Attempts(signature, (5.0, (), 0, "ada"), NEW, "its hash", given=True)
+        old = CallAttempts(signature, (5.0, (), 0, "ada"), NEW, "its hash", given=True)
         with pytest.raises(Failed, match="call it with bloomish 0.6.0"):
             node._wait(node._thing.calls.retry(old, 10))
     tidied = changed.replace("Renamed(float, 'amount')", "float")
@@ -181,7 +183,9 @@ def test_a_key_outlives_new_parameters(tmp_path):
 def old_client_pays(node):
     """Call as release 0.5.0 does, which sends its own hash.  Return whether that has succeeded."""
     signature = Signature("pay", node.collections)
-    old = Attempts(signature, signature.arguments(("ada", 5, ()), {}), NEW, "its hash", given=True)
+    old = CallAttempts(
+        signature, signature.canonical_arguments(("ada", 5, ()), {}), NEW, "its hash", given=True
+    )
     with suppress(Failed):
         return node._wait(node._thing.calls.retry(old, 10))
 

@@ -36,7 +36,7 @@ from bloomish.checks.lattice_elements import ElementGenerator
 from bloomish.ir import scalars
 from bloomish.lattices.values import Values
 from bloomish.notation.columns import column_type, parse_column
-from bloomish.runtime.client.methods import methods
+from bloomish.runtime.client.python_codegen import generate_python_client
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.input.cells import parse_json, typed_json
 from bloomish.runtime.input.json_values import json_schema, json_value
@@ -96,7 +96,7 @@ def test_a_typed_client_calls_a_real_shop_before_and_after_a_restart(tmp_path):
         "cluster = Cluster(shop=Shop * 1)\n"
     )
     typed = {"__name__": "typed"}
-    exec(methods(Shop.ir, "shop.py", blocking=False), typed)
+    exec(generate_python_client(Shop.ir, "shop.py", blocking=False), typed)
 
     async def main():
         for first in (True, False):

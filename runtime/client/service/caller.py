@@ -9,27 +9,27 @@ from typing import TYPE_CHECKING, Any
 
 from bloomish.ir.service import GROUPS
 from bloomish.programs.serving.records import EDIT, OUTDATED, PASSED, TRIAL, Edit, Note
-from bloomish.runtime.client.collection import CollectionInfo
-from bloomish.runtime.client.dialing import Dialer
+from bloomish.runtime.client.collection_info import CollectionInfo
+from bloomish.runtime.client.dialer import Dialer
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
 from bloomish.runtime.client.requests import USUAL, Request
 from bloomish.runtime.client.service.answers import BadCall, Failed, Ok, Refused, SessionLost
-from bloomish.runtime.client.service.tokens import NEW, Token
-from bloomish.runtime.client.service.wire import (
+from bloomish.runtime.client.service.call_encoding import (
     CALLER,
     DECIDE,
     REPEATED,
     SORTED,
-    Attempts,
+    CallAttempts,
     Signature,
     callable_inputs,
-    new_ids,
+    new_call_ids,
 )
+from bloomish.runtime.client.service.tokens import NEW, Token
 from bloomish.runtime.client.session import Dial, Session
 from bloomish.runtime.evaluate.evaluators import engine_built
 
 if TYPE_CHECKING:
-    from bloomish.runtime.client.service.groups import GroupSessions
+    from bloomish.runtime.client.service.group_sessions import GroupSessions
 
 LONGEST = 60.0
 """No call is retried for longer than this.  The service remembers a generated key for twice as
@@ -43,7 +43,7 @@ NOTED = 4_000
 OPTIONS = ("idempotency_key", "latest", "session", CALLER)
 
 
-class Caller:
+class ServiceCaller:
     """Makes the calls of one connection to a service.
 
     `collections` is a function that returns the node's current collections.
@@ -62,9 +62,9 @@ class Caller:
         self._collections = collections
         self._groups: GroupSessions | None = None
         if GROUPS in collections() and isinstance(dial, Dialer) and dial.has_groups:
-            from bloomish.runtime.client.service import groups  # most clients never need it
+            from bloomish.runtime.client.service import group_sessions  # most clients never need it
 
-            self._groups = groups.GroupSessions(session, dial)
+            self._groups = group_sessions.GroupSessions(session, dial)
         self._welcomes = 0
         """The number of the session's connection from which the signatures were read."""
         self._signatures: dict[str, Signature] = {}
@@ -100,37 +100,37 @@ class Caller:
         limit = signature.page_size(named.pop(signature.limit_option, None))
         in_order = named.pop(SORTED, None)
         is_repeated = named.pop(REPEATED, False)
-        arguments = signature.arguments(values, named, caller)
+        arguments = signature.canonical_arguments(values, named, caller)
         after = signature.page_start(cursor, arguments)
         _check_options(signature, key, latest, timeout)
-        id_ = "" if signature.is_query or key is not None else new_ids(1)[0]
-        attempts = Attempts(signature, arguments, token, id_, False, latest, after)
+        id_ = "" if signature.is_query or key is not None else new_call_ids(1)[0]
+        attempts = CallAttempts(signature, arguments, token, id_, False, latest, after)
         attempts.caller = caller
         attempts.unanswered = is_repeated
         attempts.limit = limit
         if key is not None:
-            attempts.use_key(key, in_order and signature.arguments(in_order, {}, caller))
-        return await self._finish(attempts, timeout or LONGEST, own)
+            attempts.use_key(key, in_order and signature.canonical_arguments(in_order, {}, caller))
+        return await self._finish_call(attempts, timeout or LONGEST, own)
 
     def _prepare_plain_calls(self, signature: Signature) -> None:
         """Let the engine make the next plain calls of an operation."""
         session = self._session
-        session.announce(USUAL)
+        session.announce_timeout(USUAL)
         if session.takes_batches and engine_built():
-            from bloomish.runtime.client.service.plain_calls import (
-                PlainCalls,  # it needs the engine
+            from bloomish.runtime.client.service.fast_path_calls import (
+                FastPathCalls,  # it needs the engine
             )
 
-            if not isinstance(session.plain, PlainCalls):
-                session.plain = PlainCalls(self, asyncio.get_running_loop())
-            signature.teach(session.plain)
+            if not isinstance(session.plain, FastPathCalls):
+                session.plain = FastPathCalls(self, asyncio.get_running_loop())
+            signature.enable_fast_path(session.plain)
 
-    async def go_on(self, attempts: Attempts, first: Request) -> Ok[Any]:
+    async def go_on(self, attempts: CallAttempts, first: Request) -> Ok[Any]:
         """Finish a plain call that the engine has released."""
-        return await self._finish(attempts, USUAL, True, first)
+        return await self._finish_call(attempts, USUAL, True, first)
 
-    async def _finish(
-        self, attempts: Attempts, timeout: float, own: bool, first: Request | None = None
+    async def _finish_call(
+        self, attempts: CallAttempts, timeout: float, own: bool, first: Request | None = None
     ) -> Ok[Any]:
         """Retry a call, and keep the token of its answer.
 
@@ -151,7 +151,7 @@ class Caller:
         return answer
 
     async def retry(
-        self, attempts: Attempts, timeout: float, first: Request | None = None
+        self, attempts: CallAttempts, timeout: float, first: Request | None = None
     ) -> Ok[Any]:
         """Make attempts until one has an answer, or the time is over.
 
@@ -167,10 +167,10 @@ class Caller:
             if first is None:
                 self._follow_upgrade(attempts)
             if self._groups is not None:
-                session = await self._groups.of(attempts, left)
+                session = await self._groups.session_for(attempts, left)
                 left = max(round(end - time(), 2), left / 2)
-            session.announce(timeout)
-            request = first or session.question(
+            session.announce_timeout(timeout)
+            request = first or session.send_question(
                 attempts.input, attempts.row(), left, False, read_only
             )
             first = None
@@ -178,7 +178,7 @@ class Caller:
                 _, reply = await session.outcome(request, left)
             except NodeUnavailable as fault:
                 if isinstance(fault, OutcomeUnknown):
-                    attempts.no_reply()
+                    attempts.record_no_reply()
                 problem = fault
             except RequestFailed:
                 if not self._follow_upgrade(attempts):
@@ -200,7 +200,7 @@ class Caller:
                 raise problem
             await asyncio.sleep(PAUSE)
 
-    def _follow_upgrade(self, attempts: Attempts) -> bool:
+    def _follow_upgrade(self, attempts: CallAttempts) -> bool:
         """Switch a call to the signature that the node has now.
 
         Return whether that is a change.
@@ -225,9 +225,9 @@ class Caller:
         signature = self._signature(name)
         if not signature.is_query:
             raise BadCall(f"{name} is an operation", cure="watch a query")
-        return self._answers(name, values, named)
+        return self._watch_answers(name, values, named)
 
-    async def _answers(
+    async def _watch_answers(
         self, name: str, values: Sequence[object], named: dict[str, Any]
     ) -> AsyncIterator[Ok[Any]]:
         rows = None
@@ -248,7 +248,7 @@ class Caller:
         time = asyncio.get_running_loop().time
         while True:
             next_run = time() + PAUSE
-            change = self._change(name, values, named)
+            change = self._change_future(name, values, named)
             try:
                 yield
                 if change is not None:
@@ -258,7 +258,7 @@ class Caller:
                     change.cancel()
             await asyncio.sleep(next_run - time())
 
-    def _change(
+    def _change_future(
         self, name: str, values: Sequence[object], named: Mapping[str, Any]
     ) -> asyncio.Future[Any] | None:
         """Return a future that completes when the answer of a query may have changed.
@@ -272,7 +272,7 @@ class Caller:
         signature = self._signature(name)
         options = (*OPTIONS, signature.cursor_option, signature.limit_option)
         given = {key: value for key, value in named.items() if key not in options}
-        arguments = signature.arguments(values, given, named.get(CALLER, ""))
+        arguments = signature.canonical_arguments(values, given, named.get(CALLER, ""))
         return self._session.changed(name, arguments)
 
     def note_withheld(self, name: str, caller: str, error: str) -> None:
@@ -287,9 +287,9 @@ class Caller:
         here.
         """
         signature = Signature(EDIT, self._collections())
-        id_ = new_ids(1)[0]
+        id_ = new_call_ids(1)[0]
         try:
-            await self.retry(Attempts(signature, (edit,), self.token, id_), timeout)
+            await self.retry(CallAttempts(signature, (edit,), self.token, id_), timeout)
         except Refused as refusal:
             if refusal.reason != PASSED:
                 raise
@@ -309,7 +309,7 @@ class Caller:
         # for.
         if GROUPS not in self._collections():
             signature = Signature(DECIDE, self._collections())
-            await self.retry(Attempts(signature, (), self.token), LONGEST)
+            await self.retry(CallAttempts(signature, (), self.token), LONGEST)
 
     async def close(self) -> None:
         """Close the sessions that were opened for groups."""

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from bloomish.runtime.client.state.asking import Asking, checked_name
+from bloomish.runtime.client.state.node_interface import QueryableNode, checked_name
 
 
 class Counter:
     """Counts up and down.  Replicas that cannot reach each other agree as soon as they can."""
 
-    def __init__(self, node: Asking, name: str) -> None:
+    def __init__(self, node: QueryableNode, name: str) -> None:
         self._node = node
         self.name = checked_name(name)
 

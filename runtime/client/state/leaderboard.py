@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from bloomish.runtime.client.state.asking import Asking, checked_count, checked_name
-from bloomish.runtime.client.state.keys import GREATEST_INT
+from bloomish.runtime.client.state.key_ranges import GREATEST_INT
+from bloomish.runtime.client.state.node_interface import QueryableNode, checked_count, checked_name
 
 
 class Place(NamedTuple):
@@ -19,7 +19,7 @@ class Place(NamedTuple):
 class Leaderboard:
     """The best score of each player.  It never waits for other replicas."""
 
-    def __init__(self, node: Asking, name: str) -> None:
+    def __init__(self, node: QueryableNode, name: str) -> None:
         self._node = node
         self.name = checked_name(name)
 

@@ -15,7 +15,7 @@ from math import inf
 from typing import TypeVar
 
 from bloomish.runtime.client.errors import LeaseLost, NodeUnavailable, RequestFailed, TimedOut
-from bloomish.runtime.client.state.asking import checked_seconds
+from bloomish.runtime.client.state.node_interface import checked_seconds
 
 log = logging.getLogger("bloomish.client")
 
@@ -54,7 +54,7 @@ class Leased:
 
 
 @asynccontextmanager
-async def leased(
+async def hold_lease(
     ask: Callable[[float], Awaitable[Thing | None]],
     ttl: float,
     what: str,
@@ -108,7 +108,7 @@ async def leased(
             if answer is not None:
                 # After a gap we may hold the lease again, although somebody else may have held it
                 # in between.
-                lasts(answer[1] if _is_same(answer[0], thing) else loop.time())
+                lasts(answer[1] if _is_same_lease(answer[0], thing) else loop.time())
 
     answer = None
     end = inf
@@ -148,7 +148,7 @@ async def leased(
         raise lost from None
 
 
-def _is_same(first: object, second: object) -> bool:
+def _is_same_lease(first: object, second: object) -> bool:
     """Return whether two answers name the same lock token or job number.
 
     Only their first items are compared, because the user's block may change the others.

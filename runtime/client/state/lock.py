@@ -10,17 +10,17 @@ from types import TracebackType
 from typing import Any, NamedTuple
 
 from bloomish.runtime.client.errors import NodeUnavailable
-from bloomish.runtime.client.state.asking import Asking, checked_name, offered
-from bloomish.runtime.client.state.lease import GOODBYE, Leased, leased
-from bloomish.runtime.client.state.view import View
+from bloomish.runtime.client.state.lease import GOODBYE, Leased, hold_lease
+from bloomish.runtime.client.state.node_interface import QueryableNode, checked_name, require_input
+from bloomish.runtime.client.state.object_view import ObjectView
 
 
-class _Token(NamedTuple):
+class _FencingToken(NamedTuple):
     token: int
     """The fencing token.  Each holder has a greater one than all before it."""
 
 
-class Held(_Token, Leased):
+class Held(_FencingToken, Leased):
     """What the holder of a lock gets: the `token`, and whether the lock is `lost`."""
 
 
@@ -38,7 +38,7 @@ class Lock:
 
     def __init__(
         self,
-        node: Asking,
+        node: QueryableNode,
         name: str,
         *,
         ttl: float = 30.0,
@@ -85,11 +85,11 @@ class Lock:
             return Held(answer.token) if is_in_line else None
 
         async def ask_once(timeout: float) -> Held | None:
-            return await ask(timeout, offered(self._node, "lock.attempt", "a timeout"))
+            return await ask(timeout, require_input(self._node, "lock.attempt", "a timeout"))
 
         try:
             what = f"the lock {self.name}"
-            async with leased(ask, self.ttl, what, self.timeout, ask_once) as held:
+            async with hold_lease(ask, self.ttl, what, self.timeout, ask_once) as held:
                 yield held
         finally:
             if is_in_line:
@@ -111,8 +111,8 @@ class Lock:
                     last = rows[-1]  # within a tick, added rows come after removed rows
                     yield str(last[1]) if len(last) > 1 else None
 
-    def _view(self) -> View:
-        return View(self._node, "lock.holder", self._prefix + self.name)
+    def _view(self) -> ObjectView:
+        return ObjectView(self._node, "lock.holder", self._prefix + self.name)
 
 
 class Leader(Lock):

@@ -6,9 +6,9 @@ from collections.abc import Awaitable, Mapping
 from typing import Any
 
 from bloomish.runtime.client.errors import RequestFailed
-from bloomish.runtime.client.state.asking import checked_seconds, offered
-from bloomish.runtime.client.state.entries import Entries
-from bloomish.runtime.client.state.shareable import checked_key, checked_value
+from bloomish.runtime.client.state.map_base import Entries
+from bloomish.runtime.client.state.node_interface import checked_seconds, require_input
+from bloomish.runtime.client.state.value_encoding import checked_key, checked_value
 
 
 class Map(Entries):
@@ -58,18 +58,18 @@ class Map(Entries):
 
         None stands for a key that is not there.
         """
-        before, after = _pairs("expected", expected or {}), _pairs("changes", changes)
+        before, after = _encode_items("expected", expected or {}), _encode_items("changes", changes)
         return bool((await self._change(before, after, ttl)).collection == "map.changed")
 
     def _change(self, before: object, after: object, ttl: float | None) -> Awaitable[Any]:
         if ttl is None:
             return self._node.ask("map.change", self.name, before, after)
-        question = offered(self._node, "map.change_for", "a key that expires")
+        question = require_input(self._node, "map.change_for", "a key that expires")
         ttl = checked_seconds("ttl", ttl, zero=False)
         return self._node.ask(question, self.name, ttl, before, after)
 
 
-def _pairs(name: str, items: Mapping[Any, Any]) -> tuple[tuple[Any, Any], ...]:
+def _encode_items(name: str, items: Mapping[Any, Any]) -> tuple[tuple[Any, Any], ...]:
     if not hasattr(items, "items"):
         raise RequestFailed(
             f"`{name}` cannot be a {type(items).__name__}", cure="give a dict from keys to values"

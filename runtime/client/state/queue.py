@@ -9,15 +9,15 @@ from secrets import token_hex
 from typing import Any, NamedTuple
 
 from bloomish.runtime.client.errors import LeaseLost, NodeUnavailable
-from bloomish.runtime.client.state.asking import (
-    Asking,
+from bloomish.runtime.client.state.lease import GOODBYE, Leased, hold_lease
+from bloomish.runtime.client.state.node_interface import (
+    QueryableNode,
     checked_count,
     checked_name,
     checked_seconds,
-    offered,
+    require_input,
 )
-from bloomish.runtime.client.state.lease import GOODBYE, Leased, leased
-from bloomish.runtime.client.state.shareable import checked_value, received_value
+from bloomish.runtime.client.state.value_encoding import checked_value, decode_value
 
 NO_JOB = 0
 DEAD = "/dead letters"
@@ -47,7 +47,7 @@ class Counts(NamedTuple):
 class Queue:
     """Gives each job to one worker at a time."""
 
-    def __init__(self, node: Asking, name: str) -> None:
+    def __init__(self, node: QueryableNode, name: str) -> None:
         self._node = node
         self.name = checked_name(name)
 
@@ -57,7 +57,7 @@ class Queue:
         It joins the queue after `delay` seconds.
         """
         if delay := checked_seconds("delay", delay):
-            question = offered(self._node, "queue.put_later", "a delay")
+            question = require_input(self._node, "queue.put_later", "a delay")
             await self._node.ask(question, self.name, checked_value(job), delay)
         else:
             await self._node.ask("queue.put", self.name, checked_value(job))
@@ -68,7 +68,7 @@ class Queue:
 
     async def counts(self) -> Counts:
         """Return how many jobs are waiting, running and delayed."""
-        question = offered(self._node, "queue.measure", "the length of a queue")
+        question = require_input(self._node, "queue.measure", "the length of a queue")
         answer = await self._node.ask(question, self.name, read_only=True)
         return Counts(answer.waiting, answer.running, answer.delayed)
 
@@ -90,7 +90,7 @@ class Queue:
         """
         most = 0 if max_attempts is None else checked_count("max_attempts", max_attempts)
         if most or timeout is not None:
-            offered(self._node, "queue.fetch", "`max_attempts`" if most else "a timeout")
+            require_input(self._node, "queue.fetch", "`max_attempts`" if most else "a timeout")
         worker = token_hex(8)
         job = None
         is_known = False
@@ -105,21 +105,21 @@ class Queue:
             if answer.collection.endswith("empty"):
                 is_known = False
                 return None
-            found = Job(answer.number, received_value(answer.job))
+            found = Job(answer.number, decode_value(answer.job))
             found.attempts = getattr(answer, "attempt", 1)
             return found
 
         try:
             what = f"a job of {self.name}"
-            async with leased(ask, ttl, what, timeout, partial(ask, wait=False)) as job:
+            async with hold_lease(ask, ttl, what, timeout, partial(ask, wait=False)) as job:
                 yield job
-            if not await self._done(worker, job.number):
+            if not await self._mark_done(worker, job.number):
                 raise LeaseLost(f"{what}: somebody else has it by now")
         finally:
             if job is None and is_known:  # a job may be on its way to us
                 with suppress(NodeUnavailable):  # then the lease ends by itself
-                    await self._done(worker, NO_JOB, GOODBYE)
+                    await self._mark_done(worker, NO_JOB, GOODBYE)
 
-    async def _done(self, worker: str, number: int, timeout: float = 10.0) -> bool:
+    async def _mark_done(self, worker: str, number: int, timeout: float = 10.0) -> bool:
         answer = await self._node.ask("queue.done", self.name, worker, number, timeout=timeout)
         return bool(answer.collection == "queue.finished")

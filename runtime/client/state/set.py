@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import Any
 
-from bloomish.runtime.client.state.asking import Asking, checked_name
-from bloomish.runtime.client.state.shareable import checked_key
+from bloomish.runtime.client.state.node_interface import QueryableNode, checked_name
+from bloomish.runtime.client.state.value_encoding import checked_key
 
 
 class Set:
     """A replicated set.  If an item is added and removed concurrently, it stays."""
 
-    def __init__(self, node: Asking, name: str) -> None:
+    def __init__(self, node: QueryableNode, name: str) -> None:
         self._node = node
         self.name = checked_name(name)
 

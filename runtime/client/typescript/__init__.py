@@ -1,1 +1,1 @@
-"""The client for browsers and Node: `module.py` writes it, around `connection.ts`."""
+"""The client for browsers and Node: `codegen.py` writes it, around `connection.ts`."""

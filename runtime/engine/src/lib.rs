@@ -14,7 +14,7 @@
 //! | encrypt | `node/tls.rs` | `ssl` |
 //! | write a commit | `store/journal.rs` | `runtime/store/journal.py` |
 //! | read a question, pack its answer | `node/requests.rs`, `answers.rs` | `runtime/node/clients/questions.py` |
-//! | check the arguments of a call | `python/arguments.rs` | `runtime/client/service/wire.py` |
+//! | check the arguments of a call | `python/arguments.rs` | `runtime/client/service/call_encoding.py` |
 //! | read and write frames | `values/wire.rs` | `runtime/evaluate/reference/frames.py` |
 //! | read the lines of a source | `python/source_lines.rs` | `runtime/input/stream_records.py` |
 //! | find what is left of a full journal | `store/net_changes.rs` | `runtime/store/net.py` |

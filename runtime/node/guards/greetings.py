@@ -263,13 +263,18 @@ class Greetings:
         """Exchange greetings with some peers.  Return those that have not answered."""
         if not peers:
             return []
-        from bloomish.runtime.client.copies import UnknownRequest, request  # takes long to import
+        from bloomish.runtime.client.store_download import (  # takes long to import
+            UnknownRequest,
+            request_if_supported,
+        )
 
         async def exchange(node: RemoteNode) -> None:
             own = self._context.address
             peer = node.address
             try:
-                self.greeted(peer, await request(node, "greet", own, self.greeting(peer)))
+                self.greeted(
+                    peer, await request_if_supported(node, "greet", own, self.greeting(peer))
+                )
             except UnknownRequest:  # an earlier release knows no disks
                 return
 

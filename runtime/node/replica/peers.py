@@ -28,7 +28,7 @@ async def dialled(
 ) -> AsyncIterator[RemoteNode]:
     """Connect briefly to a node.  Raise Unreachable if the connection or a request fails."""
     from bloomish.runtime.client.client import RemoteNode, RequestFailed  # takes long to import
-    from bloomish.runtime.client.dialing import OPERATOR, Dialer
+    from bloomish.runtime.client.dialer import OPERATOR, Dialer
 
     dialer = Dialer(other, context.directory, context.credentials, timeout, brief=True)
     dialer.hello_options |= OPERATOR

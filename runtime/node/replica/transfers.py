@@ -188,25 +188,25 @@ class Transfers:
             await loading.announce(node.transport.context, loading.DONE, size)
 
     async def _fetch_and_stop(self, giver: str, reached: Reached) -> None:
-        from bloomish.runtime.client import copies  # the client takes long to import
+        from bloomish.runtime.client import store_download  # the client takes long to import
 
         node = self._node
         context = self._node.transport.context
         async with dialled(context, giver, DIAL) as other:
             try:
                 state = node.address, reached.position, reached.slot
-                found = await copies.request(other, "open_snapshot", *state)
-            except copies.UnknownRequest:
+                found = await store_download.request_if_supported(other, "open_snapshot", *state)
+            except store_download.UnknownRequest:
                 found = None
             if found is None:
                 raise _TakeRows
             if not found:
                 return
-            copy = copies.OpenCopy(*found)
+            copy = store_download.OpenCopy(*found)
             self.progress = progress = Progress(giver, total=sum(copy.sizes))
             node.log.info("taking a snapshot from %s: %s", giver, byte_size_text(progress.total))
             path = Path(mkdtemp(prefix=self._prefix, dir=self._store.path.parent), "copy.sqlite")
-            await copies.fetch_copy(other, copy, path, self._counter(progress))
+            await store_download.fetch_copy(other, copy, path, self._counter(progress))
         await loading.announce(context, loading.SNAPSHOT, progress.total)
         began = time.monotonic()
         store = await self._checked(path, giver)
@@ -255,13 +255,13 @@ class Transfers:
 
     async def _keep_log(self, reached: Reached, seconds: float) -> None:
         """Ask the members to keep the slots after the snapshot, while this replica starts again."""
-        from bloomish.runtime.client.copies import request
+        from bloomish.runtime.client.store_download import request_if_supported
 
         address = self._node.address
         row = address, reached.slot, round(seconds / BEAT_SECONDS)
 
         async def ask(other: RemoteNode) -> Any:
-            return await request(other, "learning", self._files.log + KEEP, [row])
+            return await request_if_supported(other, "learning", self._files.log + KEEP, [row])
 
         members = Configuration(*reached.configuration).members
         others = [member for member, _ in members if member != address]

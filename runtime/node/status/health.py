@@ -20,7 +20,7 @@ from rich.filesize import decimal
 
 from bloomish.ir.errors import HELP, Message, pluralize
 from bloomish.ir.service import SERVING
-from bloomish.runtime.client.dialing import declared_roles
+from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.network.node_status import (
     BackupStatus,

@@ -39,10 +39,12 @@ async def announce(context: Context, what: str, size: int) -> None:
     """Tell the other nodes that this one begins to check and load `size` bytes, or is DONE."""
     if size < LARGE:
         return
-    from bloomish.runtime.client.copies import request  # the client takes long to import
+    from bloomish.runtime.client.store_download import (
+        request_if_supported,  # the client takes long to import
+    )
 
     async def tell(other: RemoteNode) -> None:
-        await request(other, "loading", context.address, what, size)
+        await request_if_supported(other, "loading", context.address, what, size)
 
     others = [name for name in context.directory.nodes if name != context.address]
     with suppress(TimeoutError):

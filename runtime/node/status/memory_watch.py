@@ -141,9 +141,11 @@ class MemoryWatch:
 
     def _tell(self, level: _Level, usage: str) -> None:
         async def tell(other: RemoteNode) -> object:
-            from bloomish.runtime.client.copies import request  # takes long to import
+            from bloomish.runtime.client.store_download import (
+                request_if_supported,  # takes long to import
+            )
 
-            return await request(other, level.verb, self._context.address, usage)
+            return await request_if_supported(other, level.verb, self._context.address, usage)
 
         now = time.monotonic()
         if now - level.told >= TELL and (level.telling is None or level.telling.done()):

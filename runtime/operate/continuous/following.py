@@ -14,7 +14,7 @@ from bloomish.ir.errors import HELP, BloomishError, Message
 from bloomish.ir.service import SERVING
 from bloomish.programs.serving.records import OK, Result
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
-from bloomish.runtime.client.copies import UnknownRequest, request
+from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
 from bloomish.runtime.evaluate.selection import Comparison, Selection
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.clients.followers import Report
@@ -170,7 +170,7 @@ class _Following:
                     opening = connect(name, cluster=file.directory, tls=file.tls, wait=False)
                     self._nodes[name] = await opening
                 wish = self._follower.wish(wants_entries)
-                answer = await request(self._nodes[name], "follow_log", *wish)
+                answer = await request_if_supported(self._nodes[name], "follow_log", *wish)
         except (RequestFailed, TimeoutError, OSError) as fault:
             why = "it runs an earlier release" if isinstance(fault, UnknownRequest) else fault
             self._why_silent = f"{name}: {Message.of(why).what or 'no answer'}"

@@ -107,7 +107,9 @@ class SimulatedRun:
 
     def acting_as(self, caller: str) -> SimulatedRun:
         """Return this run with an `ask` and a `call` that act as this user: see `caller()`."""
-        from bloomish.runtime.client.service.acting import caller_option  # most tests never need it
+        from bloomish.runtime.client.service.acting_as_user import (
+            caller_option,  # most tests never need it
+        )
 
         acting = copy(self)
         acting._caller = caller_option(caller)

@@ -16,16 +16,16 @@ from bloomish import ir
 from bloomish.ir.service import REPLY, SERVING, VERSION, result_input
 from bloomish.lattices.values import ValueTypeError
 from bloomish.programs.serving.records import EDIT, WRITE, DatedEdit, Edit, Note, TableChange
-from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
 from bloomish.runtime.client.service.answers import Failed, Ok, Refused, SessionLost
-from bloomish.runtime.client.service.tokens import NEW, Token
-from bloomish.runtime.client.service.wire import (
+from bloomish.runtime.client.service.call_encoding import (
     CALLER,
-    Attempts,
+    CallAttempts,
     Signature,
     callable_inputs,
 )
+from bloomish.runtime.client.service.tokens import NEW, Token
 from bloomish.runtime.operate.edits.editor import PackedChange
 from bloomish.runtime.simulation.services.history import Exchange, Finding, RecordedAnswer
 from bloomish.runtime.simulation.services.invent import Inventor
@@ -57,7 +57,7 @@ class SimulatedCall:
 
     world: World
     exchange: Exchange
-    attempts: Attempts
+    attempts: CallAttempts
     deadline: int
     ended: Callable[[], None]
     outcome: Ok[Any] | RequestFailed | None = None
@@ -167,16 +167,16 @@ class Clients:
         caller = named.pop(CALLER, "")
         cursor = named.pop(signature.cursor_option, None)
         limit = signature.page_size(named.pop(signature.limit_option, None))
-        arguments = signature.arguments(values, named, caller)
+        arguments = signature.canonical_arguments(values, named, caller)
         after = signature.page_start(cursor, arguments)
         made_up = f"made up {next(self._numbers)}"
-        id = made_up if signature.is_query else signature.id_of(key or made_up, arguments, caller)
+        id = made_up if signature.is_query else signature.call_id(key or made_up, arguments, caller)
         session = session or f"caller {next(self._numbers)}"
         if session in self._busy:
             raise RequestFailed(f"the session {session!r} has a call under way", cure="use another")
         token = self._tokens.get(session, NEW)
         sent = "" if signature.is_query else id
-        attempts = Attempts(signature, arguments, token, sent, key is not None, latest, after)
+        attempts = CallAttempts(signature, arguments, token, sent, key is not None, latest, after)
         call = self._machine.call_of(name, (*arguments, after and after.values[-1]), id, 0.0)
         attempts.limit = limit
         call = replace(call, limit=limit)
@@ -224,7 +224,7 @@ class Clients:
         def end() -> None:
             self.under_way -= 1
 
-        attempts = Attempts(self._signature(EDIT), (edit,), NEW, id)
+        attempts = CallAttempts(self._signature(EDIT), (edit,), NEW, id)
         return self._begin(Exchange(id, call, 0, node), attempts, end)
 
     def _another_node(self, exchange: Exchange) -> str:
@@ -235,7 +235,9 @@ class Clients:
             next(group for group in self.replicas.groups if exchange.node in group)
         )
 
-    def _begin(self, asked: Exchange, attempts: Attempts, end: Callable[[], None]) -> SimulatedCall:
+    def _begin(
+        self, asked: Exchange, attempts: CallAttempts, end: Callable[[], None]
+    ) -> SimulatedCall:
         asked.begin = self.replicas.event()
         asked.lost_session = asked.session in self._has_lost
         self._has_lost.discard(asked.session)
@@ -265,7 +267,7 @@ class Clients:
 
     def _no_reply(self, request: str) -> None:
         if (call := self._waiting.pop(request, None)) is not None:
-            call.attempts.no_reply()
+            call.attempts.record_no_reply()
             self._attempt(call, self._another_node(call.exchange))
 
     def _end(self, call: SimulatedCall, outcome: Ok[Any] | RequestFailed) -> None:
@@ -351,7 +353,7 @@ class Clients:
         if args is None or self._chance.random() < 0.2:
             return fail(1) if declared.attempts else end()
         signature = self._signature(result_input(task))
-        attempts = Attempts(signature, signature.arguments(args, {}), NEW, key, True)
+        attempts = CallAttempts(signature, signature.canonical_arguments(args, {}), NEW, key, True)
         self._begin(
             Exchange(f"task {next(self._numbers)}", Call(task, args, key), 0, node), attempts, end
         )

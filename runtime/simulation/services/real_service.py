@@ -15,8 +15,8 @@ from bloomish.ir.service import SERVING
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
 from bloomish.runtime.client.service.answers import Failed, Ok, Refused, SessionLost
+from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.tokens import NEW, Token
-from bloomish.runtime.client.service.wire import Attempts, Signature
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.simulation.services import journal
 from bloomish.runtime.simulation.services.clients import RUSH, answer_of
@@ -36,7 +36,7 @@ APPLIED = f"{SERVING}.order.log.applied"
 PENDING = f"{SERVING}.pending_call"
 
 
-class RealAttempts(Attempts):
+class RealAttempts(CallAttempts):
     """Attempts that remember the id of the last request, by which the journal names a query."""
 
     request = ""
@@ -145,8 +145,8 @@ class RealService:
         call = exchange.call
         signature = Signature(call.operation, node.collections)
         key = f"call {exchange.begin}"
-        arguments = signature.whole(call.args)
-        id = "" if signature.is_query else signature.id_of(key, arguments)
+        arguments = signature.arguments_of_row(call.args)
+        id = "" if signature.is_query else signature.call_id(key, arguments)
         call = exchange.call = self._asked[id or key] = replace(call, id=id or key)
         self._history.exchanges.append(exchange)
         attempts = RealAttempts(signature, arguments, token, id, False, exchange.latest)

@@ -25,9 +25,9 @@ from bloomish.ir.errors import BloomishError, Message
 from bloomish.ir.json import from_json
 from bloomish.lattices.values import truncated_repr
 from bloomish.runtime.client.client import RemoteNode
-from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.collection_info import CollectionInfo
+from bloomish.runtime.client.service.call_encoding import CALLER, REPEATED, SORTED, has_callers
 from bloomish.runtime.client.service.caller import LONGEST
-from bloomish.runtime.client.service.wire import CALLER, REPEATED, SORTED, has_callers
 from bloomish.runtime.web.api.application import Application, Reply, allow, path_below_root
 from bloomish.runtime.web.api.calls import Call, calls_of, in_order
 from bloomish.runtime.web.api.discretion import Discretion, unavailable

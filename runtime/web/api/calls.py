@@ -11,9 +11,9 @@ from bloomish import ir
 from bloomish.ir.errors import Message
 from bloomish.lattices.composed_types import is_optional
 from bloomish.lattices.values import truncated_repr
-from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.answers import Ok
-from bloomish.runtime.client.service.wire import Signature, callable_inputs
+from bloomish.runtime.client.service.call_encoding import Signature, callable_inputs
 from bloomish.runtime.input.cells import parse_json, typed_json
 from bloomish.runtime.input.json_values import json_schema, json_value
 from bloomish.runtime.web.api.problems import Problem
@@ -109,7 +109,7 @@ class Call:
             parameter.name: Parameter(parameter.name, parameter.type, parameter.default)
             for parameter in signature.parameters
         }
-        self._present_name = signature.present_name
+        self._present_name = signature.current_parameter_name
         self.returns = signature.returns
         self.cursor_option = signature.cursor_option
         self.limit_option = signature.limit_option

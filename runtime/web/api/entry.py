@@ -12,7 +12,7 @@ from bloomish.ir.errors import BloomishError
 if TYPE_CHECKING:
     from bloomish.notation.program import Service
     from bloomish.runtime.client.client import RemoteNode
-    from bloomish.runtime.client.opening import Opening
+    from bloomish.runtime.client.context_manager import Opening
     from bloomish.runtime.web.api.app import Api
     from bloomish.runtime.web.api.guard import Authorize, Identify
 

@@ -22,7 +22,7 @@ from starlette.exceptions import HTTPException
 from starlette.requests import Request
 
 from bloomish.ir.errors import BloomishError, Message
-from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.web.api.problems import Problem
 
 Authorize = Callable[[Request], bool | Awaitable[bool]]

@@ -13,7 +13,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.client import connect
-from bloomish.runtime.client.dialing import declared_roles
+from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.web.api.app import Api
 from bloomish.runtime.web.api.guard import Guard

@@ -29,7 +29,7 @@ from starlette.types import Receive, Scope
 
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.lattices.values import truncated_repr
-from bloomish.runtime.client.dialing import declared_roles
+from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name

@@ -15,8 +15,8 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from bloomish.ir.errors import Message
-from bloomish.runtime.client.collection import CollectionInfo
-from bloomish.runtime.client.service.wire import has_callers
+from bloomish.runtime.client.collection_info import CollectionInfo
+from bloomish.runtime.client.service.call_encoding import has_callers
 from bloomish.runtime.node.reloading import same_at_each_reload
 from bloomish.runtime.web.api.guard import Authorize, Guard, check_site, check_tls
 from bloomish.runtime.web.api.problems import Problem

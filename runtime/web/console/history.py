@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
-from bloomish.runtime.client.dialing import declared_roles
+from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.network.node_status import CallCounts, Status, Statuses, TrafficStatus
 from bloomish.runtime.node.status.latencies import BOUNDS

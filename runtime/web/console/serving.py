@@ -12,7 +12,7 @@ from starlette.types import Receive, Scope, Send
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.client import connect
-from bloomish.runtime.client.dialing import declared_roles
+from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.web.api.app import Api

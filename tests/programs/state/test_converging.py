@@ -15,7 +15,7 @@ import pytest
 from bloomish import check
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown
 from bloomish.runtime.client.state.counter import Counter
-from bloomish.runtime.client.state.latest import Latest
+from bloomish.runtime.client.state.last_write_wins import Latest
 from bloomish.runtime.client.state.leaderboard import Leaderboard
 from bloomish.runtime.client.state.map import Map
 from bloomish.runtime.client.state.set import Set

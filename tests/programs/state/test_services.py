@@ -30,7 +30,7 @@ from bloomish.programs.state.lock import Lock, Locks
 from bloomish.programs.state.map import Map, Maps, QuickMaps
 from bloomish.programs.state.queue import Queue, Queues
 from bloomish.programs.state.replication import replicate
-from bloomish.runtime.client.state.objects import SharedState
+from bloomish.runtime.client.state.shared_state import SharedState
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.simulation.services.machine import Call
 from tests.runtime.client.state.test_features import until

@@ -14,7 +14,7 @@ from bloomish import Any as AnyType
 from bloomish import Program, input, output, variables
 from bloomish.runtime.client import connection
 from bloomish.runtime.client.client import RemoteNode, RequestFailed
-from bloomish.runtime.client.local import local_connection
+from bloomish.runtime.client.local_connection import local_connection
 from bloomish.runtime.network.framing import Kind, hello, unpack
 from bloomish.runtime.network.inbound import InboundConnection
 from bloomish.runtime.node.clients import questions

@@ -12,7 +12,7 @@ import pytest
 
 from bloomish import LeaseLost, RequestFailed, connect, join
 from bloomish.runtime.client import keepalive
-from bloomish.runtime.client.state.lease import leased
+from bloomish.runtime.client.state.lease import hold_lease
 from bloomish.runtime.client.watch import Watch
 from bloomish.runtime.network import reachability
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -134,7 +134,7 @@ async def test_a_lease_that_ran_out_during_blocking_work_is_lost() -> None:
         return "held"
 
     with pytest.raises(LeaseLost):
-        async with leased(ask, 1.0, "the lock"):
+        async with hold_lease(ask, 1.0, "the lock"):
             time.sleep(1.01)
 
 

@@ -6,9 +6,9 @@ from random import Random
 from uuid import UUID
 
 from bloomish import ir
-from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.errors import RequestFailed
-from bloomish.runtime.client.service.wire import OWN_COLUMNS, Signature
+from bloomish.runtime.client.service.call_encoding import OWN_COLUMNS, Signature
 
 BERLIN = timezone(timedelta(hours=2))
 LEAVES = {
@@ -70,7 +70,7 @@ def test_both_give_arguments_the_same_form():
         signature = Signature("call", {"call": CollectionInfo("input", columns)})
         for value in (some_value(chance, type_) for _ in range(10)):
             try:
-                wanted = signature._formed((value,))
+                wanted = signature._convert_arguments((value,))
             except (RequestFailed, TypeError, ArithmeticError):
                 wanted = None
             found = signature._natively.formed((value,))

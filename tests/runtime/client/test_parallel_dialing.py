@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from bloomish.runtime.client import parallel_dialing
-from bloomish.runtime.client.dialing import group_of_node
+from bloomish.runtime.client.dialer import group_of_node
 from bloomish.runtime.client.parallel_dialing import best_connection
 
 

@@ -48,8 +48,10 @@ async def outcome(asking):
 
 @async_test
 async def test_the_engine_and_python_get_the_same_answers(cluster, monkeypatch, quiet_log):
-    chance, in_python, question = Random(0), [], Session.question
-    monkeypatch.setattr(Session, "question", lambda *all: in_python.append(1) or question(*all))
+    chance, in_python, question = Random(0), [], Session.send_question
+    monkeypatch.setattr(
+        Session, "send_question", lambda *all: in_python.append(1) or question(*all)
+    )
     deep = ()
     for _ in range(12):
         deep = (deep, 1)

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from bloomish import RequestFailed, connect
-from bloomish.runtime.client import copies as fetching
+from bloomish.runtime.client import store_download as fetching
 from bloomish.runtime.node.clients import copies as giving
 from bloomish.runtime.store import copies, tables
 from bloomish.runtime.store.upgrade import saved_note
@@ -87,8 +87,10 @@ def test_a_damaged_piece_leaves_the_last_backup_in_place(site, monkeypatch):
 
 
 def test_the_one_file_of_earlier_releases_is_still_sent_and_taken(site, monkeypatch):
-    request = fetching.request
-    monkeypatch.setattr(fetching, "request", lambda node, verb: request(node, f"no {verb}"))
+    request = fetching.request_if_supported
+    monkeypatch.setattr(
+        fetching, "request_if_supported", lambda node, verb: request(node, f"no {verb}")
+    )
     assert site.run("backup", site.folder / "backup")[0] == 0
     assert restored_rows(site, site.folder / "backup") == [sorted(site.rows("notes"))] * 3
 
@@ -112,7 +114,7 @@ def test_a_node_limits_its_copies_and_closes_those_that_nobody_reads(site, monke
                 await fetching.open_copy(node)
             for number in (-1, 10**6, "0"):
                 with pytest.raises(RequestFailed, match="has no piece"):
-                    await fetching.request(node, "read_copy", copy.name, number)
+                    await fetching.request_if_supported(node, "read_copy", copy.name, number)
             await asyncio.sleep(1.5)
             with pytest.raises(RequestFailed, match="has closed the copy"):
                 await fetching.fetch_copy(node, copy, site.folder / "late/late.sqlite")

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 import pytest
 
 from bloomish import connect
-from bloomish.runtime.client.copies import request
+from bloomish.runtime.client.store_download import request_if_supported
 from bloomish.runtime.node.clients import holds
 from tests.operations.cashbook import until
 from tests.releases.programs import meters
@@ -225,12 +225,12 @@ def test_a_hold_keeps_back_frames_and_answers_and_ends_by_itself(tmp_path, relay
         ):
             for seconds in (60.0, 0.05):
                 monkeypatch.setattr(holds, "LONGEST", seconds)
-                while (offer := await request(operator, "hold")) is None:
+                while (offer := await request_if_supported(operator, "hold")) is None:
                     await asyncio.sleep(0.01)
                 inserting = asyncio.ensure_future(client.insert("put", [(int(seconds),)]))
                 await asyncio.wait([inserting], timeout=0.2 if seconds > 1 else None)
                 assert inserting.done() == (seconds < 1)
-                assert await request(operator, "release", offer[0]) == (seconds > 1)
+                assert await request_if_supported(operator, "release", offer[0]) == (seconds > 1)
                 await inserting
 
     with site_of(tmp_path, relay, "source-0", "sink-0") as site:

@@ -1,4 +1,4 @@
-//! Converts the arguments of a call to their canonical form, as `runtime/client/service/wire.py`
+//! Converts the arguments of a call to their canonical form, as `runtime/client/service/call_encoding.py`
 //! does.
 //!
 //! Python takes over at anything unusual, such as a subclass, and says what is wrong with a value.

@@ -1,4 +1,4 @@
-//! Code shared by plain calls and plain questions: see `runtime/client/plain.py`.
+//! Code shared by plain calls and plain questions: see `runtime/client/fast_path.py`.
 
 use crate::store::cells::Cell;
 use crate::values::wire::{put_array, put_int, put_str, require, Reader, Undecodable};

@@ -1,5 +1,5 @@
 //! Packs the plain calls of a service, and reads their answers: see
-//! `runtime/client/service/plain_calls.py`.
+//! `runtime/client/service/fast_path_calls.py`.
 
 use crate::python::arguments::Forms;
 use crate::python::fast_path::{
@@ -22,7 +22,7 @@ const SUCCESS: &[u8] = b"\x93\xa2ok\xa0";
 /// merge of both.
 type LastToken<'b, 'py> = Option<(Object, &'b [u8], Any<'py>)>;
 
-/// See `Taught` in `runtime/client/service/wire.py`.
+/// See `FastPathOperation` in `runtime/client/service/call_encoding.py`.
 #[derive(FromPyObject)]
 struct Operation {
     signature: Object,

@@ -1,4 +1,4 @@
-//! Packs the plain questions to a program, and reads their answers: see `runtime/client/plain.py`.
+//! Packs the plain questions to a program, and reads their answers: see `runtime/client/fast_path.py`.
 
 use crate::python::fast_path::{
     fall_back_to_python, flat_values, put_items, Any, FastPathResult, FastPathSettings, Object,

@@ -1,4 +1,4 @@
-//! Keeps the plain requests of a client until they have answers: see `runtime/client/plain.py`.
+//! Keeps the plain requests of a client until they have answers: see `runtime/client/fast_path.py`.
 
 use crate::node::replies::{answers_message, replies};
 use crate::node::requests::REQUEST;
@@ -14,7 +14,7 @@ use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList, PyTuple};
 
-/// A context, a callback and its future: see `runtime/client/waking.py`.
+/// A context, a callback and its future: see `runtime/client/future_wakeup.py`.
 type Waiter<'py> = (Any<'py>, Any<'py>, Any<'py>);
 /// The result of reading a message: the waiters of the completed requests, and a new message with
 /// the answers that Python must handle.

@@ -6,10 +6,10 @@ from functools import cache
 
 from bloomish import Cluster, compile
 from bloomish.programs.protocols.sharding import shard_of
-from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.errors import RequestFailed
+from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.tokens import NEW
-from bloomish.runtime.client.service.wire import Attempts, Signature
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
@@ -57,11 +57,13 @@ class Run:
 
     def call(self, name, *values, at=None, key=None):
         signature = Signature(name, self.collections)
-        arguments = signature.arguments(values, {})
+        arguments = signature.canonical_arguments(values, {})
         id_ = (
-            "" if signature.is_query else signature.id_of(key or str(next(self.numbers)), arguments)
+            ""
+            if signature.is_query
+            else signature.call_id(key or str(next(self.numbers)), arguments)
         )
-        attempts = Attempts(signature, arguments, NEW, id_, key is not None)
+        attempts = CallAttempts(signature, arguments, NEW, id_, key is not None)
         self.open.append(Call(attempts, at or self.chance.choice(self.nodes), self.world.now))
         return self.open[-1]
 
@@ -93,7 +95,7 @@ class Run:
         for call in self.open:
             if world.now >= call.again:
                 if call.request is not None:
-                    call.attempts.no_reply()
+                    call.attempts.record_no_reply()
                     call.node = self.chance.choice(self.nodes)
                 call.request, call.again = f"r{next(self.numbers)}", world.now + ATTEMPT
                 row = tuple(call.attempts.row(call.request))

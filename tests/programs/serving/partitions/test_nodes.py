@@ -10,7 +10,7 @@ import pytest
 from benchmarks.embedded import free_ports
 from bloomish import NodeUnavailable, connect, join
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.client.dialing import declared_roles
+from bloomish.runtime.client.dialer import declared_roles
 from tests.programs.serving.partitions import library
 from tests.programs.serving.partitions.simulated import keys_in
 

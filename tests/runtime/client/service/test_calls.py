@@ -32,7 +32,7 @@ from bloomish import (
 )
 from bloomish.analysis.services.compiler.pagination_warnings import skipped_tie_warnings
 from bloomish.ir.service import Written
-from bloomish.runtime.client.methods import methods
+from bloomish.runtime.client.python_codegen import generate_python_client
 from bloomish.runtime.evaluate.plan.planner import plan
 from tests.services.programs import desk as program
 from tests.services.visits import notes_of
@@ -271,12 +271,14 @@ def test_a_token_of_another_cluster_is_lost_and_one_from_the_future_waits(desk):
 
 def test_typed_methods(desk, tmp_path):
     module = {}
-    exec(methods(program.Desk.ir, TARGET, blocking=True), module)
+    exec(generate_python_client(program.Desk.ir, TARGET, blocking=True), module)
     client = module["Desk"](desk)
     client.insert("typed", 7, idempotency_key="k")
     assert client.value_of("typed", latest=True).rows == [module["ValueOfRow"](value=7)]
     assert not hasattr(client, "go_off")
-    (tmp_path / "client.py").write_text(methods(program.Desk.ir, TARGET, blocking=False))
+    (tmp_path / "client.py").write_text(
+        generate_python_client(program.Desk.ir, TARGET, blocking=False)
+    )
     compile(Path(tmp_path / "client.py").read_text(), "client.py", "exec")
 
 

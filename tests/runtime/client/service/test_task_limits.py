@@ -22,7 +22,7 @@ from bloomish import (
     variables,
 )
 from bloomish.cli.status import _timer_and_task_lines
-from bloomish.runtime.client.service.tasks import AT_ONCE
+from bloomish.runtime.client.service.task_runner import AT_ONCE
 from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.simulation.random.testing import SimulatedRun
 from bloomish.runtime.simulation.services.clients import Clients

@@ -7,7 +7,7 @@ import pytest
 
 from benchmarks.embedded import free_ports
 from bloomish import join
-from bloomish.runtime.client.service.caller import Caller
+from bloomish.runtime.client.service.caller import ServiceCaller
 from tests.services.programs import board
 
 QUERIES = [("card", 1), ("cards_of", "a"), ("votes_of", [0, 2]), ("all_cards",)]
@@ -16,13 +16,13 @@ QUERIES = [("card", 1), ("cards_of", "a"), ("votes_of", [0, 2]), ("all_cards",)]
 @pytest.fixture
 def runs(monkeypatch):
     """Return the queries that watches run, and let them run without a pause."""
-    found, ask = [], Caller.ask
+    found, ask = [], ServiceCaller.ask
 
     def noted(self, name, values, named, timeout):
         found.extend([name] * (timeout == 60))
         return ask(self, name, values, named, timeout)
 
-    monkeypatch.setattr(Caller, "ask", noted)
+    monkeypatch.setattr(ServiceCaller, "ask", noted)
     monkeypatch.setattr("bloomish.runtime.client.service.caller.PAUSE", 0.001)
     return found
 

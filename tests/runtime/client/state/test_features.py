@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from bloomish import ChangesMissed, LeaseLost, RequestFailed, TimedOut, connect, join
-from bloomish.runtime.client.state import view
+from bloomish.runtime.client.state import object_view
 from bloomish.runtime.client.state.map import Map
 from bloomish.runtime.node.clients import ranges, sorted_rows
 from tests.runtime.node.replicas import free_port
@@ -74,7 +74,7 @@ def test_prefixes_ranges_and_pages(
 ) -> None:
     monkeypatch.setattr(ranges, "SLOW", slow)
     monkeypatch.setattr(sorted_rows, "LONGEST", 4)
-    monkeypatch.setattr(view, "RUN", 5)
+    monkeypatch.setattr(object_view, "RUN", 5)
     entries, chance = getattr(state, kind)(f"keys {slow}"), random.Random(0)
     getattr(state, kind)("other").put("a", 1)
     assert (entries.items(), len(entries), [*entries.pages()]) == ({}, 0, [])
@@ -125,16 +125,16 @@ def test_keys_expire_unless_they_are_changed(state: Any) -> None:
 async def test_watches_are_filtered_at_the_node_and_resume(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(view, "COPIED", 3)
+    monkeypatch.setattr(object_view, "COPIED", 3)
     site.state.map("w").change({"a1": 1, "a2": 1, "a3": 1, "b": 1})
     async with connect("replica-0", cluster=site.file) as node:
-        received, updated = list[Any](), node._session.updated
+        received, updated = list[Any](), node._session.on_update
 
         def spy(number: int, tick: int, added: Any, *rest: Any) -> None:
             received.extend(added)
             updated(number, tick, added, *rest)
 
-        monkeypatch.setattr(node._session, "updated", spy)
+        monkeypatch.setattr(node._session, "on_update", spy)
         flags = node.map("w")
         some, one = flags.changes(prefix="a"), flags.changes(key="a1", current=False)
         assert [await anext(some) for _ in range(3)] == [("a1", 1), ("a2", 1), ("a3", 1)]

@@ -9,7 +9,7 @@ import pytest
 
 from bloomish import Key, Program, input, output, table, variables
 from bloomish.runtime.client.client import RemoteNode
-from bloomish.runtime.client.local import local_connection
+from bloomish.runtime.client.local_connection import local_connection
 from bloomish.runtime.node.clients import ranges
 from tests.runtime.node.clients.test_requests import started
 from tests.runtime.node.support import async_test

@@ -107,7 +107,7 @@ def test_a_bank_goes_on_without_a_disk_of_each_group_and_is_restored(tmp_path):
 def test_a_backup_is_sent_to_nodes_that_wait(tmp_path, capsys, monkeypatch, unordered):
     names = (*(f"{shard}-{n}" for shard in SHARDS for n in range(3)), "teller-0")
     program = with_durable_receipts()
-    backup, request = tmp_path / "backup", beginning.request
+    backup, request = tmp_path / "backup", beginning.request_if_supported
 
     async def ask(*words):
         async with connect("teller-0", cluster=tmp_path / "cluster.toml", timeout=120) as teller:
@@ -130,7 +130,7 @@ def test_a_backup_is_sent_to_nodes_that_wait(tmp_path, capsys, monkeypatch, unor
         assert not [*tmp_path.rglob(".*restored*")]
 
         pods.lose("teller-0")
-        monkeypatch.setattr(beginning, "request", all_but_one_start)
+        monkeypatch.setattr(beginning, "request_if_supported", all_but_one_start)
         status, said = pods.run("restore", backup, "--send")
         assert status == 0 and said.startswith("restored as the new cluster"), said
         asyncio.run(ask("transfer", 0, 1, 60))

@@ -127,8 +127,8 @@ def test_lost_disks_begin_no_empty_cluster_and_take_a_restore(pods, monkeypatch)
         if order != "start" or node.address == A:
             return await request(node, verb, order, *more)
 
-    request = beginning.request
-    monkeypatch.setattr(beginning, "request", only_one_starts)
+    request = beginning.request_if_supported
+    monkeypatch.setattr(beginning, "request_if_supported", only_one_starts)
     monkeypatch.setattr(beginning, "PIECE", 10_000)
     assert pods.run("restore", backup, "--send")[0] == 0
     pods.says("\nhealthy")

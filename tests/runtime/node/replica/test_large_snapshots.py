@@ -13,7 +13,7 @@ from http.client import HTTPConnection
 import pytest
 
 from bloomish import connect, join
-from bloomish.runtime.client import copies as fetching
+from bloomish.runtime.client import store_download as fetching
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.node import start
 from bloomish.runtime.node.replica import snapshots, transfers
@@ -189,8 +189,10 @@ def test_a_file_that_breaks_an_invariant_is_not_installed(site, caplog, monkeypa
 
 
 def test_rows_travel_if_the_giver_is_of_an_earlier_release(site, blocks, monkeypatch):
-    request = fetching.request
-    monkeypatch.setattr(fetching, "request", lambda node, verb, *rest: request(node, f"no {verb}"))
+    request = fetching.request_if_supported
+    monkeypatch.setattr(
+        fetching, "request_if_supported", lambda node, verb, *rest: request(node, f"no {verb}")
+    )
     leave_behind(site)
     site.start("replica-2")
     until(lambda: is_equal(site))

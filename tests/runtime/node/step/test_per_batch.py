@@ -19,8 +19,8 @@ import pytest
 from bloomish import Any as AnyType
 from bloomish import Program, RequestFailed, SetUnion, input, ir, output, variables
 from bloomish.lattices.values import Values
-from bloomish.runtime.client.collection import CollectionInfo
-from bloomish.runtime.client.service import wire
+from bloomish.runtime.client.collection_info import CollectionInfo
+from bloomish.runtime.client.service import call_encoding
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
 from bloomish.runtime.network.framing import Kind, framed, hello, pack
@@ -107,9 +107,9 @@ def test_the_engine_passes_only_arguments_that_python_would_not_change(
         found = []
         for type_, one, more in product(types, (*PLAIN, *odd), ((), (1,), (1, 2))):
             columns = map(ir.Column, "abcde", (STR, ANY, ANY, type_, INT))
-            signature = wire.Signature("f", {"f": CollectionInfo("input", tuple(columns))})
+            signature = call_encoding.Signature("f", {"f": CollectionInfo("input", tuple(columns))})
             try:
-                found.append(spelt(signature.arguments((one, *more), {})))
+                found.append(spelt(signature.canonical_arguments((one, *more), {})))
             except RequestFailed as fault:
                 found.append(str(fault))
         return found
@@ -118,7 +118,7 @@ def test_the_engine_passes_only_arguments_that_python_would_not_change(
     odd = (2**63, -(2**63) - 1, -0.0, float("nan"), "\ud800", HTTPStatus.OK, HTTPMethod.GET, ...)
     with_engine = outcomes()
     assert "('é€🦀', 1)" in with_engine and "(0.0, 1)" in with_engine
-    monkeypatch.setattr(wire, "_ENGINE", False)
+    monkeypatch.setattr(call_encoding, "_ENGINE", False)
     assert outcomes() == with_engine
 
 

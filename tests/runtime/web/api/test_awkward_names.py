@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from bloomish import ProgramError
-from bloomish.runtime.client.methods import methods
+from bloomish.runtime.client.python_codegen import generate_python_client
 from bloomish.targets.load import load
 from tests.pages import ROOT
 from tests.runtime.web.api.typescript import client_of, tsc
@@ -108,7 +108,7 @@ def test_typescript(tmp_path):
 def test_python(tmp_path):
     for is_service in (True, False):
         for number, (file, program) in enumerate(programs(tmp_path, 20, is_service)):
-            text = methods(program, file.name, blocking=number % 2 == 1)
+            text = generate_python_client(program, file.name, blocking=number % 2 == 1)
             (tmp_path / f"client_{file.name}").write_text(text)
             exec(text, {"__name__": __name__})
     command = [sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent"]

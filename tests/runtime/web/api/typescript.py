@@ -8,7 +8,7 @@ from tempfile import mkdtemp
 
 import pytest
 
-from bloomish.runtime.client.typescript.module import typescript
+from bloomish.runtime.client.typescript.codegen import generate_typescript
 from bloomish.targets.load import load
 from tests.pages import ROOT
 
@@ -42,4 +42,4 @@ def tsc(folder, *arguments):
 
 
 def client_of(target):
-    return typescript(load(str(target)).programs[0].program, f"bloomish client {target}")
+    return generate_typescript(load(str(target)).programs[0].program, f"bloomish client {target}")

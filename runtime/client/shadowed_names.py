@@ -11,14 +11,14 @@ import re
 from collections.abc import Iterable, Iterator
 
 
-def with_aliases(source: str) -> str:
+def alias_shadowed_types(source: str) -> str:
     """Rewrite a module's `source` so that it refers to each shadowed type by an alias."""
     module = ast.parse(source)
     hidden = [
         name
         for statement in module.body
         if isinstance(statement, ast.ClassDef)
-        for name in _hidden(statement)
+        for name in _shadowed_type_uses(statement)
     ]
     words = set(re.findall(r"\w+", source))
     aliases = dict[str, str]()
@@ -46,7 +46,7 @@ def with_aliases(source: str) -> str:
     return b"\n".join(lines).decode()
 
 
-def _hidden(class_: ast.ClassDef) -> Iterator[ast.Name]:
+def _shadowed_type_uses(class_: ast.ClassDef) -> Iterator[ast.Name]:
     """Yield each use of a type name in a class where a member or a parameter shadows it."""
     fields = [statement for statement in class_.body if isinstance(statement, ast.AnnAssign)]
     methods = [
@@ -65,14 +65,14 @@ def _hidden(class_: ast.ClassDef) -> Iterator[ast.Name]:
         inside = [*ast.walk(method)]
         calls = [node for node in inside if isinstance(node, ast.Call)]
         types = [call.func for call in calls if isinstance(call.func, ast.Name)]
-        types += _names(call.args[0] for call in calls if ast.unparse(call.func) == "cast")
-        types += _names(node.annotation for node in inside if isinstance(node, ast.AnnAssign))
-        own = {name.id for name in _names([method]) if isinstance(name.ctx, ast.Store)}
+        types += _name_nodes(call.args[0] for call in calls if ast.unparse(call.func) == "cast")
+        types += _name_nodes(node.annotation for node in inside if isinstance(node, ast.AnnAssign))
+        own = {name.id for name in _name_nodes([method]) if isinstance(name.ctx, ast.Store)}
         own |= {parameter.arg for parameter in parameters}
         yield from (name for name in types if name.id in own)
-    yield from (name for name in _names(annotations) if name.id in members)
+    yield from (name for name in _name_nodes(annotations) if name.id in members)
 
 
-def _names(trees: Iterable[ast.AST | None]) -> Iterator[ast.Name]:
+def _name_nodes(trees: Iterable[ast.AST | None]) -> Iterator[ast.Name]:
     nodes = (node for tree in trees if tree for node in ast.walk(tree))
     return (node for node in nodes if isinstance(node, ast.Name))

@@ -6,7 +6,7 @@ import pytest
 
 from benchmarks.embedded import free_ports
 from bloomish import join
-from bloomish.runtime.client.service.tasks import AT_ONCE
+from bloomish.runtime.client.service.task_runner import AT_ONCE
 from bloomish.runtime.node.status.health import _warnings_of
 from tests.runtime.client.service.test_calls import until
 from tests.services.programs import chores

@@ -19,8 +19,8 @@ from typing import Any, TypeVar
 
 from bloomish.ir.order import order_key
 from bloomish.runtime.client.errors import ChangesMissed, NodeUnavailable, RequestFailed
-from bloomish.runtime.client.state.asking import Asking
-from bloomish.runtime.client.state.keys import Keys
+from bloomish.runtime.client.state.key_ranges import KeyRange
+from bloomish.runtime.client.state.node_interface import QueryableNode
 from bloomish.runtime.evaluate.evaluator import Row
 
 STEP = 2000
@@ -44,13 +44,13 @@ class _EarlierRelease(Exception):
 
 
 @dataclass(frozen=True)
-class View:
+class ObjectView:
     """A range of keys of one shared object, such as a map."""
 
-    node: Asking
+    node: QueryableNode
     view: str
     name: str
-    keys: Keys = Keys()
+    keys: KeyRange = KeyRange()
     catch_up: Callable[[], Awaitable[object]] | None = None
     """A function that waits until the node has all writes that any replica has acknowledged."""
 
@@ -59,8 +59,10 @@ class View:
         try:
             rows = await self._read(limit, follow=False, latest=True)
         except _EarlierRelease:
-            rows = [row[1:] for row in await self.node.contents(self.view) if self._has(row)]
-        async for batch in _in_order(rows, limit):
+            rows = [
+                row[1:] for row in await self.node.contents(self.view) if self._contains_row(row)
+            ]
+        async for batch in _rows_in_key_order(rows, limit):
             yield batch
 
     async def _read(self, limit: int | None, follow: bool, latest: bool) -> list[Row]:
@@ -89,7 +91,7 @@ class View:
                 raise _EarlierRelease from None
             raise
 
-    def _has(self, row: Row) -> bool:
+    def _contains_row(self, row: Row) -> bool:
         return row[0] == self.name and self.keys.has(row[1])
 
     def begin(self) -> Awaitable[Any]:
@@ -104,7 +106,9 @@ class View:
         Changes that arrive together are yielded as one list.
         """
         with suppress(_EarlierRelease):
-            async with aclosing(self._filtered(begun and await self._known(begun))) as found:
+            async with aclosing(
+                self._filtered_changes(begun and await self._known(begun))
+            ) as found:
                 async for rows in found:
                     yield rows
         watch = self.node.changes(self.view)
@@ -113,34 +117,34 @@ class View:
                 latest = {
                     change.row[1]: change.row[1 : None if change.added else 2]
                     for change in (first, *watch.ready())
-                    if self._has(change.row) and not (begun and change.first)
+                    if self._contains_row(change.row) and not (begun and change.first)
                 }
                 yield [*latest.values()]
         finally:
             await watch.close()
 
-    async def _filtered(self, since: object) -> Changes:
+    async def _filtered_changes(self, since: object) -> Changes:
         """Yield the changes `since` a cursor; without one, the current rows come first.
 
         A restarted node, or another replica, does not know what has changed since the cursor.  Then
         the rows are read again, and compared with a local copy.
         """
-        rows = await self._patiently(self._read, COPIED if since else None, True, False)
+        rows = await self._retry_until_answered(self._read, COPIED if since else None, True, False)
         cursor, whole = rows.pop()
         copy: dict[Any, Row] | None = {} if whole else None
-        async for batch in _in_order(rows):
-            _apply(batch, copy)
+        async for batch in _rows_in_key_order(rows):
+            _apply_changes(batch, copy)
             if not since:
                 yield batch
         is_copy_ahead = since not in (None, cursor)
         cursor = since or cursor
         while True:
-            if rows := await self._patiently(
+            if rows := await self._retry_until_answered(
                 self._request, "range_changes", cursor, not is_copy_ahead
             ):
                 (cursor,) = rows.pop()
             elif copy is not None and not is_copy_ahead:
-                rows = await self._patiently(self._read, None, True, True)
+                rows = await self._retry_until_answered(self._read, None, True, True)
                 cursor, _ = rows.pop()
                 rows = await _differences(copy, rows)
             else:
@@ -152,11 +156,11 @@ class View:
                 )
             is_copy_ahead = False
             for at in range(0, len(rows), STEP):
-                _apply(rows[at : at + STEP], copy)
+                _apply_changes(rows[at : at + STEP], copy)
                 yield rows[at : at + STEP]
-                await _pause(len(rows))
+                await _yield_to_event_loop(len(rows))
 
-    async def _patiently(
+    async def _retry_until_answered(
         self, request: Callable[..., Awaitable[list[Row]]], *arguments: object
     ) -> list[Row]:
         """Repeat a request until some node answers."""
@@ -169,7 +173,7 @@ class View:
             await asyncio.sleep(RETRY)
 
 
-def _apply(changes: Sequence[Row], copy: dict[Any, Row] | None) -> None:
+def _apply_changes(changes: Sequence[Row], copy: dict[Any, Row] | None) -> None:
     if copy is not None:
         for row in changes:
             if len(row) > 1:
@@ -182,33 +186,35 @@ async def _differences(copy: dict[Any, Row], rows: list[Row]) -> list[Row]:
     """Return the changes that lead from a copy to these rows.  Keys that are gone come first."""
     left = dict(copy)
     changed = list[Row]()
-    async for batch in _in_order(rows):
+    async for batch in _rows_in_key_order(rows):
         # Compare by `repr`, because `1 == True` in Python.
         changed += (row for row in batch if repr(left.pop(row[0], None)) != repr(row))
     return [*zip(left), *changed]
 
 
-async def _in_order(rows: list[Row], limit: int | None = None) -> AsyncGenerator[list[Row], None]:
+async def _rows_in_key_order(
+    rows: list[Row], limit: int | None = None
+) -> AsyncGenerator[list[Row], None]:
     """Yield the first rows in the order of their keys, and let other tasks run in between."""
     kinds: set[type] = set()
     runs = [rows[at : at + RUN] for at in range(0, len(rows), RUN)]
     for run in runs:
         kinds |= {type(row[0]) for row in run}
-        await _pause(len(rows))
+        await _yield_to_event_loop(len(rows))
     is_simple = len(kinds) == 1 and tuple not in kinds
     key: Callable[[Row], Any] = itemgetter(0) if is_simple else lambda row: order_key(row[0])
     for run in runs:
         run.sort(key=key)
-        await _pause(len(rows))
+        await _yield_to_event_loop(len(rows))
     is_sorted = all(
         key(run[-1]) < key(next_run[0]) for run, next_run in zip(runs, runs[1:], strict=False)
     )
     merged: Iterator[Row] = islice(chain(*runs) if is_sorted else merge(*runs, key=key), limit)
     while some := [*islice(merged, STEP)]:
         yield some
-        await _pause(len(rows))
+        await _yield_to_event_loop(len(rows))
 
 
-async def _pause(rows: int) -> None:
+async def _yield_to_event_loop(rows: int) -> None:
     if rows > STEP:
         await asyncio.sleep(0)

@@ -8,8 +8,13 @@ from math import inf
 from typing import Any
 
 from bloomish.runtime.client.errors import TimedOut
-from bloomish.runtime.client.state.asking import Asking, checked_count, checked_seconds, offered
-from bloomish.runtime.client.state.shareable import checked_key
+from bloomish.runtime.client.state.node_interface import (
+    QueryableNode,
+    checked_count,
+    checked_seconds,
+    require_input,
+)
+from bloomish.runtime.client.state.value_encoding import checked_key
 
 
 @dataclass(frozen=True)
@@ -30,7 +35,7 @@ class Limiter:
     It needs a majority of the replicas.  A request that is not allowed does not count.
     """
 
-    def __init__(self, node: Asking, name: str, limit: int, per: float) -> None:
+    def __init__(self, node: QueryableNode, name: str, limit: int, per: float) -> None:
         self._node = node
         self.name = name
         self.limit = checked_count("limit", limit)
@@ -38,7 +43,7 @@ class Limiter:
 
     async def allow(self, key: Any = "") -> Permit:
         """Count a request if the limit allows it: `if await limiter.allow(user)`."""
-        question = offered(self._node, "limiter.take", "a limiter")
+        question = require_input(self._node, "limiter.take", "a limiter")
         answer = await self._node.ask(question, (self.name, checked_key(key)), self.limit, self.per)
         return (
             Permit(True) if answer.collection.endswith("allowed") else Permit(False, answer.seconds)

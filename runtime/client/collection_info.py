@@ -34,7 +34,9 @@ class CollectionInfo:
     @classmethod
     def of(cls, kind: str, columns: Sequence[tuple[str, Any, bool]]) -> CollectionInfo:
         """Return the collection that a WELCOME message describes as plain data."""
-        return cls(kind, tuple(ir.Column(name, _type(plain), key) for name, plain, key in columns))
+        return cls(
+            kind, tuple(ir.Column(name, _parse_type(plain), key) for name, plain, key in columns)
+        )
 
     @cached_property
     def names(self) -> tuple[str, ...]:
@@ -50,7 +52,7 @@ class CollectionInfo:
     @cached_property
     def may_hold_dicts(self) -> tuple[bool, ...]:
         """For each column, whether it may hold dicts.  The tuple is empty if no column may."""
-        found = tuple(_holds(column.type, "MapUnion") for column in self.columns)
+        found = tuple(_contains_lattice(column.type, "MapUnion") for column in self.columns)
         return found if any(found) else ()
 
     @cached_property
@@ -59,14 +61,14 @@ class CollectionInfo:
 
         The tuple is empty if no column needs a conversion.
         """
-        found = [_form(column.type) for column in self.columns]
+        found = [_converter_for(column.type) for column in self.columns]
         return tuple(form or (lambda value: value) for form in found) if any(found) else ()
 
     @cached_property
     def record(self) -> Conform:
         """The function that converts a complete record to the type of the first column."""
         type_ = self.columns[0].type
-        if not _holds(type_, *_SETS) and (cls := named_tuple_of(type_)):
+        if not _contains_lattice(type_, *_SETS) and (cls := named_tuple_of(type_)):
             return partial(tuple.__new__, cls)  # this needs no Python code per row
         return self.forms[0] if self.forms else cast(Conform, tuple)
 
@@ -97,7 +99,7 @@ UNKNOWN = CollectionInfo("", ())
 """Stands for a collection that the node does not have."""
 
 
-def collections_in(welcome: Mapping[str, Any]) -> dict[str, CollectionInfo]:
+def collections_from_welcome(welcome: Mapping[str, Any]) -> dict[str, CollectionInfo]:
     """Return the collections that a WELCOME message describes.
 
     For the calls of a service, the columns include their defaults and former names.
@@ -116,51 +118,52 @@ def collections_in(welcome: Mapping[str, Any]) -> dict[str, CollectionInfo]:
             found[name] = CollectionInfo("scratch", columns)
         if name in found:
             columns = tuple(
-                _with(column, declared.get(column.name)) for column in found[name].columns
+                _with_declared_default(column, declared.get(column.name))
+                for column in found[name].columns
             )
             found[name] = CollectionInfo(found[name].kind, columns)
     return found
 
 
-def _with(column: ir.Column, declared: Sequence[str] | None) -> ir.Column:
+def _with_declared_default(column: ir.Column, declared: Sequence[str] | None) -> ir.Column:
     if declared is None:
         return column
     default, was = declared
     return replace(column, default=tuple(map(decode_value, json.loads(default))), was=was)
 
 
-def _type(plain: Any) -> ir.Type:
+def _parse_type(plain: Any) -> ir.Type:
     if isinstance(plain, str):
         return ir.Plain(plain)
     name, *args = plain
     if name == "choices":
         return ir.Plain(args[0], None, tuple(args[1]), args[2], tuple(args[3]))
     if name == "of":
-        return ir.Plain(args[0], _type(args[1]), python=args[2])
+        return ir.Plain(args[0], _parse_type(args[1]), python=args[2])
     if name == "record":
         record, fields, *items = args
-        return ir.TupleOf(tuple(map(_type, items)), record, tuple(fields.split()))
-    parts = tuple(_type(arg) for arg in args)
+        return ir.TupleOf(tuple(map(_parse_type, items)), record, tuple(fields.split()))
+    parts = tuple(_parse_type(arg) for arg in args)
     return ir.TupleOf(parts) if name == "tuple" else ir.Lattice(name, parts)
 
 
-def _form(type_: ir.Type) -> Conform | None:
+def _converter_for(type_: ir.Type) -> Conform | None:
     """Return the function that converts a received value to this type, if one is needed."""
     named = class_converter(type_, {}, {})
-    if not _holds(type_, *_SETS):
+    if not _contains_lattice(type_, *_SETS):
         return named
     conform = Values().conform(type_)
     return conform if named is None else lambda value: named(conform(value))
 
 
-def _holds(type_: ir.Type, *lattices: str) -> bool:
+def _contains_lattice(type_: ir.Type, *lattices: str) -> bool:
     """Return whether a type has one of these lattices in it."""
     if isinstance(type_, ir.Plain):
-        return type_.of is not None and _holds(type_.of, *lattices)
+        return type_.of is not None and _contains_lattice(type_.of, *lattices)
     if isinstance(type_, ir.TupleOf):
-        return any(_holds(item, *lattices) for item in type_.items)
+        return any(_contains_lattice(item, *lattices) for item in type_.items)
     core = expand_fully(type_)
-    return core.name in lattices or any(_holds(part, *lattices) for part in core.args)
+    return core.name in lattices or any(_contains_lattice(part, *lattices) for part in core.args)
 
 
 def _dicts_as_pairs(value: object) -> object:

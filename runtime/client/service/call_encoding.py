@@ -18,10 +18,10 @@ from bloomish.ir.service import ANSWER, REPLY, SERVING, page_input, part_name
 from bloomish.ir.type_compatibility import converts_ints
 from bloomish.lattices.values import Values, ValueTypeError, truncated_repr
 from bloomish.programs.serving import records
-from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown
 from bloomish.runtime.client.service.answers import BadCall, Failed, Ok, Page, Refused, SessionLost
-from bloomish.runtime.client.service.cursors import Pages, PageStart
+from bloomish.runtime.client.service.page_cursors import PageCursors, PageStart
 from bloomish.runtime.client.service.tokens import NEW, Token
 from bloomish.runtime.evaluate.evaluators import engine_built
 from bloomish.runtime.evaluate.plan.types import type_data
@@ -47,12 +47,12 @@ SORTED = "sorted()"
 
 
 @lru_cache(16)  # the replies of one tick have the same token
-def token_of(parts: tuple[str, int, tuple[tuple[str, int], ...]]) -> Token:
+def token_from_reply(parts: tuple[str, int, tuple[tuple[str, int], ...]]) -> Token:
     """Return the token in a reply."""
     return Token.of(*parts)
 
 
-def new_ids(count: int) -> list[str]:
+def new_call_ids(count: int) -> list[str]:
     """Return ids for calls without a key: one byte of the current second, then 120 random bits.
 
     So the answers of one moment lie together in a store.  Otherwise SQLite would write a page for
@@ -62,7 +62,7 @@ def new_ids(count: int) -> list[str]:
     return [second + bits for bits in sorted(urandom(15 * count).hex(" ", 15).split())]
 
 
-class Taught(NamedTuple):
+class FastPathOperation(NamedTuple):
     """What the engine needs for the plain calls of an operation."""
 
     signature: Signature
@@ -89,7 +89,9 @@ class Signature:
         the arguments.
         """
         has_pages = page_input(name) in collections
-        self._pages = Pages(name, self.parameters, collections, _plain) if has_pages else None
+        self._pages = (
+            PageCursors(name, self.parameters, collections, _normalize_value) if has_pages else None
+        )
         self.cursor_option = cursor_option(self._names) if has_pages else ""
         self.limit_option = cursor_option(self._names, "limit") if has_pages else ""
         """The names of the options that take a cursor and a page size, if there are pages."""
@@ -115,42 +117,48 @@ class Signature:
         row = self._returns.columns[0].type if self._returns else None
         return dict(zip(row.fields, row.items, strict=True)) if isinstance(row, ir.TupleOf) else {}
 
-    def teach(self, calls: _engine.Batches) -> None:
+    def enable_fast_path(self, calls: _engine.Batches) -> None:
         """Let the engine make the plain calls of this operation, unless they name a caller."""
         if self._natively is not None and not self.has_caller:
             is_flat = self._returns and self._conform is None and not self._pages
             record = (self._row, self._width) if is_flat else None
-            calls.learn(self.name, Taught(self, self._natively, self.is_query, record))
+            calls.learn(self.name, FastPathOperation(self, self._natively, self.is_query, record))
 
-    def arguments(
+    def canonical_arguments(
         self, values: Sequence[object], named: Mapping[str, object], caller: str = ""
     ) -> tuple[Any, ...]:
         """Return the arguments of a call in canonical form, or raise RequestFailed."""
         natively = self._natively
         found = None if named or natively is None else natively.formed(tuple(values))
         if found is None:
-            values = tuple(self._completed(values, named))
-            found = (natively and natively.formed(values)) or self._formed(values)
+            values = tuple(self._complete_arguments(values, named))
+            found = (natively and natively.formed(values)) or self._convert_arguments(values)
         return (*found, caller) if self.has_caller else found
 
-    def _formed(self, values: Sequence[object]) -> tuple[Any, ...]:
+    def _convert_arguments(self, values: Sequence[object]) -> tuple[Any, ...]:
         found: list[Any] = []
         try:
             for form, value in zip(self._forms, values, strict=True):
-                found.append(form(value) if type(value) in _SIMPLE else _plain(form(_plain(value))))
+                found.append(
+                    form(value)
+                    if type(value) in _SIMPLE
+                    else _normalize_value(form(_normalize_value(value)))
+                )
         except ValueTypeError as misfit:
             name = self._names[len(found)]
             raise BadCall(f"{self.name}: the argument `{name}`: {misfit}") from None
         return tuple(found)
 
-    def present_name(self, name: str) -> str:
+    def current_parameter_name(self, name: str) -> str:
         """Return the name of a parameter, given that name or its former one."""
         renamed = (parameter.name for parameter in self.parameters if parameter.was == name)
         return name if name in self._names else next(renamed, name)
 
-    def _completed(self, values: Sequence[object], named: Mapping[str, object]) -> list[object]:
+    def _complete_arguments(
+        self, values: Sequence[object], named: Mapping[str, object]
+    ) -> list[object]:
         rest = self.parameters[len(values) :]
-        given = {self.present_name(name): value for name, value in named.items()}
+        given = {self.current_parameter_name(name): value for name, value in named.items()}
         found = {column.name: column.default[0] for column in rest if column.default} | given
         is_repeated = len(values) > len(self._names) or len(given) < len(named)
         if is_repeated or found.keys() != {column.name for column in rest}:
@@ -163,11 +171,15 @@ class Signature:
             for column, value in pairs
         ]
 
-    def whole(self, row: Sequence[Any]) -> tuple[Any, ...]:
+    def arguments_of_row(self, row: Sequence[Any]) -> tuple[Any, ...]:
         """Return the arguments of a call, given its input row, which may end with the caller."""
-        return self.arguments(row[:-1], {}, row[-1]) if self.has_caller else self.arguments(row, {})
+        return (
+            self.canonical_arguments(row[:-1], {}, row[-1])
+            if self.has_caller
+            else self.canonical_arguments(row, {})
+        )
 
-    def id_of(self, key: str, arguments: Sequence[Any], caller: str = "") -> str:
+    def call_id(self, key: str, arguments: Sequence[Any], caller: str = "") -> str:
         """Return the id of a call: a hash of its key, operation, named arguments and caller."""
         if self.has_caller:
             *arguments, caller = arguments
@@ -181,7 +193,7 @@ class Signature:
         except (TypeError, ValueError) as fault:
             raise BadCall(f"{self.name}: {fault}") from None
 
-    def earlier_ids(self, key: str, arguments: Sequence[Any], caller: str) -> Iterator[str]:
+    def earlier_call_ids(self, key: str, arguments: Sequence[Any], caller: str) -> Iterator[str]:
         """Yield the ids that this call would have had with the operation's earlier parameters."""
         newer = Parameters(self.parameters, self.has_caller)
         calls = [CallVariant(tuple(arguments[: len(self._names)]), caller)]
@@ -205,7 +217,7 @@ class Signature:
                 if call.is_possible:
                     yield self._hash(key, names, call.arguments, call.caller)
 
-    def _of_another_version(self, row: Sequence[Any]) -> Any:
+    def _convert_from_other_version(self, row: Sequence[Any]) -> Any:
         """Convert a row, which another version may have answered, to this version's columns."""
         row = row[: self._width]
         if len(row) < self._width:
@@ -227,9 +239,9 @@ class Signature:
         if not (ranked and self._returns):
             return []
         if self._pages and limit is not None:
-            ranked = self._pages.shortened(ranked, limit)
+            ranked = self._pages.first_rows(ranked, limit)
         is_usual = len(first := ranked[0][1]) == self._width and self._conform is None
-        record = self._row if is_usual else self._of_another_version
+        record = self._row if is_usual else self._convert_from_other_version
         rows = [record(first)] if len(ranked) == 1 else [*map(record, map(_ROW, ranked))]
         if self._pages and len(rows) in (self._pages.size, limit):
             return Page(rows, partial(self._pages.cursor, arguments, *ranked[-1]))
@@ -274,7 +286,7 @@ def _takes_caller(input_: CollectionInfo) -> bool:
     return "caller" in getattr(input_.columns[OWN_COLUMNS - 1].type, "fields", ())
 
 
-def _plain(value: Any, levels: int = limits.ARGUMENT) -> Any:
+def _normalize_value(value: Any, levels: int = limits.ARGUMENT) -> Any:
     """Return `value` with its sets and maps as sorted tuples, and its lists as tuples.
 
     Raise Misfit if it is nested deeper than `levels`.
@@ -288,21 +300,23 @@ def _plain(value: Any, levels: int = limits.ARGUMENT) -> Any:
             f"it is nested deeper than {limits.ARGUMENT} levels\n  help: pass it as JSON text"
         )
     parts = value.items() if isinstance(value, dict) else value
-    items = [item if type(item) in _SIMPLE else _plain(item, levels - 1) for item in parts]
+    items = [
+        item if type(item) in _SIMPLE else _normalize_value(item, levels - 1) for item in parts
+    ]
     return tuple(items if isinstance(value, tuple) else sorted(items, key=order_key))
 
 
 def _default_of(parameter: ir.Column) -> Any:
     """Return the default of a parameter in the form of an argument."""
-    return _plain(Values().lift(_plain(parameter.default[0]), parameter.type))
+    return _normalize_value(Values().lift(_normalize_value(parameter.default[0]), parameter.type))
 
 
-class _Key(NamedTuple):
+class _IdempotencyKey(NamedTuple):
     key: str
     in_order: Sequence[object] | None
 
 
-class Attempts:
+class CallAttempts:
     """The attempts of one call.  Each attempt is a row for an input, and may get a reply.
 
     `id` is "" for a query.  `given` says that the caller has chosen the idempotency key.  A query
@@ -332,7 +346,7 @@ class Attempts:
         """Why the last reply did not answer the call."""
         self.caller = ""
         """The user for whom the client acts, even if no rule reads it."""
-        self._key: _Key | None = None
+        self._key: _IdempotencyKey | None = None
         self._recalls: list[str] = []
         """The ids that this call may have had earlier.
 
@@ -348,7 +362,7 @@ class Attempts:
 
     def use_key(self, key: str, in_order: Sequence[object] | None = None) -> None:
         """Derive the call's id from an idempotency key.  `in_order` is the option `SORTED`."""
-        self._key = _Key(key, in_order)
+        self._key = _IdempotencyKey(key, in_order)
         self._given = True
         self._plan_ids()
 
@@ -360,9 +374,11 @@ class Attempts:
         # Release 0.5.0 has hashed the members of an object in the order in which they came.
         spellings = [in_order] if in_order and signature.can_recall else []
         spellings.append(self.arguments)
-        ids = [signature.id_of(key, spelling, caller) for spelling in spellings]
+        ids = [signature.call_id(key, spelling, caller) for spelling in spellings]
         ids += (
-            id_ for spelling in spellings for id_ in signature.earlier_ids(key, spelling, caller)
+            id_
+            for spelling in spellings
+            for id_ in signature.earlier_call_ids(key, spelling, caller)
         )
         self.id, *recalls = dict.fromkeys(ids)
         self._recalls = recalls
@@ -388,7 +404,7 @@ class Attempts:
             if goes_back and all(
                 column.default and value == _default_of(column) for column, value in lost
             ):
-                return signature.arguments(arguments[:size], {}, caller)
+                return signature.canonical_arguments(arguments[:size], {}, caller)
             given = dict(
                 zip((parameter.name for parameter in old.parameters), arguments, strict=False)
             )
@@ -396,9 +412,9 @@ class Attempts:
                 given = {
                     name: value
                     for name, value in given.items()
-                    if signature.present_name(name) in kept or value != caller
+                    if signature.current_parameter_name(name) in kept or value != caller
                 }
-            return signature.arguments((), given, caller)
+            return signature.canonical_arguments((), given, caller)
 
         self.signature, self.arguments = signature, rebound(self.arguments)
         if self._key is not None:
@@ -416,11 +432,11 @@ class Attempts:
             option = (self._latest, caller) if self.signature.is_query else (*attempt, caller)
         return [request, self.token.parts, option, *arguments, *self._page]
 
-    def no_reply(self) -> None:
+    def record_no_reply(self) -> None:
         """Note that an attempt was sent, and has no reply."""
         self.unanswered = not self.signature.is_query
 
-    def _learns(self, outcome: str, reason: str, rows: Any) -> bool:
+    def _handle_earlier_id_reply(self, outcome: str, reason: str, rows: Any) -> bool:
         """Handle a reply that concerns earlier ids of this call.
 
         Return False for other replies.
@@ -444,13 +460,13 @@ class Attempts:
         """
         _, (outcome, reason, rows), parts = reply
         name = self.signature.name
-        self.goes_on = self._learns(outcome, reason, rows)
+        self.goes_on = self._handle_earlier_id_reply(outcome, reason, rows)
         if self.goes_on:
             return None
         if outcome in (records.RETRY, records.UNKNOWN):
             self.problem = reason
             if outcome == records.UNKNOWN:
-                self.no_reply()
+                self.record_no_reply()
             return None
         if outcome == records.DECLINED and self.unanswered and not self._was_declined:
             # This may be the result of the first attempt's command.  The log makes a refusal final
@@ -458,7 +474,7 @@ class Attempts:
             self._was_declined = self.goes_on = True
             self.problem = f"the last attempt got: {reason}"
             return None
-        token = token_of(parts) | self.token
+        token = token_from_reply(parts) | self.token
         if outcome == records.OK:
             return Ok(self.next_id, self.signature.rows(rows, self.arguments, self.limit), token)
         if outcome == records.REFUSED:

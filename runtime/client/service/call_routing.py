@@ -26,7 +26,7 @@ class Routes:
         for operation, route in routes:
             self._routes.setdefault(operation, []).append(route)
 
-    def role(self, operation: str, id: str, arguments: Sequence[object]) -> str:
+    def role_for_call(self, operation: str, id: str, arguments: Sequence[object]) -> str:
         """Return the role of the lowest-numbered group that owns one of the call's keys."""
         try:
             routes = self._routes.get(operation, ())

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from bloomish.runtime.client.state.entries import Entries
-from bloomish.runtime.client.state.shareable import checked_key, checked_value
+from bloomish.runtime.client.state.map_base import Entries
+from bloomish.runtime.client.state.value_encoding import checked_key, checked_value
 
 
 class Latest(Entries):

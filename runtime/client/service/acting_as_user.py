@@ -8,8 +8,8 @@ from typing import Any
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.client.requests import USUAL
 from bloomish.runtime.client.service.answers import Ok
-from bloomish.runtime.client.service.caller import Caller
-from bloomish.runtime.client.service.wire import CALLER
+from bloomish.runtime.client.service.call_encoding import CALLER
+from bloomish.runtime.client.service.caller import ServiceCaller
 
 
 def caller_option(name: object) -> dict[str, str]:
@@ -24,7 +24,7 @@ def caller_option(name: object) -> dict[str, str]:
 class Acting:
     """The calls of one user.  All users share the connection and its session."""
 
-    def __init__(self, calls: Caller, name: str) -> None:
+    def __init__(self, calls: ServiceCaller, name: str) -> None:
         self._calls = calls
         self._option = caller_option(name)
 

@@ -26,16 +26,16 @@ def set_results(results: Iterable[tuple[asyncio.Future[Any], object]]) -> None:
             future.remove_done_callback(callback)
             waiters.append((context, callback, future))
         future.set_result(result)
-    wake_soon(waiters)
+    wake_waiters_soon(waiters)
 
 
-def wake_soon(waiters: list[Waiter]) -> None:
+def wake_waiters_soon(waiters: list[Waiter]) -> None:
     """Let the waiters go on in the next turn of the event loop."""
     if waiters:
-        waiters[0][2].get_loop().call_soon(wake, iter(waiters))
+        waiters[0][2].get_loop().call_soon(wake_waiters, iter(waiters))
 
 
-def wake(waiters: Iterator[Waiter]) -> None:
+def wake_waiters(waiters: Iterator[Waiter]) -> None:
     """Resume at once the waiters whose futures have their results.
 
     This must not be called from a task.
@@ -44,5 +44,5 @@ def wake(waiters: Iterator[Waiter]) -> None:
         try:
             context.run(callback, future)
         except BaseException:  # the loop handles the error; the other waiters must go on
-            future.get_loop().call_soon(wake, waiters)
+            future.get_loop().call_soon(wake_waiters, waiters)
             raise

@@ -8,7 +8,7 @@ from collections.abc import Generator
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
-from bloomish.runtime.client.blocking import BackgroundLoop, Block
+from bloomish.runtime.client.blocking_proxy import BackgroundLoop, BlockingContext
 
 
 class _Closable(Protocol):
@@ -36,7 +36,7 @@ class Opening(Generic[Opened]):
 
     def __init__(self) -> None:
         self._opened: Opened | None = None
-        self._block: Block | None = None
+        self._block: BlockingContext | None = None
         self._background: BackgroundLoop | None = None
 
     async def _open(self) -> Opened:
@@ -82,7 +82,7 @@ class Opening(Generic[Opened]):
 
     def __enter__(self) -> Any:
         self._background = BackgroundLoop()
-        self._block = Block(self, self._background)
+        self._block = BlockingContext(self, self._background)
         try:
             return self._block.enter()
         except BaseException:

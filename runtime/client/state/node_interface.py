@@ -14,7 +14,7 @@ LONGEST = 1e10
 """The most seconds that anything can last."""
 
 
-class Asking(Protocol):
+class QueryableNode(Protocol):
     """A node that can be asked, as `RemoteNode` is."""
 
     address: str
@@ -50,7 +50,7 @@ class Asking(Protocol):
         """Return the rows that a request asks for."""
 
 
-def offered(node: Asking, question: str, what: str) -> str:
+def require_input(node: QueryableNode, question: str, what: str) -> str:
     """Return `question` if the node's program has that input, or else raise RequestFailed."""
     if question not in node.collections:
         raise RequestFailed(

@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from bloomish import NodeUnavailable, connect, join
-from bloomish.runtime.client.blocking import BackgroundLoop, Blocking
+from bloomish.runtime.client.blocking_proxy import BackgroundLoop, BlockingProxy
 from tests.runtime.node.replicas import free_port
 from tests.runtime.node.support import HERE
 from tests.runtime.node.test_join import cluster_file
@@ -161,7 +161,7 @@ class Door:
 
 def test_a_block_is_entered_and_left_in_one_task() -> None:
     background = BackgroundLoop()
-    door = Blocking(Door(), background)
+    door = BlockingProxy(Door(), background)
     with door.passage(5) as where:
         assert where == "inside"
     with pytest.raises(KeyError, match="mine"), door.passage(5):
@@ -173,7 +173,7 @@ def test_a_block_is_entered_and_left_in_one_task() -> None:
 
 def test_what_ends_the_program_does_not_end_the_event_loop() -> None:
     background, door = BackgroundLoop(), Door()
-    blocking = Blocking(door, background)
+    blocking = BlockingProxy(door, background)
     for end in (SystemExit, KeyboardInterrupt):
         with pytest.raises(end), blocking.passage(5):
             raise end

@@ -1,4 +1,4 @@
-"""Lets the engine make the plain calls of a service: see `client/plain.py`."""
+"""Lets the engine make the plain calls of a service: see `client/fast_path.py`."""
 
 from __future__ import annotations
 
@@ -7,27 +7,32 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any, NamedTuple, Protocol, Self
 
-from bloomish.runtime.client.plain import PlainRequests, Released
+from bloomish.runtime.client.fast_path import FastPathRequests, Released
 from bloomish.runtime.client.requests import Request
 from bloomish.runtime.client.service.answers import Ok
+from bloomish.runtime.client.service.call_encoding import (
+    CallAttempts,
+    Signature,
+    new_call_ids,
+    token_from_reply,
+)
 from bloomish.runtime.client.service.tokens import Token
-from bloomish.runtime.client.service.wire import Attempts, Signature, new_ids, token_of
 from bloomish.runtime.network.framing import unpack_value
 
 
-class Calling(Protocol):
-    """The methods of `Caller` that this module needs."""
+class CallFinisher(Protocol):
+    """The methods of `ServiceCaller` that this module needs."""
 
     token: Token
 
-    def go_on(self, attempts: Attempts, first: Request) -> Awaitable[Ok[Any]]:
+    def go_on(self, attempts: CallAttempts, first: Request) -> Awaitable[Ok[Any]]:
         """Finish a released call."""
 
 
-class Service(NamedTuple):
+class CallSettings(NamedTuple):
     """The settings and functions that the engine needs for the plain calls of a service."""
 
-    caller: Calling
+    caller: CallFinisher
     merged: Callable[[Token, bytes], Token]
     """A function that merges the token of a call with the packed token of its reply."""
     new_ids: Callable[[int], list[str]]
@@ -35,27 +40,29 @@ class Service(NamedTuple):
     unpack_rows: Callable[[Signature, bytes, tuple[Any, ...]], list[Any]]
 
 
-class PlainCalls(PlainRequests):
+class FastPathCalls(FastPathRequests):
     """The plain calls of one session."""
 
-    _caller: Calling
+    _caller: CallFinisher
 
-    def __new__(cls, caller: Calling, loop: asyncio.AbstractEventLoop) -> Self:
-        merged = partial(_merged, caller)
+    def __new__(cls, caller: CallFinisher, loop: asyncio.AbstractEventLoop) -> Self:
+        merged = partial(_merge_token, caller)
         new_ok = partial(tuple.__new__, Ok)
-        self = super().__new__(cls, Service(caller, merged, new_ids, new_ok, _unpack_rows), loop)
+        self = super().__new__(
+            cls, CallSettings(caller, merged, new_call_ids, new_ok, _unpack_rows), loop
+        )
         self._caller = caller
         return self
 
-    def _released(self, answer: asyncio.Future[Any], *details: Any) -> Released:
-        attempts = Attempts(*details)
+    def _released_request(self, answer: asyncio.Future[Any], *details: Any) -> Released:
+        attempts = CallAttempts(*details)
         reads = attempts.signature.is_query
         request = Request("ask", (attempts.input, attempts.row(), False), answer, reads, reads)
         return request, partial(self._caller.go_on, attempts, request)
 
 
-def _merged(caller: Calling, sent: Token, parts: bytes) -> Token:
-    token = token_of(unpack_value(parts)) | sent
+def _merge_token(caller: CallFinisher, sent: Token, parts: bytes) -> Token:
+    token = token_from_reply(unpack_value(parts)) | sent
     caller.token |= token
     return token
 

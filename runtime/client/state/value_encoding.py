@@ -62,10 +62,10 @@ def _json_text(value: Any) -> str:
     )
 
 
-def received_value(value: Any) -> Any:
+def decode_value(value: Any) -> Any:
     """Convert a stored value back to the value that the client gave."""
     if not isinstance(value, tuple):
         return value
     if len(value) == 2 and value[0] == JSON:
         return json.loads(value[1])
-    return tuple(map(received_value, value))
+    return tuple(map(decode_value, value))

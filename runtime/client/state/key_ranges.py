@@ -7,13 +7,13 @@ from typing import Any, NamedTuple
 
 from bloomish.ir.order import order_key
 from bloomish.runtime.client.errors import RequestFailed
-from bloomish.runtime.client.state.shareable import checked_key
+from bloomish.runtime.client.state.value_encoding import checked_key
 
 GREATEST_INT = (1 << 63) - 1
 SURROGATES = range(0xD800, 0xE000)
 
 
-class Keys(NamedTuple):
+class KeyRange(NamedTuple):
     """The keys from `start` on, and before `end`.  None leaves that side open."""
 
     start: Any = None
@@ -28,13 +28,17 @@ class Keys(NamedTuple):
         start: Any = None,
         end: Any = None,
         after: Any = None,
-    ) -> Keys:
+    ) -> KeyRange:
         """Return the keys that meet all conditions that are given."""
         for bound in (key, prefix, start, end, after):
             if bound is not None:
                 checked_key(bound)
-        starts = [bound for bound in (key, prefix, start, _next(after)) if bound is not None]
-        ends = [bound for bound in (_next(key), _beyond(prefix), end) if bound is not None]
+        starts = [bound for bound in (key, prefix, start, _next_key(after)) if bound is not None]
+        ends = [
+            bound
+            for bound in (_next_key(key), _prefix_upper_bound(prefix), end)
+            if bound is not None
+        ]
         return cls(max(starts, key=order_key, default=None), min(ends, key=order_key, default=None))
 
     def has(self, key: Any) -> bool:
@@ -44,7 +48,7 @@ class Keys(NamedTuple):
         )
 
 
-def _next(key: Any) -> Any:
+def _next_key(key: Any) -> Any:
     """Return the `start` of a range that has all keys greater than `key`, and no others."""
     match key:
         case int():
@@ -58,7 +62,7 @@ def _next(key: Any) -> Any:
     return None
 
 
-def _beyond(prefix: Any) -> Any:
+def _prefix_upper_bound(prefix: Any) -> Any:
     """Return the least value above all keys with a prefix; None if there is none."""
     match prefix:
         case int():
@@ -75,5 +79,5 @@ def _beyond(prefix: Any) -> Any:
             data = prefix.rstrip(b"\xff")
             return data[:-1] + bytes([data[-1] + 1]) if data else ()
         case (*first, last):
-            return (*first, _next(last))
+            return (*first, _next_key(last))
     return None

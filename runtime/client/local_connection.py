@@ -13,7 +13,7 @@ from bloomish.runtime.network.transport import Transport
 T = TypeVar("T")
 
 
-async def in_loop(loop: asyncio.AbstractEventLoop | None, work: Coroutine[Any, Any, T]) -> T:
+async def run_in_loop(loop: asyncio.AbstractEventLoop | None, work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine in the `loop` of another thread, or in this loop if `loop` is None."""
     if loop is None:
         return await work
@@ -28,7 +28,7 @@ async def local_connection(
     The node may run in the `loop` of another thread.
     """
     ours, theirs = socket.socketpair()
-    await in_loop(loop, transport.accept_local(theirs))
+    await run_in_loop(loop, transport.accept_local(theirs))
     _, connection = await asyncio.get_running_loop().create_connection(
         lambda: NodeConnection("", "", False, receiver), sock=ours
     )

@@ -7,10 +7,10 @@ from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any
 
 from bloomish.ir.service import GROUPS
-from bloomish.runtime.client.dialing import Dialer
+from bloomish.runtime.client.dialer import Dialer
 from bloomish.runtime.client.errors import RequestFailed
-from bloomish.runtime.client.service.routes import ROUTES, Routes
-from bloomish.runtime.client.service.wire import Attempts
+from bloomish.runtime.client.service.call_encoding import CallAttempts
+from bloomish.runtime.client.service.call_routing import ROUTES, Routes
 from bloomish.runtime.client.session import Session
 
 FIRST_WAIT = 1.0
@@ -33,15 +33,17 @@ class GroupSessions:
         self._sessions: dict[str, Session] = {}
         self._tasks: dict[str, tuple[asyncio.Task[None], float]] = {}
 
-    async def of(self, attempts: Attempts, seconds: float) -> Session:
+    async def session_for(self, attempts: CallAttempts, seconds: float) -> Session:
         """Return the session that should carry a call.  The call times out in `seconds`."""
         if self._routes is None:
-            await self._once("", self._fetch_routes, seconds)
+            await self._start_once("", self._fetch_routes, seconds)
             if self._routes is None:
                 return self._main
-        role = self._routes.role(attempts.signature.name, attempts.next_id, attempts.arguments)
+        role = self._routes.role_for_call(
+            attempts.signature.name, attempts.next_id, attempts.arguments
+        )
         if role not in self._sessions:
-            await self._once(role, lambda: self._open(role), seconds)
+            await self._start_once(role, lambda: self._open(role), seconds)
         session = self._sessions.get(role, self._main)
         name = attempts.signature.name
         # During an upgrade the groups may differ.  The main node then checks the versions.
@@ -51,17 +53,20 @@ class GroupSessions:
         )
         return session if mine == theirs else self._main
 
-    async def _once(
+    async def _start_once(
         self, name: str, work: Callable[[], Coroutine[Any, Any, None]], seconds: float
     ) -> None:
         """Start `work` in the background, once per `name`.  Wait briefly if it has just started."""
         loop = asyncio.get_running_loop()
         if name not in self._tasks and not self._main.closed:
-            self._tasks[name] = loop.create_task(self._until_done(work)), loop.time() + FIRST_WAIT
+            self._tasks[name] = (
+                loop.create_task(self._retry_until_done(work)),
+                loop.time() + FIRST_WAIT,
+            )
         if name in self._tasks and (left := self._tasks[name][1] - loop.time()) > 0:
             await asyncio.wait({self._tasks[name][0]}, timeout=min(left, seconds / 4))
 
-    async def _until_done(self, work: Callable[[], Awaitable[None]]) -> None:
+    async def _retry_until_done(self, work: Callable[[], Awaitable[None]]) -> None:
         while not self._main.closed:
             try:
                 return await work()
@@ -73,7 +78,7 @@ class GroupSessions:
         self._routes = Routes(routes, await self._main.rows("contents", GROUPS))
 
     async def _open(self, role: str) -> None:
-        session = Session(self._dialer.of_role(role), self._dialer.timeout, lambda welcome: None)
+        session = Session(self._dialer.for_role(role), self._dialer.timeout, lambda welcome: None)
         await session.open()
         self._sessions[role] = session
 

@@ -6,10 +6,10 @@ from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing
 from typing import Any, NamedTuple
 
-from bloomish.runtime.client.state.asking import Asking, checked_count, checked_name
-from bloomish.runtime.client.state.keys import Keys
-from bloomish.runtime.client.state.shareable import checked_key, received_value
-from bloomish.runtime.client.state.view import Changes, View
+from bloomish.runtime.client.state.key_ranges import KeyRange
+from bloomish.runtime.client.state.node_interface import QueryableNode, checked_count, checked_name
+from bloomish.runtime.client.state.object_view import Changes, ObjectView
+from bloomish.runtime.client.state.value_encoding import checked_key, decode_value
 
 
 class Item(NamedTuple):
@@ -31,7 +31,7 @@ class Entries:
     _is_ordered = False
     """Whether a read must see all writes that any replica has acknowledged."""
 
-    def __init__(self, node: Asking, name: str) -> None:
+    def __init__(self, node: QueryableNode, name: str) -> None:
         self._node = node
         self.name = checked_name(name)
 
@@ -41,7 +41,7 @@ class Entries:
             f"{self.program}.read", self.name, (checked_key(key),), read_only=True
         )
         for _, value in answer.items:
-            return received_value(value)
+            return decode_value(value)
         return default
 
     async def items(
@@ -59,10 +59,10 @@ class Entries:
         the first items of a tuple.  A range includes `start` and excludes `end`.  To read in pages,
         give a `limit`, and pass the last key of the previous page as `after`.
         """
-        view = self._view("item", Keys.of(prefix=prefix, start=start, end=end, after=after))
+        view = self._view("item", KeyRange.of(prefix=prefix, start=start, end=end, after=after))
         found: dict[Any, Any] = {}
         async for rows in view.rows(limit if limit is None else checked_count("limit", limit, 0)):
-            found.update((key, received_value(value)) for key, value in rows)
+            found.update((key, decode_value(value)) for key, value in rows)
         return found
 
     async def pages(
@@ -85,8 +85,8 @@ class Entries:
 
         With a prefix or a range, this reads the keys to count them.
         """
-        keys = Keys.of(prefix=prefix, start=start, end=end)
-        if keys == Keys() and f"{self.program}.size" in self._node.collections:
+        keys = KeyRange.of(prefix=prefix, start=start, end=end)
+        if keys == KeyRange() and f"{self.program}.size" in self._node.collections:
             return sum([int(str(rows[0][0])) async for rows in self._view("size", keys).rows()])
         return sum([len(rows) async for rows in self._view("item", keys).rows()])
 
@@ -108,16 +108,16 @@ class Entries:
         Without `current`, the watch begins with this call.  If it has over 10,000 keys and its node
         is restarted or replaced, it ends with `ChangesMissed`.
         """
-        view = self._view("item", Keys.of(key=key, prefix=prefix, start=start, end=end))
+        view = self._view("item", KeyRange.of(key=key, prefix=prefix, start=start, end=end))
         return _items(view.changes(None if current else view.begin()))
 
-    def _view(self, output: str, keys: Keys) -> View:
+    def _view(self, output: str, keys: KeyRange) -> ObjectView:
         catch_up = (lambda: self.get(())) if self._is_ordered else None
-        return View(self._node, f"{self.program}.{output}", self.name, keys, catch_up)
+        return ObjectView(self._node, f"{self.program}.{output}", self.name, keys, catch_up)
 
 
 async def _items(changes: Changes) -> AsyncGenerator[Item, None]:
     async with aclosing(changes):
         async for rows in changes:
             for row in rows:
-                yield Item(row[0], received_value(row[1]) if len(row) > 1 else None)
+                yield Item(row[0], decode_value(row[1]) if len(row) > 1 else None)

@@ -22,7 +22,7 @@ from bloomish.ir.service import boundary_input, page_input, sort_places, sorted_
 from bloomish.lattices.values import DEPTH, Values, truncated_repr
 from bloomish.programs.serving.functions import compared_places, page_prefix_in_order
 from bloomish.programs.serving.records import Boundary, Prefix
-from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.answers import BadCall
 from bloomish.runtime.network.framing import Malformed, pack, unpack
 
@@ -42,7 +42,7 @@ class PageStart(NamedTuple):
     values: tuple[Any, ...]
 
 
-class Pages:
+class PageCursors:
     """Writes and reads the cursors of one query.  `plain` converts a value to canonical form."""
 
     def __init__(
@@ -79,7 +79,9 @@ class Pages:
                 place for place, _ in compared_places(self._sorted, len(row.type.items))
             ]
 
-    def shortened(self, ranked: Sequence[tuple[int, Any]], limit: int) -> Sequence[tuple[int, Any]]:
+    def first_rows(
+        self, ranked: Sequence[tuple[int, Any]], limit: int
+    ) -> Sequence[tuple[int, Any]]:
         """Return the first rows of an answer, ranked as the node ranks a page of that size."""
         if limit >= self.size or limit > len(ranked):
             return ranked
@@ -92,7 +94,7 @@ class Pages:
     def cursor(self, arguments: Sequence[Any], rank: int, last: Sequence[Any]) -> str:
         """Return the cursor after the last row of a full page."""
         if rank < self.size or not self._order:
-            return _text([WHOLE_ROW, self._query, last])
+            return _encode_base64([WHOLE_ROW, self._query, last])
         prefix = Prefix(len(self._sorted), AT_THE_END)
         if rank > self.size:
             prefix = Prefix.of_number(rank - self.size)
@@ -100,11 +102,13 @@ class Pages:
         is_inclusive = False
         if isinstance(end, (str, bytes)) and len(end) > prefix.characters:
             if not dict(self._sorted).get(self._places[len(values)]):
-                end, is_inclusive = _after_all_with(end, prefix.characters)
+                end, is_inclusive = _prefix_upper_bound(end, prefix.characters)
             else:
                 end = end[: prefix.characters]
         values.append(end)
-        return _text([BOUNDARY, self._digest(arguments, len(values)), is_inclusive, *values])
+        return _encode_base64(
+            [BOUNDARY, self._digest(arguments, len(values)), is_inclusive, *values]
+        )
 
     def start(self, cursor: object, arguments: Sequence[Any]) -> PageStart:
         """Return where the page after a cursor begins, or raise BadCall."""
@@ -114,11 +118,13 @@ class Pages:
                     row = self._plain(Values().conform(self._row)(row), DEPTH)
                     if not self._order:
                         return PageStart(page_input(self._query), (self.size, row))
-                    return self._at([row[place] for place in self._places], False)
+                    return self._page_start_at([row[place] for place in self._places], False)
                 case (1, bytes(digest), bool(is_inclusive), *values) if values:
                     if digest == self._digest(arguments, len(values)):
                         types = (self._row.items[place] for place in self._places)
-                        return self._at([*map(self._typed, values, types)], is_inclusive)
+                        return self._page_start_at(
+                            [*map(self._canonical_value, values, types)], is_inclusive
+                        )
         raise BadCall(
             f"{self._query}: {truncated_repr(cursor)} is no cursor of this query, with these "
             "arguments and this order",
@@ -126,7 +132,7 @@ class Pages:
             "or none for the first page",
         )
 
-    def _typed(self, value: Any, type_: ir.Type) -> Any:
+    def _canonical_value(self, value: Any, type_: ir.Type) -> Any:
         """Convert a value of a boundary to canonical form.
 
         Text is not checked against its type: it may be cut short, and then matches none of the
@@ -138,7 +144,7 @@ class Pages:
                 return value
         return self._plain(Values().conform(type_)(value), DEPTH)
 
-    def _at(self, values: list[Any], is_inclusive: bool) -> PageStart:
+    def _page_start_at(self, values: list[Any], is_inclusive: bool) -> PageStart:
         boundary = Boundary(tuple(values), is_inclusive).for_rows_of(len(self._places))
         return PageStart(self._input, (self._order, values[0], boundary))
 
@@ -159,7 +165,7 @@ class Pages:
         return blake2b(pack([self._query, self._order, compared, named]), digest_size=6).digest()
 
 
-def _after_all_with(value: Any, length: int) -> tuple[Any, bool]:
+def _prefix_upper_bound(value: Any, length: int) -> tuple[Any, bool]:
     """Return the least text above all texts that share the first `length` characters of `value`.
 
     For example, "abcde" and 2 give `("ac", True)`.  If no such text is shorter than `value`, return
@@ -173,5 +179,5 @@ def _after_all_with(value: Any, length: int) -> tuple[Any, bool]:
     return value, False
 
 
-def _text(parts: list[Any]) -> str:
+def _encode_base64(parts: list[Any]) -> str:
     return urlsafe_b64encode(pack(parts)).decode().rstrip("=")

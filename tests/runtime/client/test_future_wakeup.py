@@ -3,7 +3,7 @@
 import asyncio
 from contextvars import ContextVar
 
-from bloomish.runtime.client.waking import set_results
+from bloomish.runtime.client.future_wakeup import set_results
 
 NAME = ContextVar("name")
 

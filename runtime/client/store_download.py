@@ -21,7 +21,7 @@ from bloomish.runtime.store.disk import make_private
 
 WINDOW = 16
 """How many pieces are on their way at a time."""
-PATIENCE = 30.0
+REPLY_TIMEOUT = 30.0
 """Seconds that a node may take for its next answer."""
 POLL = 0.02
 
@@ -40,18 +40,18 @@ class UnknownRequest(RequestFailed):
     """The node runs an earlier release."""
 
 
-async def request(node: RemoteNode, verb: str, *arguments: object) -> Any:
+async def request_if_supported(node: RemoteNode, verb: str, *arguments: object) -> Any:
     """Return the answer to a request that earlier releases do not know."""
-    return await _answer(node, node._session.request(verb, *arguments))
+    return await _await_answer(node, node._session.request(verb, *arguments))
 
 
-async def _answer(node: RemoteNode, answer: asyncio.Future[Any]) -> Any:
+async def _await_answer(node: RemoteNode, answer: asyncio.Future[Any]) -> Any:
     try:
-        async with asyncio.timeout(PATIENCE):
+        async with asyncio.timeout(REPLY_TIMEOUT):
             return await answer
     except TimeoutError:
         raise NodeUnavailable(
-            f"{node.address} has not answered for {PATIENCE:g} s", cure="see `bloomish status`"
+            f"{node.address} has not answered for {REPLY_TIMEOUT:g} s", cure="see `bloomish status`"
         ) from None
     except RequestFailed as fault:
         if str(fault).startswith("unknown request"):
@@ -62,7 +62,7 @@ async def _answer(node: RemoteNode, answer: asyncio.Future[Any]) -> Any:
 async def open_copy(node: RemoteNode) -> OpenCopy | bytes:
     """Let a node open a copy of its store.  An earlier release sends one whole file instead."""
     try:
-        while (found := await request(node, "open_copy")) is None:
+        while (found := await request_if_supported(node, "open_copy")) is None:
             await asyncio.sleep(POLL)
     except UnknownRequest:
         return await node.copy_of_store()
@@ -74,7 +74,7 @@ async def close_copy(node: RemoteNode, copy: OpenCopy | bytes) -> None:
     if isinstance(copy, OpenCopy):
         with suppress(RequestFailed, TimeoutError):
             async with asyncio.timeout(1.0):
-                await request(node, "close_copy", copy.name)
+                await request_if_supported(node, "close_copy", copy.name)
 
 
 async def fetch_copy(
@@ -92,7 +92,7 @@ async def fetch_copy(
         for number in range(count):
             while len(asked) < min(WINDOW, count - number):
                 asked.append(node._session.request("read_copy", copy.name, number + len(asked)))
-            piece, checksum = await _answer(node, asked.popleft())
+            piece, checksum = await _await_answer(node, asked.popleft())
             if crc32(piece) != checksum:
                 raise RequestFailed(
                     f"a piece of the store of {node.address} was damaged on its way",

@@ -5,8 +5,8 @@
         for row in node.watch("done"):
             ...
 
-An event loop runs in a thread of its own.  A `Blocking` object has the methods of the object behind
-it.  They run in that thread, and the caller waits for the result.
+An event loop runs in a thread of its own.  A `BlockingProxy` object has the methods of the object
+behind it.  They run in that thread, and the caller waits for the result.
 """
 
 from __future__ import annotations
@@ -27,20 +27,20 @@ from bloomish.runtime.client.errors import NodeUnavailable
 Result = TypeVar("Result")
 
 
-class _Ended(Exception):
+class _BlockAborted(Exception):
     """Replaces an exception, such as Ctrl-C, that ends a `with` block.
 
     The original exception would stop the event loop, too.
     """
 
 
-class Blocking:
+class BlockingProxy:
     """A proxy whose methods block until their results are there.  Any thread can call them."""
 
     def __init__(self, thing: Any, background: BackgroundLoop) -> None:
         self._thing = thing
         self._background = background
-        self._blocks: dict[int, Block] = {}
+        self._blocks: dict[int, BlockingContext] = {}
         """For each thread that is inside a `with` block: that block."""
 
     def __repr__(self) -> str:
@@ -66,7 +66,7 @@ class Blocking:
             result = running.result()
         finally:
             running.cancel()  # if Ctrl-C has interrupted the caller
-        return Blocking(result, self._background) if _needs_loop(result) else result
+        return BlockingProxy(result, self._background) if _needs_event_loop(result) else result
 
     def __len__(self) -> int:
         if not hasattr(self._thing, "len"):
@@ -105,7 +105,7 @@ class Blocking:
     # -- `with`
 
     def __enter__(self) -> Any:
-        block = Block(self._thing, self._background)
+        block = BlockingContext(self._thing, self._background)
         value = block.enter()
         self._blocks[threading.get_ident()] = block
         return value
@@ -119,7 +119,7 @@ class Blocking:
         return self._blocks.pop(threading.get_ident()).leave(fault)
 
 
-class Block:
+class BlockingContext:
     """A `with` block.  Its object is entered and left in one task of the event loop."""
 
     def __init__(self, thing: AbstractAsyncContextManager[Any], background: BackgroundLoop) -> None:
@@ -136,9 +136,9 @@ class Block:
     def enter(self) -> Any:
         """Enter the context manager, and return its value."""
         entered: Future[Any] = Future()
-        self._task = self._background.start(self._stay(entered))
+        self._task = self._background.start(self._hold_context(entered))
         # If the block cannot be entered, its task ends with the reason.
-        self._task.add_done_callback(lambda done: _settle(entered))
+        self._task.add_done_callback(lambda done: _resolve_future(entered))
         try:
             value = entered.result()
         except BaseException:  # Ctrl-C, because `entered` has no exception
@@ -146,24 +146,24 @@ class Block:
             raise
         if self._task.done():
             self._task.result()
-        return Blocking(value, self._background) if _needs_loop(value) else value
+        return BlockingProxy(value, self._background) if _needs_event_loop(value) else value
 
-    async def _stay(self, entered: Future[Any]) -> None:
+    async def _hold_context(self, entered: Future[Any]) -> None:
         self._left = asyncio.get_running_loop().create_future()
         async with self._thing as value:
             entered.set_result(value)
             fault = await self._left
             if fault is not None:
-                raise fault if isinstance(fault, Exception) else _Ended
+                raise fault if isinstance(fault, Exception) else _BlockAborted
 
     def leave(self, fault: BaseException | None) -> bool:
         """Exit the context manager.  Return whether it has handled the block's exception."""
         if self._process != os.getpid():
             return False  # only the process that entered the block leaves it
-        self._background.loop.call_soon_threadsafe(_set, self._left, fault)
+        self._background.loop.call_soon_threadsafe(_set_result_once, self._left, fault)
         try:
             self._task.result()
-        except _Ended:
+        except _BlockAborted:
             return False
         except BaseException as other:
             if other is not fault:
@@ -172,17 +172,17 @@ class Block:
         return isinstance(fault, Exception)
 
 
-def _settle(future: Future[Any]) -> None:
+def _resolve_future(future: Future[Any]) -> None:
     if not future.done():
         future.set_result(None)
 
 
-def _set(future: asyncio.Future[Any], value: Any) -> None:
+def _set_result_once(future: asyncio.Future[Any], value: Any) -> None:
     if not future.done():
         future.set_result(value)
 
 
-def _needs_loop(thing: Any) -> bool:
+def _needs_event_loop(thing: Any) -> bool:
     """Return whether an object has coroutine methods.  Plain data has none."""
     return _has_coroutines(type(thing))  # type: ignore[arg-type]
 
@@ -208,9 +208,9 @@ class BackgroundLoop:
         """The loops of parent processes, kept alive: garbage collecting one would disturb the
         parent's sockets."""
         self._forking = threading.Lock()
-        self._begin()
+        self._start_thread()
 
-    def _begin(self) -> None:
+    def _start_thread(self) -> None:
         self.loop = self._make_loop()
         self._thread = threading.Thread(target=self._run, name="bloomish", daemon=True)
         self._thread.start()
@@ -229,7 +229,7 @@ class BackgroundLoop:
             with self._forking:
                 if self.process != os.getpid():
                     self._inherited.append(self.loop)
-                    self._begin()
+                    self._start_thread()
         return asyncio.run_coroutine_threadsafe(coroutine, self.loop)
 
     def stop(self) -> None:

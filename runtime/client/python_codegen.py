@@ -18,8 +18,8 @@ from bloomish.ir.text import plain_type_text, value_text
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.composed_types import expand_fully
-from bloomish.runtime.client.hidden_names import with_aliases
-from bloomish.runtime.client.service.wire import cursor_option
+from bloomish.runtime.client.service.call_encoding import cursor_option
+from bloomish.runtime.client.shadowed_names import alias_shadowed_types
 from bloomish.runtime.network.framing import REQUEST
 
 PLAIN = {"Address": "str", "Any": "Any"}
@@ -52,31 +52,35 @@ _OPTIONS = {
 }
 
 
-def methods(program: ir.Program, target: str, blocking: bool) -> str:
+def generate_python_client(program: ir.Program, target: str, blocking: bool) -> str:
     """Return the module.  With `blocking`, it is for programs without an event loop."""
-    types = _Types(program)
+    types = _TypeWriter(program)
     if program.service is not None:
-        return _module(program, types, _service_lines(program, types, blocking), target, blocking)
+        return _module_source(
+            program, types, _service_lines(program, types, blocking), target, blocking
+        )
     inputs = [collection for collection in program.collections if collection.kind == "input"]
     outputs = [collection for collection in program.collections if collection.kind == "output"]
-    watched = [output for output in outputs if not _in_dialogue(output)]
-    (client,) = _identifiers([program.name], _TAKEN)
-    class_names = _identifiers(map(_class_name, outputs), (*_TAKEN, client))
+    watched = [output for output in outputs if not _is_question_or_answer(output)]
+    (client,) = _unique_identifiers([program.name], _TAKEN)
+    class_names = _unique_identifiers(map(_class_name, outputs), (*_TAKEN, client))
     classes = {output.name: name for output, name in zip(outputs, class_names, strict=True)}
     served = [*inputs, *watched]
-    names = _identifiers((collection.name for collection in served), ("node", "self", "timeout"))
+    names = _unique_identifiers(
+        (collection.name for collection in served), ("node", "self", "timeout")
+    )
     lines = [line for output in outputs for line in _row_class(output, classes[output.name], types)]
     lines += _client_class(client, program, blocking)
     for collection, name in zip(served, names, strict=True):
         if collection.kind == "input":
             answers = [
                 (declaration, classes[declaration.name])
-                for declaration in answers_to(program, collection.name)
+                for declaration in answering_outputs(program, collection.name)
             ]
             lines += _input_method(collection, name, answers, types, blocking)
         else:
             lines += _output_method(collection, name, classes[collection.name], types)
-    return _module(program, types, lines, target, blocking)
+    return _module_source(program, types, lines, target, blocking)
 
 
 def _options_class(name: str, options: Mapping[str, str]) -> list[str]:
@@ -100,7 +104,7 @@ def _client_class(name: str, program: ir.Program, blocking: bool) -> list[str]:
     ]
 
 
-def _service_lines(program: ir.Program, types: _Types, blocking: bool) -> list[str]:
+def _service_lines(program: ir.Program, types: _TypeWriter, blocking: bool) -> list[str]:
     """Return a method for each operation and query of a service, and one to watch each query."""
     service = Written(program)
     called = [
@@ -108,12 +112,12 @@ def _service_lines(program: ir.Program, types: _Types, blocking: bool) -> list[s
         for operation in service.operations.values()
         if operation.kind in ("operation", "query")
     ]
-    (client,) = _identifiers([program.name], _TAKEN)
+    (client,) = _unique_identifiers([program.name], _TAKEN)
     answers = {
         operation.name: service.collections.get(part_name(operation.name, ANSWER))
         for operation in called
     }
-    row_names = _identifiers(
+    row_names = _unique_identifiers(
         (f"{_class_name(service.collections[name])}Row" for name in answers), (*_TAKEN, client)
     )
     rows = dict(zip(answers, row_names, strict=True))
@@ -121,14 +125,16 @@ def _service_lines(program: ir.Program, types: _Types, blocking: bool) -> list[s
     for name, answer in answers.items():
         lines += _row_class(answer, rows[name], types, dialogue=False) if answer else ()
     lines += _client_class(client, program, blocking)
-    names = _identifiers(answers, ("node", "self"))
-    watches = _identifiers((f"watch_{name}" for name in names), names)
+    names = _unique_identifiers(answers, ("node", "self"))
+    watches = _unique_identifiers((f"watch_{name}" for name in names), names)
     define, wait, each = ("def", "", "for") if blocking else ("async def", "await ", "async for")
     for operation, name, watch in zip(called, names, watches, strict=True):
         declared = service.collections[operation.name]
         row = rows[operation.name] if answers[operation.name] else ""
         columns = declared.columns[: len(declared.columns) - operation.has_caller]
-        labels = _identifiers((column.name for column in columns), ("self", "options", "ok", row))
+        labels = _unique_identifiers(
+            (column.name for column in columns), ("self", "options", "ok", row)
+        )
         annotations = [types.annotation(column.type, given=True) for column in columns]
         for place in reversed(range(len(columns))):  # Python wants defaults last
             if not columns[place].default:
@@ -151,7 +157,7 @@ def _service_lines(program: ir.Program, types: _Types, blocking: bool) -> list[s
             typed = f"ok.with_rows([{made} for row in ok.rows])"
         result = f"Ok[{row or 'None'}]"
         lines += ["", f"    {define} {name}(", signature, f"    ) -> {result}:"]
-        lines.append(f"        {_summary(declared, f'Call the {operation.kind}')}")
+        lines.append(f"        {_summary_docstring(declared, f'Call the {operation.kind}')}")
         lines += [
             f"        ok: Ok[Any] = {wait}self.node.ask({arguments})",
             f"        return {typed}",
@@ -168,8 +174,8 @@ def _service_lines(program: ir.Program, types: _Types, blocking: bool) -> list[s
     return lines
 
 
-def _module(
-    program: ir.Program, types: _Types, lines: Sequence[str], target: str, blocking: bool
+def _module_source(
+    program: ir.Program, types: _TypeWriter, lines: Sequence[str], target: str, blocking: bool
 ) -> str:
     body = "\n".join([*types.lines, *lines, ""])
     words = set(re.findall(r"\w+", body))
@@ -182,51 +188,55 @@ def _module(
     command = f"bloomish client {target}{' --blocking' * blocking}"
     source = "\n".join(
         [
-            f'"""Typed methods for a node that runs {_escaped(program.name)}.',
+            f'"""Typed methods for a node that runs {_escape_string(program.name)}.',
             "",
-            f"`{_escaped(command)}` has written this file.",
+            f"`{_escape_string(command)}` has written this file.",
             '"""',
             "",
             "from __future__ import annotations",
             "",
-            *(line for module in sorted(modules) for line in _imports(module, modules[module])),
+            *(
+                line
+                for module in sorted(modules)
+                for line in _import_lines(module, modules[module])
+            ),
             "",
-            *_imports("bloomish", words & {"Acting", "Ok", "RemoteNode", "Watch"}),
+            *_import_lines("bloomish", words & {"Acting", "Ok", "RemoteNode", "Watch"}),
             body,
         ]
     )
-    return with_aliases(source)
+    return alias_shadowed_types(source)
 
 
-def _imports(module: str, names: set[str]) -> Iterator[str]:
+def _import_lines(module: str, names: set[str]) -> Iterator[str]:
     if names:
         yield f"from {module} import {', '.join(sorted(names))}"
 
 
-def _in_dialogue(collection: ir.Collection) -> bool:
+def _is_question_or_answer(collection: ir.Collection) -> bool:
     """Return whether a collection carries questions or answers: its first column is `request`."""
     return bool(collection.columns) and collection.columns[0].name == REQUEST
 
 
-def _columns(
-    collection: ir.Collection, types: _Types, taken: Iterable[str] = (), dialogue: bool = True
+def _column_annotations(
+    collection: ir.Collection, types: _TypeWriter, taken: Iterable[str] = (), dialogue: bool = True
 ) -> dict[str, str]:
     """Return the names and annotations of the columns that a client sees."""
-    columns = collection.columns[dialogue and _in_dialogue(collection) :]
-    names = _identifiers((column.name for column in columns), ("self", "timeout", *taken))
+    columns = collection.columns[dialogue and _is_question_or_answer(collection) :]
+    names = _unique_identifiers((column.name for column in columns), ("self", "timeout", *taken))
     return {
         name: types.annotation(column.type) for name, column in zip(names, columns, strict=True)
     }
 
 
 def _row_class(
-    output: ir.Collection, name: str, types: _Types, dialogue: bool = True
+    output: ir.Collection, name: str, types: _TypeWriter, dialogue: bool = True
 ) -> Iterator[str]:
     yield from ("", "", f"class {name}(NamedTuple):")
     yield f"    {_docstring(f'A row of `{output.name}`.')}"
-    fields = _columns(output, types, dialogue=dialogue)
-    names = _fields(fields)
-    columns = [f"    {line}" for line in map(_field, names, fields.values())]
+    fields = _column_annotations(output, types, dialogue=dialogue)
+    names = _valid_field_names(fields)
+    columns = [f"    {line}" for line in map(_field_line, names, fields.values())]
     yield from ("", *columns) if columns else ()
 
 
@@ -234,7 +244,7 @@ def _input_method(
     collection: ir.Collection,
     name: str,
     answers: Sequence[tuple[ir.Collection, str]],
-    types: _Types,
+    types: _TypeWriter,
     blocking: bool,
 ) -> Iterator[str]:
     """Yield the source lines of the method for the input `collection`.
@@ -243,21 +253,21 @@ def _input_method(
     """
     define, wait = ("def", "") if blocking else ("async def", "await ")
     classes = [class_name for _, class_name in answers]
-    columns = _columns(collection, types, classes)
+    columns = _column_annotations(collection, types, classes)
     parameters = "".join(f", {column}: {type_}" for column, type_ in columns.items())
     values = "".join(f", {column}" for column in columns)
-    if not _in_dialogue(collection):
+    if not _is_question_or_answer(collection):
         yield from ("", f"    {define} {name}(self{parameters}) -> None:")
-        yield f"        {_summary(collection, 'Insert a row')}"
+        yield f"        {_summary_docstring(collection, 'Insert a row')}"
         row = f"({values[2:]},)" if columns else "()"
         yield f"        {wait}self.node.insert({value_text(collection.name)}, [{row}])"
         return
-    answer = _identifiers(["answer"], columns)[0]
+    answer = _unique_identifiers(["answer"], columns)[0]
     yield ""
     yield f"    {define} {name}("
     yield f"        self{parameters}, *, timeout: float | None = 10.0"
     yield f"    ) -> {' | '.join(classes) or 'None'}:"
-    yield f"        {_summary(collection, 'Ask, and return the answer')}"
+    yield f"        {_summary_docstring(collection, 'Ask, and return the answer')}"
     yield (
         f"        {answer} = {wait}self.node.ask({value_text(collection.name)}{values}, "
         "timeout=timeout)"
@@ -269,29 +279,29 @@ def _input_method(
     yield f"        return {rows[-1] if rows else None}"
 
 
-def _output_method(output: ir.Collection, name: str, row: str, types: _Types) -> Iterator[str]:
+def _output_method(output: ir.Collection, name: str, row: str, types: _TypeWriter) -> Iterator[str]:
     yield from ("", f"    def {name}(self) -> Watch[{row}]:")
-    yield f"        {_summary(output, 'Watch the rows')}"
+    yield f"        {_summary_docstring(output, 'Watch the rows')}"
     made = types.row(row, output.columns, "row")
     make = row if made == f"{row}(*row)" else f"lambda *row: {made}"
     yield f"        rows: Watch[{row}] = self.node.watch({value_text(output.name)}, row={make})"
     yield "        return rows"
 
 
-def _summary(collection: ir.Collection, otherwise: str) -> str:
+def _summary_docstring(collection: ir.Collection, otherwise: str) -> str:
     return _docstring(collection.doc.partition("\n")[0] or f"{otherwise}.")
 
 
 def _docstring(text: str) -> str:
-    return f'"""{_escaped(text)}"""'
+    return f'"""{_escape_string(text)}"""'
 
 
-def _escaped(text: str) -> str:
+def _escape_string(text: str) -> str:
     """Escape a text for use between double quotes."""
     return "".join('\\"' if character == '"' else repr(character)[1:-1] for character in text)
 
 
-def _identifiers(names: Iterable[str], taken: Iterable[str] = ()) -> list[str]:
+def _unique_identifiers(names: Iterable[str], taken: Iterable[str] = ()) -> list[str]:
     """Return a different Python name for each name.  SQL allows any text as a name."""
     used = set(taken)
     found = []
@@ -313,7 +323,7 @@ def _class_name(collection: ir.Collection) -> str:
     return "".join(word[:1].upper() + word[1:] for word in re.split(r"[\W_]", collection.name))
 
 
-class _Types:
+class _TypeWriter:
     """Writes the types of columns.  The module gets its own class for each Enum and record."""
 
     def __init__(self, program: ir.Program) -> None:
@@ -334,13 +344,13 @@ class _Types:
         With `given`, return the annotation for the values that a caller may pass.
         """
         if isinstance(type_, ir.Plain):
-            return self._plain(type_)
+            return self._plain_annotation(type_)
         if isinstance(type_, ir.TupleOf):
             items = [*map(self.annotation, type_.items)]
             if not type_.record:
                 return f"tuple[{', '.join(items)}]"
-            body = map(_field, _fields(type_.fields), items)
-            return self._class(type_.record, "typing", "NamedTuple", body)
+            body = map(_field_line, _valid_field_names(type_.fields), items)
+            return self._define_class(type_.record, "typing", "NamedTuple", body)
         core = expand_fully(type_)
         arguments = ", ".join(map(self.annotation, core.args))
         match core.name:
@@ -359,25 +369,27 @@ class _Types:
             case _:
                 return "Any"
 
-    def _plain(self, type_: ir.Plain) -> str:
+    def _plain_annotation(self, type_: ir.Plain) -> str:
         if type_.members:
-            names = _identifiers(type_.members)
+            names = _unique_identifiers(type_.members)
             pairs = zip(names, type_.choices, strict=True)
             body = (
-                f"{name} = {value_text(value)}{_override(name, type(value))}"
+                f"{name} = {value_text(value)}{_override_comment(name, type(value))}"
                 for name, value in pairs
             )
-            return self._class(type_.python, "enum", f"{type_.name.title()}Enum", body)
+            return self._define_class(type_.python, "enum", f"{type_.name.title()}Enum", body)
         if type_.choices:
             self.imports.add(("typing", "Literal"))
         elif type_.name in BY_NAME:
             self.imports.add((module_of(type_.name), type_.name))
         return PLAIN.get(type_.name) or plain_type_text(type_, self.annotation)
 
-    def _class(self, name: str, module: str, base: str, body: Iterable[str]) -> str:
+    def _define_class(self, name: str, module: str, base: str, body: Iterable[str]) -> str:
         key = (name, *body)
         if key not in self._classes:
-            (self._classes[key],) = _identifiers([name], (*self._taken, *self._classes.values()))
+            (self._classes[key],) = _unique_identifiers(
+                [name], (*self._taken, *self._classes.values())
+            )
             self.imports.add((module, base))
             self.lines += ["", "", f"class {self._classes[key]}({base}):"]
             self.lines += [f"    {line}" for line in key[1:]]
@@ -393,32 +405,39 @@ class _Types:
         options = {name: type_ for name, type_ in options.items() if name not in parameters}
         key = (usual, *options)
         if key not in self._classes:
-            (self._classes[key],) = _identifiers([usual], (*self._taken, *self._classes.values()))
+            (self._classes[key],) = _unique_identifiers(
+                [usual], (*self._taken, *self._classes.values())
+            )
             self.lines += _options_class(self._classes[key], options)
         return self._classes[key]
 
     def row(self, name: str, columns: Sequence[ir.Column], row: str) -> str:
         """Return the expression that builds an instance of the class `name` from `row`."""
         cells = [f"{row}[{place}]" for place in range(len(columns))]
-        own = [self._own(column.type, cell) for column, cell in zip(columns, cells, strict=True)]
+        own = [
+            self._conversion_expression(column.type, cell)
+            for column, cell in zip(columns, cells, strict=True)
+        ]
         return f"{name}(*{row})" if own == cells else f"{name}({', '.join(own)})"
 
-    def _own(self, type_: ir.Type, value: str) -> str:
+    def _conversion_expression(self, type_: ir.Type, value: str) -> str:
         """Return the expression that converts a received value to the generated classes."""
         match expand_fully(type_) if isinstance(type_, ir.Lattice) else type_:
             case ir.Plain(members=members) if members:
                 return f"{self.annotation(type_)}({value}.value)"
             case ir.TupleOf(items, record, fields) if record:
-                parts = map(self._own, items, (f"{value}.{field}" for field in fields))
+                parts = map(
+                    self._conversion_expression, items, (f"{value}.{field}" for field in fields)
+                )
                 return f"{self.annotation(type_)}({', '.join(parts)})"
             case ir.TupleOf(items):
                 cells = [f"{value}[{place}]" for place in range(len(items))]
-                own = [*map(self._own, items, cells)]
+                own = [*map(self._conversion_expression, items, cells)]
                 return value if own == cells else f"({', '.join(own)},)"
             case ir.Plain("Optional", ir.Plain() | ir.TupleOf() as inner) | ir.Lattice(
                 "Max" | "Min", (inner,)
             ):
-                made = self._own(inner, value)
+                made = self._conversion_expression(inner, value)
                 if made == value:
                     return value
                 made = f"None if {value} is None else {made}"
@@ -428,35 +447,35 @@ class _Types:
                 self.imports.add(("typing", "cast"))
                 return f"cast(Any, {made})"
             case ir.Plain(_, ir.Plain() | ir.TupleOf() as item, python=python):
-                return self._each(python or "tuple", item, value)
+                return self._item_conversion(python or "tuple", item, value)
             case ir.Lattice("SetUnion", (element,)):
-                return self._each("frozenset", element, value)
+                return self._item_conversion("frozenset", element, value)
             case ir.Lattice("MapUnion", pair):
-                return self._each("tuple", ir.TupleOf(pair), value)
+                return self._item_conversion("tuple", ir.TupleOf(pair), value)
         return value
 
-    def _each(self, whole: str, item: ir.Type, value: str) -> str:
-        made = self._own(item, "one")
+    def _item_conversion(self, whole: str, item: ir.Type, value: str) -> str:
+        made = self._conversion_expression(item, "one")
         return value if made == "one" else f"{whole}({made} for one in {value})"
 
 
-def _field(name: str, type_: str) -> str:
+def _field_line(name: str, type_: str) -> str:
     """Return the line of a NamedTuple's field."""
-    return f"{name}: {type_}{_override(name, tuple)}"
+    return f"{name}: {type_}{_override_comment(name, tuple)}"
 
 
-def _override(name: str, base: type) -> str:
+def _override_comment(name: str, base: type) -> str:
     """Return the `type: ignore` comment for a member that hides an attribute of `base`, or ""."""
     is_hiding = hasattr(base, name) or (base is not tuple and name in ("name", "value"))
     return "  # type: ignore[assignment, unused-ignore]" * is_hiding
 
 
-def _fields(names: Iterable[str]) -> list[str]:
+def _valid_field_names(names: Iterable[str]) -> list[str]:
     """Convert `names` to valid field names of a NamedTuple."""
-    return _identifiers(f"field{name}" if name[0] == "_" else name for name in names)
+    return _unique_identifiers(f"field{name}" if name[0] == "_" else name for name in names)
 
 
-def answers_to(program: ir.Program, question: str) -> Iterator[ir.Collection]:
+def answering_outputs(program: ir.Program, question: str) -> Iterator[ir.Collection]:
     """Yield the outputs that can answer a question.
 
     An output can answer if the rules copy the question's `request` into its own column `request`.
@@ -480,7 +499,7 @@ def answers_to(program: ir.Program, question: str) -> Iterator[ir.Collection]:
     for collection in program.collections:
         if (
             collection.kind == "output"
-            and _in_dialogue(collection)
+            and _is_question_or_answer(collection)
             and (collection.name, 0) in reached
         ):
             yield collection

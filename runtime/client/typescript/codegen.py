@@ -15,7 +15,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.service import ANSWER, REFUSE, Written, part_name
 from bloomish.lattices.composed_types import is_optional
-from bloomish.runtime.client.service.wire import cursor_option
+from bloomish.runtime.client.service.call_encoding import cursor_option
 from bloomish.runtime.evaluate.reference.calls import REPEATED
 from bloomish.runtime.input.json_values import shape
 
@@ -44,30 +44,30 @@ _MEMBERS = ("connection", "constructor", "then", "__proto__", "toString", "toJSO
 """Names that no method may have."""
 
 
-def typescript(program: ir.Program, command: str) -> str:
+def generate_typescript(program: ir.Program, command: str) -> str:
     """Return the module for a service.  `command` is the command line that generates it."""
     service = Written(program)
     shared = (files(__package__) / "connection.ts").read_text(encoding="utf-8")
     code = re.sub(r"/\*\*.*?\*/|// .*", "", shared)
-    names = _Names((*re.findall(r"\w+", code), *_RESERVED.split()))
+    names = _UniqueNames((*re.findall(r"\w+", code), *_RESERVED.split()))
     client = names.identifier(program.name)
     called = [
         operation
         for operation in service.operations.values()
         if operation.kind in ("operation", "query")
     ]
-    members = _Names(_MEMBERS)
+    members = _UniqueNames(_MEMBERS)
     methods = [members.unused(operation.name) for operation in called]
-    calls = [_Call(service, operation, names) for operation in called]
+    calls = [_CallWriter(service, operation, names) for operation in called]
     lines = [
         '/// <reference lib="es2020" />',
-        _comment(f"A client of the service {program.name}. `{command}` has written this file."),
+        _doc_comment(f"A client of the service {program.name}. `{command}` has written this file."),
         "",
         "/** Why the service may refuse a call. */",
-        f"export type RefusalReason = {' | '.join(_reasons(service, called))};",
-        *(line for call in calls for line in call.declarations()),
+        f"export type RefusalReason = {' | '.join(_refusal_reason_types(service, called))};",
+        *(line for call in calls for line in call.declaration_lines()),
         "",
-        *[_comment(program.doc)] * bool(program.doc),
+        *[_doc_comment(program.doc)] * bool(program.doc),
         f"export class {client} {{",
         "  readonly connection: ServiceConnection;",
         "",
@@ -77,7 +77,7 @@ def typescript(program: ir.Program, command: str) -> str:
         *(
             f"  {line}".rstrip()
             for call, method in zip(calls, methods, strict=True)
-            for line in call.methods(method, members)
+            for line in call.method_lines(method, members)
         ),
         "}",
         "",
@@ -88,7 +88,7 @@ def typescript(program: ir.Program, command: str) -> str:
     return "\n".join(lines)
 
 
-class _Names:
+class _UniqueNames:
     """Hands out names that differ from each other, and from those that are `taken`."""
 
     def __init__(self, taken: Iterable[str]) -> None:
@@ -105,10 +105,10 @@ class _Names:
         return self.unused(name if re.match("[A-Za-z]", name) else f"N{name}")
 
 
-class _Call:
+class _CallWriter:
     """The types and the methods of one operation or query."""
 
-    def __init__(self, service: Written, operation: ir.Operation, names: _Names) -> None:
+    def __init__(self, service: Written, operation: ir.Operation, names: _UniqueNames) -> None:
         self._operation = operation
         self._declared = service.collections[operation.name]
         columns = self._declared.columns
@@ -121,27 +121,29 @@ class _Call:
         self._row = names.identifier(f"{title}Row") if answer else "never"
         self._shape = names.identifier(f"{operation.name}_call")
 
-    def declarations(self) -> Iterator[str]:
+    def declaration_lines(self) -> Iterator[str]:
         yield from ("", f"export interface {self._arguments} {{")
         for column in self._parameters:
             yield (
-                f"  {_key(column.name)}{'?' * _may_be_omitted(column)}: {_type(column.type, True)};"
+                f"  {_property_key(column.name)}{'?' * _may_be_omitted(column)}: "
+                f"{_typescript_type(column.type, True)};"
             )
         yield "}"
         if self._columns:
             yield f"export interface {self._row} {{"
             yield from (
-                f"  {_key(column.name)}: {_type(column.type, False)};" for column in self._columns
+                f"  {_property_key(column.name)}: {_typescript_type(column.type, False)};"
+                for column in self._columns
             )
             yield "}"
         call = {"name": self._operation.name}
-        call |= {"takes": _record(self._parameters), "row": _record(self._columns)}
+        call |= {"takes": _record_shape(self._parameters), "row": _record_shape(self._columns)}
         if self._has_pages:
             names = [column.name for column in self._parameters]
             call |= {option: cursor_option(names, option) for option in ("cursor", "limit")}
         yield f"const {self._shape}: CallShape = {json.dumps(call)};"
 
-    def methods(self, name: str, members: _Names) -> Iterator[str]:
+    def method_lines(self, name: str, members: _UniqueNames) -> Iterator[str]:
         kind = self._operation.kind
         row = self._row
         word = "Operation" if kind == "operation" else "Page" if self._has_pages else ""
@@ -161,7 +163,7 @@ class _Call:
             yield from self._method(members.unused(f"pages_{name}"), doc, signature, "pages")
 
     def _method(self, name: str, doc: str, signature: str, way: str) -> Iterator[str]:
-        yield from ("", _comment(doc), f"{_key(name)}{signature} {{")
+        yield from ("", _doc_comment(doc), f"{_property_key(name)}{signature} {{")
         yield from (f"  return this.connection.{way}({self._shape}, args, options);", "}")
 
 
@@ -169,7 +171,7 @@ def _may_be_omitted(parameter: ir.Column) -> bool:
     return bool(parameter.default) or is_optional(parameter.type)
 
 
-def _reasons(service: Written, called: Sequence[ir.Operation]) -> list[str]:
+def _refusal_reason_types(service: Written, called: Sequence[ir.Operation]) -> list[str]:
     """Return a TypeScript type for each reason with which these operations can be refused.
 
     A reason that a rule computes may be any string.
@@ -183,13 +185,13 @@ def _reasons(service: Written, called: Sequence[ir.Operation]) -> list[str]:
     return [*map(json.dumps, dict.fromkeys(texts)), *["(string & {})"] * is_open]
 
 
-def _type(type_: ir.Type, is_given: bool) -> str:
+def _typescript_type(type_: ir.Type, is_given: bool) -> str:
     """Return the type of a column's values.
 
     With `is_given`, return the type that a caller may pass.
     """
     kind, parts = shape(type_)
-    inner = [_type(part_type, is_given) for part_type in parts]
+    inner = [_typescript_type(part_type, is_given) for part_type in parts]
     readonly = "readonly " * is_given
     if kind == "optional":
         return f"{inner[0]} | null"
@@ -199,7 +201,8 @@ def _type(type_: ir.Type, is_given: bool) -> str:
         return f"{{ [key: string]: {inner[0]} }}"
     if isinstance(type_, ir.TupleOf) and type_.fields:
         marks = ("?" * (is_given and is_optional(item_type)) for item_type in type_.items)
-        return f"{{ {'; '.join(map('{}{}: {}'.format, map(_key, type_.fields), marks, inner))} }}"
+        properties = map("{}{}: {}".format, map(_property_key, type_.fields), marks, inner)
+        return f"{{ {'; '.join(properties)} }}"
     if kind == "tuple" or isinstance(type_, ir.TupleOf):
         return f"{readonly}[{', '.join(inner)}]"
     if isinstance(type_, ir.Lattice):
@@ -217,32 +220,34 @@ def _has_literals(type_: ir.Plain) -> bool:
     )
 
 
-def _shape(type_: ir.Type) -> Any:
+def _value_shape(type_: ir.Type) -> Any:
     """Return a `ValueShape` of `connection.ts`."""
     kind, parts = shape(type_)
     if isinstance(type_, ir.TupleOf) and type_.fields:
-        return _record(map(ir.Column, type_.fields, type_.items))
+        return _record_shape(map(ir.Column, type_.fields, type_.items))
     if kind == "tuple":
-        return {"tuple": [*map(_shape, parts)]}
+        return {"tuple": [*map(_value_shape, parts)]}
     if kind == "optional":
-        return _shape(parts[0])
+        return _value_shape(parts[0])
     if kind != "plain":
-        return {"list" if kind == "list" else "map": _shape(parts[0 if kind == "list" else 1])}
+        return {
+            "list" if kind == "list" else "map": _value_shape(parts[0 if kind == "list" else 1])
+        }
     if not isinstance(type_, ir.Plain) or type_.name not in _PLAIN:
         return "any"
     return type_.name if type_.name in ("int", "float") and not _has_literals(type_) else "plain"
 
 
-def _record(columns: Iterable[ir.Column]) -> Any:
-    return {"record": [[column.name, _shape(column.type)] for column in columns]}
+def _record_shape(columns: Iterable[ir.Column]) -> Any:
+    return {"record": [[column.name, _value_shape(column.type)] for column in columns]}
 
 
-def _key(name: str) -> str:
+def _property_key(name: str) -> str:
     """Return the name of a property or a method."""
     return name if re.fullmatch(r"[A-Za-z_][A-Za-z0-9_]*", name) else json.dumps(name)
 
 
-def _comment(text: str) -> str:
+def _doc_comment(text: str) -> str:
     """Return a text as a doc comment.  `*/` and `@` are escaped, so the text stays only text."""
     line = "".join(
         character if character.isprintable() else " " for character in " ".join(text.split())

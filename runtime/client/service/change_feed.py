@@ -13,11 +13,11 @@ from bloomish.ir.json import from_json
 from bloomish.ir.service import GROUPS, REPLY, SERVING, Written
 from bloomish.lattices.values import truncated_repr
 from bloomish.programs.serving.records import BLOCK
-from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.errors import QueryTooBig, RequestFailed
 from bloomish.runtime.client.requests import USUAL
 from bloomish.runtime.client.service.answers import CursorExpired, FeedSnapshot, RowChange
-from bloomish.runtime.client.service.caller import Caller
+from bloomish.runtime.client.service.caller import ServiceCaller
 from bloomish.runtime.client.session import Session
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.selection import Comparison, Selection
@@ -29,7 +29,7 @@ PAUSE = 0.05
 """Seconds between two polls of a feed without news."""
 
 
-class Client(Protocol):
+class FeedClient(Protocol):
     """The methods of `RemoteNode` that are needed to follow a feed."""
 
     program: str
@@ -37,15 +37,15 @@ class Client(Protocol):
     _session: Session
 
     @property
-    def calls(self) -> Caller: ...
+    def calls(self) -> ServiceCaller: ...
     async def contents(self, collection: str) -> list[Row]: ...
     async def selected(self, selections: Sequence[Selection]) -> list[list[Row]]: ...
     async def program_text(self) -> str: ...
     async def close(self) -> None: ...
-    async def _of_role(self, role: str) -> Client: ...
+    async def _connection_to_role(self, role: str) -> FeedClient: ...
 
 
-class _Place(NamedTuple):
+class _FeedPosition(NamedTuple):
     """The position of the next change in one group's feed.  A cursor has one for each group."""
 
     cluster: str
@@ -53,7 +53,7 @@ class _Place(NamedTuple):
     number: int
 
 
-class _Span(NamedTuple):
+class _FeedRange(NamedTuple):
     """The only row of the table `FEED`, which says what range of changes the feed holds."""
 
     cluster: str
@@ -64,36 +64,36 @@ class _Span(NamedTuple):
     end: int
 
 
-class _Moved(Exception):
+class _ConnectionChanged(Exception):
     """The connection leads to another replica now, or to another version."""
 
 
-def _expired(why: str) -> CursorExpired:
+def _cursor_expired_error(why: str) -> CursorExpired:
     return CursorExpired(
         f"the feed cannot go on: {why}",
         cure="take all rows with `snapshot = node.snapshot()`, and go on after `snapshot.cursor`",
     )
 
 
-def _cursor(places: Sequence[_Place]) -> str:
+def _encode_cursor(places: Sequence[_FeedPosition]) -> str:
     return urlsafe_b64encode(pack([1, *places])).decode().rstrip("=")
 
 
-def _places(cursor: object) -> list[_Place]:
+def _decode_cursor(cursor: object) -> list[_FeedPosition]:
     with suppress(Malformed, ValueError, TypeError, RecursionError):
         kind, *parts = unpack(urlsafe_b64decode(f"{cursor}=="))
         if kind == 1 and parts and all([*map(type, part)] == [str, int, int] for part in parts):
-            return [_Place(*part) for part in parts]
+            return [_FeedPosition(*part) for part in parts]
     raise RequestFailed(
         f"{truncated_repr(cursor)} is no cursor of a feed",
         cure="pass the `cursor` of a change or of a snapshot",
     )
 
 
-class _Group:
+class _GroupFeed:
     """The feed of one log, as some replica has it."""
 
-    def __init__(self, node: Client) -> None:
+    def __init__(self, node: FeedClient) -> None:
         self._node = node
         self._connection: object = None
         """The node's `collections`.
@@ -106,14 +106,14 @@ class _Group:
         self._most = BLOCK
         """How many changes one request asks for."""
 
-    async def _learn(self) -> None:
+    async def _load_feed_tables(self) -> None:
         """Learn the tables of the feed, unless the connection is the same as before."""
         node = self._node
         if self._connection is node.collections:
             return
         known = node.collections
         program = from_json(await node.program_text())
-        self._stay(known)
+        self._require_same_connection(known)
         if FEED not in known:
             raise RequestFailed(
                 f"{node.program} has no feed",
@@ -121,64 +121,72 @@ class _Group:
             )
         service = Written(program)
         self._keys = {name: service.key_size(name) for name in service.service.feed}
-        self.rows = {name: _row_form(name, known[name].columns) for name in self._keys}
+        self.rows = {name: _row_converter(name, known[name].columns) for name in self._keys}
         self._connection = known
 
-    def _stay(self, connection: object) -> None:
+    def _require_same_connection(self, connection: object) -> None:
         if connection is not self._node.collections:
-            raise _Moved
+            raise _ConnectionChanged
 
-    async def _select(self, *more: Selection) -> tuple[_Span, list[list[Any]]]:
+    async def _select(self, *more: Selection) -> tuple[_FeedRange, list[list[Any]]]:
         """Return the span of the feed, and the rows of `more` selections from the same tick."""
-        await self._learn()
+        await self._load_feed_tables()
         while True:
             try:
                 spans, *found = await self._node.selected([Selection(FEED), *more])
             finally:
-                self._stay(self._connection)
+                self._require_same_connection(self._connection)
             if spans:
-                return _Span(*spans[0]), found  # type: ignore[arg-type]
+                return _FeedRange(*spans[0]), found  # type: ignore[arg-type]
             await self._catch_up()  # the feed has no row before the log's first round
 
     async def _catch_up(self) -> None:
         await self._node.calls.catch_up(USUAL)
-        self._stay(self._connection)
+        self._require_same_connection(self._connection)
 
-    async def beginning(self) -> _Place:
+    async def start_position(self) -> _FeedPosition:
         """Return the start of the feed.
 
         Raise CursorExpired if the tables have rows that are older than the feed's first change.
         """
         while True:
-            with suppress(_Moved):
+            with suppress(_ConnectionChanged):
                 span, _ = await self._select()
                 if not span.whole or span.start < span.first:
-                    raise _expired("there is no cursor, and some rows are older than all changes")
-                return _Place(span.cluster, span.origin, span.start)
+                    raise _cursor_expired_error(
+                        "there is no cursor, and some rows are older than all changes"
+                    )
+                return _FeedPosition(span.cluster, span.origin, span.start)
 
-    async def after(self, place: _Place) -> list[Any]:
+    async def changes_after(self, place: _FeedPosition) -> list[Any]:
         """Return the next stored changes from `place` on, or raise CursorExpired."""
         while True:
-            with suppress(_Moved):
-                return await self._after(place)
+            with suppress(_ConnectionChanged):
+                return await self._read_changes_after(place)
 
-    async def _after(self, place: _Place, is_current: bool = False) -> list[Any]:
-        span, changes = await self._page(place.number)
+    async def _read_changes_after(
+        self, place: _FeedPosition, is_current: bool = False
+    ) -> list[Any]:
+        span, changes = await self._read_page(place.number)
         is_behind = (span.origin, span.end) < (place.origin, place.number)
         if (is_behind or span.cluster != place.cluster) and not is_current:
             await self._catch_up()
-            return await self._after(place, True)
+            return await self._read_changes_after(place, True)
         if is_behind or span.cluster != place.cluster:
-            raise _expired("the cursor is of another cluster, or of the one before a restore")
+            raise _cursor_expired_error(
+                "the cursor is of another cluster, or of the one before a restore"
+            )
         if span.origin != place.origin:
-            raise _expired(
+            raise _cursor_expired_error(
                 "an upgrade or an import has changed its tables since the cursor was made"
             )
         if place.number < span.first:
-            raise _expired("the cursor is older than the changes that the service keeps")
+            raise _cursor_expired_error(
+                "the cursor is older than the changes that the service keeps"
+            )
         return changes
 
-    async def _page(self, first: int) -> tuple[_Span, list[Any]]:
+    async def _read_page(self, first: int) -> tuple[_FeedRange, list[Any]]:
         """Return the span, and the changes from number `first` on that fit into one answer."""
         if first % BLOCK == 0:
             self._most = min(BLOCK, 2 * self._most)
@@ -197,43 +205,45 @@ class _Group:
             else:
                 return span, changes
 
-    async def snapshot(self) -> tuple[dict[str, list[Any]], _Place]:
+    async def snapshot(self) -> tuple[dict[str, list[Any]], _FeedPosition]:
         """Return all rows by table, and the position of the first change that they lack."""
         while True:
-            with suppress(_Moved):
+            with suppress(_ConnectionChanged):
                 return await self._snapshot()
 
-    async def _snapshot(self) -> tuple[dict[str, list[Any]], _Place]:
+    async def _snapshot(self) -> tuple[dict[str, list[Any]], _FeedPosition]:
         """Read one table after the other, and then apply the changes that came meanwhile."""
-        await self._learn()
+        await self._load_feed_tables()
         await self._catch_up()
         span, _ = await self._select()
         tables: dict[str, dict[bytes, Any]] = {}
         for name, size in self._keys.items():
             rows = await self._node._session.rows("contents", name)
             tables[name] = {pack(row[:size]): row for row in rows}
-        place = _Place(span.cluster, span.origin, span.end)
+        place = _FeedPosition(span.cluster, span.origin, span.end)
         connection = self._connection
-        self._stay(connection)
+        self._require_same_connection(connection)
         end = (await self._select())[0].end
         while place.number < end:
-            for _, number, _, name, old, new, _ in (await self._after(place))[: end - place.number]:
+            for _, number, _, name, old, new, _ in (await self._read_changes_after(place))[
+                : end - place.number
+            ]:
                 key = pack((old or new)[: self._keys[name]])
                 tables[name].pop(key, None)
                 tables[name] |= {key: new} if new else {}
                 place = place._replace(number=number + 1)
-        self._stay(connection)
+        self._require_same_connection(connection)
         return {name: [*map(self.rows[name], tables[name].values())] for name in tables}, place
 
 
-def _row_form(table: str, columns: Sequence[ir.Column]) -> Callable[[Any], Any]:
+def _row_converter(table: str, columns: Sequence[ir.Column]) -> Callable[[Any], Any]:
     names = tuple(column.name for column in columns)
     row = ir.Column("row", ir.TupleOf(tuple(column.type for column in columns), table, names))
     (form,) = CollectionInfo("table", (row,)).forms
     return form
 
 
-async def _groups(node: Client, stack: AsyncExitStack) -> list[_Group]:
+async def _group_feeds(node: FeedClient, stack: AsyncExitStack) -> list[_GroupFeed]:
     """Return the feed of each group.  `stack` closes the connections that this opens."""
     if REPLY not in node.collections:
         raise RequestFailed(
@@ -242,44 +252,48 @@ async def _groups(node: Client, stack: AsyncExitStack) -> list[_Group]:
         )
     roles: list[Any] = await node.contents(GROUPS) if GROUPS in node.collections else []
     if len(roles) <= 1:
-        return [_Group(node)]
+        return [_GroupFeed(node)]
     others = []
     for _, role in roles:
-        others.append(other := await node._of_role(role))
+        others.append(other := await node._connection_to_role(role))
         stack.push_async_callback(other.close)
-    return [*map(_Group, others)]
+    return [*map(_GroupFeed, others)]
 
 
-async def changes(node: Client, after: str | None) -> AsyncIterator[RowChange]:
+async def follow_changes(node: FeedClient, after: str | None) -> AsyncIterator[RowChange]:
     """Yield the changes after a cursor, for ever."""
     async with AsyncExitStack() as stack:
-        groups = await _groups(node, stack)
-        places = [await group.beginning() for group in groups] if after is None else _places(after)
+        groups = await _group_feeds(node, stack)
+        places = (
+            [await group.start_position() for group in groups]
+            if after is None
+            else _decode_cursor(after)
+        )
         if len(places) != len(groups):
-            raise _expired("the cursor is of another cluster")
+            raise _cursor_expired_error("the cursor is of another cluster")
         while True:
             before = places[:]
             for at, group in enumerate(groups):
                 is_within_a_round = True
                 while is_within_a_round:
-                    found = await group.after(places[at])
+                    found = await group.changes_after(places[at])
                     is_within_a_round = False
                     forms = group.rows
                     for _, number, _, table, old, new, is_last in found:
                         places[at] = places[at]._replace(number=number + 1)
                         old, new = (row and forms[table](row) for row in (old, new))
-                        yield RowChange(table, old, new, _cursor(places), is_last)
+                        yield RowChange(table, old, new, _encode_cursor(places), is_last)
                         is_within_a_round = not is_last
             if places == before:
                 await asyncio.sleep(PAUSE)
 
 
-async def snapshot(node: Client) -> FeedSnapshot:
+async def take_snapshot(node: FeedClient) -> FeedSnapshot:
     """Return the rows of all tables of the feed, and the cursor after them."""
     async with AsyncExitStack() as stack:
-        parts = [await group.snapshot() for group in await _groups(node, stack)]
+        parts = [await group.snapshot() for group in await _group_feeds(node, stack)]
     rows: dict[str, list[Any]] = {}
     for tables, _ in parts:
         for name, table_rows in tables.items():
             rows.setdefault(name, []).extend(table_rows)
-    return FeedSnapshot(rows, _cursor([place for _, place in parts]))
+    return FeedSnapshot(rows, _encode_cursor([place for _, place in parts]))

@@ -19,12 +19,12 @@ from typing import Any, NamedTuple
 from bloomish import ir
 from bloomish.ir.service import RUN, SERVING, part_name, result_input
 from bloomish.runtime.client.client import RemoteNode
-from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
 from bloomish.runtime.client.service.answers import Refused
+from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.caller import LONGEST
 from bloomish.runtime.client.service.tokens import NEW
-from bloomish.runtime.client.service.wire import Attempts, Signature
 from bloomish.runtime.client.session import Dial
 
 AT_ONCE = 16
@@ -43,12 +43,12 @@ SHOWN = 200
 class _AttemptFailed(Exception):
     """A task's function has raised something, perhaps `SystemExit`, or has taken too long."""
 
-    def __init__(self, outcome: _Outcome) -> None:
+    def __init__(self, outcome: _TaskOutcome) -> None:
         super().__init__(outcome.error)
         self.kind = outcome.kind or outcome.error
 
 
-class _Outcome(NamedTuple):
+class _TaskOutcome(NamedTuple):
     """How a function has ended."""
 
     result: object = None
@@ -72,13 +72,13 @@ async def run_tasks(
     """
     node = RemoteNode(dial, LONGEST)
     tasks = (operation for operation in service.operations if operation.kind == "task")
-    runner = _Runner(
+    runner = _TaskRunner(
         node, {task.name: _Task(task, functions, running) for task in tasks}, log, log_rows
     )
     try:
         await node.open()
         async for change in node.changes(WORK):
-            runner.follow(change.added, *change.row)  # type: ignore[arg-type]
+            runner.on_work_changed(change.added, *change.row)  # type: ignore[arg-type]
     except NodeUnavailable:
         pass  # the node has stopped
     finally:
@@ -105,7 +105,7 @@ class _Task:
         after its time limit, because nothing can stop a thread.
         """
 
-    async def attempt(self, is_due: Callable[[], bool], *arguments: object) -> _Outcome | None:
+    async def attempt(self, is_due: Callable[[], bool], *arguments: object) -> _TaskOutcome | None:
         """Wait until the concurrency limit allows a call, and then call the function.
 
         Return None if the row is no longer due by then.
@@ -120,25 +120,27 @@ class _Task:
                 self._places.release()
                 return None
             is_async = inspect.iscoroutinefunction(function)
-            work = (_in_the_loop if is_async else _in_a_thread)(partial(function, *arguments))
+            work = (_run_in_loop if is_async else _run_in_daemon_thread)(
+                partial(function, *arguments)
+            )
             call = asyncio.ensure_future(work)
             self._running[name] += 1
-            call.add_done_callback(self._ended)
+            call.add_done_callback(self._release_slot)
             try:
                 done, _ = await asyncio.wait({call}, timeout=seconds or None)
             finally:
                 if is_async:
                     call.cancel()
         if not done:
-            return _Outcome(error=f"it has exceeded its time limit of {seconds:g} s")
-        return _Outcome(error="CancelledError()") if call.cancelled() else call.result()
+            return _TaskOutcome(error=f"it has exceeded its time limit of {seconds:g} s")
+        return _TaskOutcome(error="CancelledError()") if call.cancelled() else call.result()
 
-    def _ended(self, _: object) -> None:
+    def _release_slot(self, _: object) -> None:
         self._running[self.declared.name] -= 1
         self._places.release()
 
 
-class _Runner:
+class _TaskRunner:
     """The rows of `WORK` that wait for their turn, or run."""
 
     def __init__(
@@ -152,13 +154,13 @@ class _Runner:
         self.under_way: dict[str, asyncio.Task[None]] = {}
         """The attempts that wait or run, by the key of their row."""
 
-    def follow(self, is_wanted: bool, key: str, name: str, row: tuple[Any, ...]) -> None:
+    def on_work_changed(self, is_wanted: bool, key: str, name: str, row: tuple[Any, ...]) -> None:
         """Note that a row has entered `WORK`, or has left it."""
         (self._wanted.add if is_wanted else self._wanted.discard)((key, name))
         if is_wanted and key not in self.under_way:
-            self.under_way[key] = asyncio.create_task(self._work(key, name, row))
+            self.under_way[key] = asyncio.create_task(self._process_row(key, name, row))
 
-    async def _work(self, key: str, name: str, row: tuple[Any, ...]) -> None:
+    async def _process_row(self, key: str, name: str, row: tuple[Any, ...]) -> None:
         error = ""
         kind = ""
         counts = self._tasks[name].declared.attempts > 0
@@ -175,7 +177,7 @@ class _Runner:
             error = str(fault)
             kind = fault.kind
         except Exception as fault:
-            error = _described(fault)
+            error = _exception_text(fault)
             kind = type(fault).__name__
         del self.under_way[key]
         with suppress(RequestFailed):  # the node has stopped
@@ -208,11 +210,11 @@ class _Runner:
         else:  # the attempts are used up, and the row comes with the last error
             (values,) = columns.received([row[0]])
             last = row[1]
-        arguments = signature.arguments((*values, last), {})
-        await self._node.calls.retry(Attempts(signature, arguments, NEW, key, True), LONGEST)
+        arguments = signature.canonical_arguments((*values, last), {})
+        await self._node.calls.retry(CallAttempts(signature, arguments, NEW, key, True), LONGEST)
 
 
-def _described(fault: BaseException) -> str:
+def _exception_text(fault: BaseException) -> str:
     """Return an exception as a text that a row can hold."""
     try:
         return repr(fault).encode(errors="backslashreplace").decode() or type(fault).__name__
@@ -220,24 +222,24 @@ def _described(fault: BaseException) -> str:
         return type(fault).__name__
 
 
-async def _in_the_loop(function: Callable[[], Awaitable[object]]) -> _Outcome:
+async def _run_in_loop(function: Callable[[], Awaitable[object]]) -> _TaskOutcome:
     try:
-        return _Outcome(await function())
+        return _TaskOutcome(await function())
     except BaseException as fault:
-        return _Outcome(error=_described(fault), kind=type(fault).__name__)
+        return _TaskOutcome(error=_exception_text(fault), kind=type(fault).__name__)
 
 
-async def _in_a_thread(function: Callable[[], object]) -> _Outcome:
+async def _run_in_daemon_thread(function: Callable[[], object]) -> _TaskOutcome:
     """Run a function in a thread that does not keep the process from ending."""
     loop = asyncio.get_running_loop()
     ended = asyncio.Event()
-    outcome: list[_Outcome] = []
+    outcome: list[_TaskOutcome] = []
 
     def run() -> None:
         try:
-            outcome.append(_Outcome(function()))
+            outcome.append(_TaskOutcome(function()))
         except BaseException as fault:
-            outcome.append(_Outcome(error=_described(fault), kind=type(fault).__name__))
+            outcome.append(_TaskOutcome(error=_exception_text(fault), kind=type(fault).__name__))
         with suppress(RuntimeError):  # the loop is closed
             loop.call_soon_threadsafe(ended.set)
 

@@ -63,7 +63,7 @@ class Dialer:
         """Whether this dialer knows the other nodes of the cluster."""
         return self._cluster is not None
 
-    def of_role(self, role: str) -> Dialer:
+    def for_role(self, role: str) -> Dialer:
         """Return a dialer for the replicas of a role in the same cluster."""
         other = Dialer(role, self._cluster, self._tls, self.timeout)
         other._file = self._file
@@ -73,17 +73,17 @@ class Dialer:
         """Return a connection that a node has welcomed, or raise NodeUnavailable."""
         try:
             directory = self._directory()
-            names = self._names(directory)
+            names = self._nodes_for_address(directory)
         except MISTAKES as fault:
             self.hopeless = True
-            raise _explained(self._address, fault) from fault
+            raise _connect_error(self._address, fault) from fault
         if directory is None or names == [self._address]:
             return await self._open(directory, self._address, receiver, self.timeout)
         self._last = await self._open_any(directory, names, receiver)
         if self.has_groups and GROUPS not in self._last.welcome.result()["collections"]:
             self._last.close()  # the role names look like groups, but are none
             self.hopeless = True
-            raise NodeUnavailable(_several(sorted({*map(role_name, names)})))
+            raise NodeUnavailable(_several_roles_message(sorted({*map(role_name, names)})))
         self._last.has_others = len(names) > 1
         return self._last
 
@@ -98,7 +98,7 @@ class Dialer:
         self._tls = self._tls or self._file.tls
         return self._file.directory
 
-    def _names(self, directory: Directory | None) -> list[str]:
+    def _nodes_for_address(self, directory: Directory | None) -> list[str]:
         """Return the nodes that the address names: a node, a role, or a partitioned service.
 
         For a replicated node or role, return the members of its groups.
@@ -109,7 +109,7 @@ class Dialer:
             return [self._address]
         roles = declared_roles(directory.nodes)
         if not self._address and len(roles) > 1:
-            raise UnknownNode(_several(roles))
+            raise UnknownNode(_several_roles_message(roles))
         wanted = roles.get(self._address or min(roles, default=""), [])
         self.has_groups = len(wanted) > 1
         wanted = wanted or [self._address, f"{self._address}0"]  # a service may have one group
@@ -183,7 +183,7 @@ class Dialer:
             if connection is not None:
                 self.hopeless = connection.refused
                 connection.abort()
-            raise _explained(address, fault) from fault
+            raise _connect_error(address, fault) from fault
 
 
 def declared_roles(nodes: Iterable[str]) -> dict[str, list[str]]:
@@ -220,14 +220,14 @@ def group_of_node(nodes: Iterable[str], name: str) -> list[str]:
     return nodes
 
 
-def _several(roles: Collection[str]) -> str:
+def _several_roles_message(roles: Collection[str]) -> str:
     return (
         f"this cluster has several roles: {', '.join(roles)}\n"
         f"  help: name one, as in `connect({min(roles)!r}, cluster=...)`"
     )
 
 
-def _explained(address: str, fault: BaseException) -> BaseException:
+def _connect_error(address: str, fault: BaseException) -> BaseException:
     """Return the error that the caller sees when connecting has failed."""
     if isinstance(fault, TimeoutError):
         return NodeUnavailable(f"{address} does not answer")
