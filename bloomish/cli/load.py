@@ -19,7 +19,7 @@ from bloomish.cli.time_options import TIME_UNIT, TIME_ZONE
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.service import GROUPS
 from bloomish.runtime.client.errors import RequestFailed
-from bloomish.runtime.evaluate.garbage import collector_paused
+from bloomish.runtime.evaluate.garbage_collection import collector_paused
 from bloomish.runtime.input.times import Times
 from bloomish.runtime.operate.edits.editor import Editor
 from bloomish.runtime.operate.edits.loading import Load, LoadRefused, Reading, read_files

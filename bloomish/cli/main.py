@@ -138,10 +138,10 @@ class LazyCommandGroup(click.Group):
 def _print_version(context: click.Context, parameter: click.Parameter, wanted: bool) -> None:
     if not wanted or context.resilient_parsing:
         return
-    from bloomish.runtime.evaluate.evaluators import engine_built
+    from bloomish.runtime.evaluate.evaluators import is_engine_built
     from bloomish.version import __version__
 
-    if engine_built():
+    if is_engine_built():
         click.echo(f"bloomish {__version__} (engine)")
     else:
         click.echo(

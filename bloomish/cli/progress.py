@@ -12,7 +12,7 @@ from types import TracebackType
 from bloomish.analysis.progress import reporting_progress_to
 from bloomish.cli.terminal_escaping import unfiltered_stream
 from bloomish.ir.control_characters import escape_control_characters
-from bloomish.runtime.evaluate.evaluators import chosen
+from bloomish.runtime.evaluate.evaluators import choose_evaluator
 
 _SECONDS = 0.2
 """The least time between two texts on a terminal."""
@@ -48,7 +48,7 @@ class ProgressLine:
         if time.monotonic() < self._next:
             return
         self._next = time.monotonic() + self._seconds
-        if self._evaluator is not None and chosen(self._evaluator) == "reference":
+        if self._evaluator is not None and choose_evaluator(self._evaluator) == "reference":
             text += ", on the slow reference evaluator"
         line = (
             f"{_CLEAR}{escape_control_characters(text)}"

@@ -49,7 +49,7 @@ def show(target: str, form: str, rule: str | None) -> None:
     for warning in loaded.warnings:
         click.echo(f"bloomish: {warning}", err=True)
     if form == "plan":
-        from bloomish.runtime.evaluate.plan.text import plans_text
+        from bloomish.runtime.evaluate.plan.plan_printer import plans_text
 
         click.echo(plans_text(roles(loaded), rule or ""), nl=False)
         return

@@ -42,8 +42,8 @@ from bloomish.runtime.client.session import Dial, Session
 from bloomish.runtime.client.state.shared_state import SharedState
 from bloomish.runtime.client.watch import Change, Item, Watch
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, RejectedRow, Row, is_same_rejection
-from bloomish.runtime.evaluate.evaluators import engine_built
-from bloomish.runtime.evaluate.selection import LIMIT, Comparison, Selection, in_order
+from bloomish.runtime.evaluate.evaluators import is_engine_built
+from bloomish.runtime.evaluate.selection import LIMIT, Comparison, Selection, sort_rows
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.framing import pack
 from bloomish.runtime.network.node_status import Status, TrafficStatus
@@ -224,7 +224,7 @@ class RemoteNode(SharedState):
         """
         session = self._session
         self._has_taught = session.takes_batches
-        if self._has_taught and REPLY not in self.collections and engine_built():
+        if self._has_taught and REPLY not in self.collections and is_engine_built():
             from bloomish.runtime.client.fast_path import FastPathQuestions  # it needs the engine
 
             if not isinstance(session.plain, FastPathQuestions):
@@ -422,7 +422,7 @@ class RemoteNode(SharedState):
         start = 0
         for selection in selections:
             end = rows.index((), start)
-            found.append(in_order(rows[start:end])[: selection.limit])
+            found.append(sort_rows(rows[start:end])[: selection.limit])
             start = end + 1
         return found
 

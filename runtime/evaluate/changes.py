@@ -20,7 +20,7 @@ import msgpack
 from bloomish.ir.scalars import from_extension, to_extension
 from bloomish.ir.sets import set_of
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.evaluate.garbage import collector_paused
+from bloomish.runtime.evaluate.garbage_collection import collector_paused
 
 Changes = Mapping[str, tuple[Sequence[Row], Sequence[Row]]]
 """Removed and added rows of durable tables."""
@@ -45,7 +45,7 @@ Find = Callable[[int], object]
 """Returns the long value with a serial number."""
 
 
-class Place(NamedTuple):
+class LongValueLocation(NamedTuple):
     """Where the bytes of a long value are."""
 
     start: int
@@ -55,7 +55,7 @@ class Place(NamedTuple):
     def value(self, data: bytes | memoryview) -> object:
         """Return the value, given its bytes."""
         if self.form == TUPLE:
-            return _unpacked(LongValues().find, data)
+            return _unpack(LongValues().find, data)
         return str(data, "utf-8") if self.form == _TEXT else bytes(data)
 
 
@@ -66,7 +66,7 @@ class LongValues:
     """
 
     def __init__(self) -> None:
-        self._defined: dict[int, tuple[Place, memoryview]] = {}
+        self._defined: dict[int, tuple[LongValueLocation, memoryview]] = {}
 
     def take(self, joined: bytes) -> bytes:
         """Note the definitions at the start of joined changes, and return the remaining bytes."""
@@ -98,7 +98,7 @@ def referring(packed: bytes, long: Mapping[int, tuple[int, bytes]]) -> bytes:
     return found
 
 
-def referred_to(*packed: Mapping[str, bytes]) -> dict[int, tuple[int, bytes]]:
+def referenced_long_values(*packed: Mapping[str, bytes]) -> dict[int, tuple[int, bytes]]:
     """Return the long values of some changes by serial number: the form of each, and its bytes."""
     referring = (
         rows for changes in packed for rows in changes.values() if type(rows) is _Referring
@@ -106,9 +106,9 @@ def referred_to(*packed: Mapping[str, bytes]) -> dict[int, tuple[int, bytes]]:
     return {serial: value for rows in referring for serial, value in rows.long.items()}
 
 
-def size_of(packed: Mapping[str, bytes]) -> int:
+def packed_size(packed: Mapping[str, bytes]) -> int:
     """Return how many bytes some changes have, with the long values that they refer to."""
-    long = referred_to(packed).values()
+    long = referenced_long_values(packed).values()
     return sum(map(len, packed.values())) + sum(len(value) for _, value in long)
 
 
@@ -123,7 +123,7 @@ def join_changes(*packed: Mapping[str, bytes], known: Container[int] = ()) -> by
     Long values come first, except those that are `known`.
     """
     parts: list[bytes] = []
-    for serial, (form, value) in referred_to(*packed).items():
+    for serial, (form, value) in referenced_long_values(*packed).items():
         if serial not in known:
             parts += (_DEFINITION.pack(_DEFINES, serial, form, len(value)), value)
     for changes in packed:
@@ -132,7 +132,7 @@ def join_changes(*packed: Mapping[str, bytes], known: Container[int] = ()) -> by
     return b"".join(parts)
 
 
-def split_changes(joined: bytes) -> tuple[dict[int, Place], bytes]:
+def split_changes(joined: bytes) -> tuple[dict[int, LongValueLocation], bytes]:
     """Return the places of the long values in joined changes, and the bytes after them."""
     places = {}
     end = 0
@@ -140,7 +140,7 @@ def split_changes(joined: bytes) -> tuple[dict[int, Place], bytes]:
         _, serial, form, length = _DEFINITION.unpack_from(joined, end)
         start = end + _DEFINITION.size
         end = start + length
-        places[serial] = Place(start, end, form)
+        places[serial] = LongValueLocation(start, end, form)
     return places, joined[end:]
 
 
@@ -206,7 +206,7 @@ def unpack_changes(
         long = LongValues()
         joined = long.take(joined)
         find = cache(long.find)
-    unmarked = partial(_unmarked, find)
+    unmarked = partial(_decode_extension, find)
     with collector_paused():
         unpacker = msgpack.Unpacker(
             use_list=False, raw=False, ext_hook=unmarked, max_buffer_size=0, read_size=len(joined)
@@ -216,22 +216,24 @@ def unpack_changes(
 
 
 def _pack(value: object) -> bytes:
-    return bytes(msgpack.packb(value, default=_marked, use_bin_type=True))
+    return bytes(msgpack.packb(value, default=_encode_extension, use_bin_type=True))
 
 
-def _marked(value: object) -> msgpack.ExtType:
+def _encode_extension(value: object) -> msgpack.ExtType:
     if isinstance(value, frozenset):
         return msgpack.ExtType(SET, _pack(tuple(value)))
     return msgpack.ExtType(*to_extension(value))
 
 
-def _unmarked(find: Find, mark: int, packed: bytes) -> object:
+def _decode_extension(find: Find, mark: int, packed: bytes) -> object:
     if mark == REFERENCE:
         return find(_REFERENCE.unpack(packed)[0])
     if mark != SET:
         return from_extension(mark, packed)
-    return set_of(_unpacked(find, packed))
+    return set_of(_unpack(find, packed))
 
 
-def _unpacked(find: Find, packed: bytes | memoryview) -> Any:
-    return msgpack.unpackb(packed, use_list=False, raw=False, ext_hook=partial(_unmarked, find))
+def _unpack(find: Find, packed: bytes | memoryview) -> Any:
+    return msgpack.unpackb(
+        packed, use_list=False, raw=False, ext_hook=partial(_decode_extension, find)
+    )

@@ -19,8 +19,8 @@ from typing import Any, NamedTuple, Protocol
 from bloomish.ir import Program, Span
 from bloomish.ir.service import SCANNING
 from bloomish.ir.text import row_text
+from bloomish.runtime.evaluate.call_timeouts import CallWatchdog
 from bloomish.runtime.evaluate.selection import Selection
-from bloomish.runtime.evaluate.stopwatch import Stopwatch
 
 Row = tuple[object, ...]
 Arrival = tuple[str, Row]
@@ -138,8 +138,11 @@ class TickFailed(Exception):
         return text
 
 
-class LeftOut:
-    """The last failure of the search for due rows, for each timer and task: see `lenient.py`."""
+class SkippedMatchFailures:
+    """The last failure of the search for due rows, for each timer and task.
+
+    See `lenient_rules.py`.
+    """
 
     def __init__(self) -> None:
         self._last: dict[str, tuple[float, TickFailed]] = {}
@@ -186,7 +189,7 @@ class Received:
     sender: str = ""
 
 
-class Revealing(NamedTuple):
+class RevealHiddenCells(NamedTuple):
     """Appends the hidden cells of `table` to each row.
 
     `ir/rollback_hidden_data.py` describes hidden rows.
@@ -199,7 +202,7 @@ class Revealing(NamedTuple):
     """The cells of a row for which nothing is stored."""
 
 
-class Hiding(NamedTuple):
+class HideCells(NamedTuple):
     """Turns rows into hidden rows of `table`.  Their first `key` columns are the key."""
 
     table: str
@@ -211,7 +214,7 @@ class Hiding(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Held:
+class HeldInMemory:
     """Refers to the rows that `collection` has in another evaluator at its next tick.
 
     `revealing` is applied first.  Without a `collection`, it yields all rows of a hidden table.
@@ -223,11 +226,11 @@ class Held:
     collection: str
     places: Sequence[int | None]
     constants: Row
-    revealing: Revealing | None = None
-    hiding: Hiding | None = None
+    revealing: RevealHiddenCells | None = None
+    hiding: HideCells | None = None
 
 
-def parts_of(rows: Iterable[Row]) -> list[tuple[Iterable[Row], Held | None]]:
+def parts_of(rows: Iterable[Row]) -> list[tuple[Iterable[Row], HeldInMemory | None]]:
     """Split the rows of a table into their `parts`, each with where it is `held`.
 
     Rows may lack both attributes.
@@ -241,8 +244,8 @@ class Evaluator(Protocol):
     node: str
     name: str  # "engine" or "reference"
     program: Program
-    stopwatch: Stopwatch
-    left_out: LeftOut
+    stopwatch: CallWatchdog
+    left_out: SkippedMatchFailures
 
     # -- rows in
 

@@ -17,7 +17,7 @@ from bloomish.ir.externals import Externals
 from bloomish.runtime.evaluate.evaluator import Evaluator
 
 if TYPE_CHECKING:
-    from bloomish.runtime.evaluate.plan.shared import SharedPlans
+    from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
 
 Which = Literal["auto", "engine", "reference"]
 ENGINE = "bloomish._engine"
@@ -25,16 +25,16 @@ VARIABLE = "BLOOMISH_EVALUATOR"
 """Environment variable that selects the evaluator when the caller passes "auto"."""
 
 
-def engine_built() -> bool:
+def is_engine_built() -> bool:
     """Return whether the Rust extension is installed.  Ask this before you import it."""
     if find_spec(ENGINE) is None:
         return False
     if ENGINE not in sys.modules and threading.current_thread() is not threading.main_thread():
-        _load_in_lasting_thread()
+        _load_engine_in_permanent_thread()
     return True
 
 
-def _load_in_lasting_thread() -> None:
+def _load_engine_in_permanent_thread() -> None:
     """Load the engine in a thread that never ends.
 
     The engine's allocator, mimalloc 3, treats the loading thread as the main thread.  If that
@@ -52,13 +52,13 @@ def _load_in_lasting_thread() -> None:
     loaded.wait()
 
 
-def chosen(which: Which | str = "auto") -> Literal["engine", "reference"]:
+def choose_evaluator(which: Which | str = "auto") -> Literal["engine", "reference"]:
     """Return the evaluator to use.  Raise BloomishError if it is the engine and was not built."""
     wanted = which if which != "auto" else os.environ.get(VARIABLE, "auto") or "auto"
     if wanted == "auto":
-        return "engine" if engine_built() else "reference"
+        return "engine" if is_engine_built() else "reference"
     if wanted == "engine":
-        if not engine_built():
+        if not is_engine_built():
             raise BloomishError(
                 "the engine (bloomish._engine) is not installed\n"
                 "  help: build it with a Rust toolchain, or choose the reference evaluator"
@@ -93,7 +93,7 @@ def make_evaluator(
     rosters: Mapping[str, Sequence[str]] | None = None,
     seed: int = 0,
     which: Which | str = "auto",
-    plans: SharedPlans | None = None,
+    plans: PlanCache | None = None,
 ) -> Evaluator:
     """Create an evaluator that runs `program` as the node `node`.
 
@@ -103,8 +103,8 @@ def make_evaluator(
     externals = externals or Externals()
     rosters = rosters or {}
     # Each evaluator is imported only if it is used, which keeps start-up short.
-    if chosen(which) == "engine" and _fits_the_engine(program):
-        from bloomish.runtime.evaluate.native import NativeEvaluator
+    if choose_evaluator(which) == "engine" and _fits_the_engine(program):
+        from bloomish.runtime.evaluate.native_evaluator import NativeEvaluator
 
         return NativeEvaluator(
             program, externals, node=node, rosters=rosters, seed=seed, plans=plans

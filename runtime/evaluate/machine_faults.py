@@ -1,7 +1,7 @@
 """Distinguishes the faults of one machine from the failures of a command.
 
 A function that raises `MemoryError` or `OSError` here may succeed at another replica, and one that
-runs for long may end sooner there.  While a replica takes a tick, a `FunctionWatch` notes
+runs for long may end sooner there.  While a replica takes a tick, a `FunctionMonitor` notes
 these faults, and interrupts a function or a join that takes too long.
 `node/replica/stalls.py` acts on them.
 
@@ -23,7 +23,7 @@ from enum import Enum
 from typing import Any
 from zlib import crc32
 
-from bloomish.runtime.evaluate.stopwatch import Overdue, Stopwatch
+from bloomish.runtime.evaluate.call_timeouts import CallOverdue, CallWatchdog
 
 ERRORS = (MemoryError, OSError)
 NOTE_BYTES = 8
@@ -38,7 +38,7 @@ _HUNG = 1
 _AT_THE_END = "was running when this replica ended"
 
 
-class Cause(Enum):
+class FaultCause(Enum):
     """Why this machine has not finished a call."""
 
     ERROR = "an error of the machine"
@@ -48,16 +48,16 @@ class Cause(Enum):
 
 
 @dataclass(frozen=True)
-class Fault:
+class MachineFault:
     """A function call that this machine could not finish."""
 
     name: str
     args: tuple[Any, ...]
-    cause: Cause
+    cause: FaultCause
     message: str
 
 
-class FunctionWatch:
+class FunctionMonitor:
     """Watches the calls of users' functions at one replica.
 
     `note` is a buffer of `NOTE_BYTES` bytes that outlives the process.
@@ -72,12 +72,12 @@ class FunctionWatch:
         """Whether a function, a long join or a large call has run since `end_ticks`."""
         self.find_spare_memory: Callable[[], int | None] = lambda: None
         self._spare: int | None = None
-        self.faults: list[Fault] = []
+        self.faults: list[MachineFault] = []
         """The known faults.  A call with such a fault fails again without running, because the node
         repeats a tick many times to find the command to blame.
         """
         self.interrupts = True
-        self._stopwatch = Stopwatch()
+        self._stopwatch = CallWatchdog()
         self._stopwatch.enforce(lambda _: self.seconds if self.interrupts else math.inf)
         self._note = memoryview(note).cast("I")
         self._suspect = self._note[_RUNNING] or self._note[_HUNG]
@@ -89,21 +89,21 @@ class FunctionWatch:
         self.has_called = True
         for fault in self.faults:
             if (fault.name, fault.args) == (name, args):
-                raise Unfinished(fault.message)
-        if self.faults and any(fault.cause is Cause.RESTART for fault in self.faults):
-            raise self.note(name, args, Cause.UNTRIED, "waits for a call that may never end")
-        mark = _mark(name, args)
+                raise CallUnfinished(fault.message)
+        if self.faults and any(fault.cause is FaultCause.RESTART for fault in self.faults):
+            raise self.note(name, args, FaultCause.UNTRIED, "waits for a call that may never end")
+        mark = _call_hash(name, args)
         began = time.monotonic()
         if mark == self._suspect and self.interrupts:
             self._suspect = 0
-            raise self.note(name, args, Cause.RESTART, _AT_THE_END)
+            raise self.note(name, args, FaultCause.RESTART, _AT_THE_END)
         self._note[_RUNNING] = mark
         try:
             return self._stopwatch.run(function, *args)
-        except Overdue:
+        except CallOverdue:
             self._note[_HUNG], self.longest = mark, time.monotonic() - began
             how = f"has not ended within {self.seconds:g} s"
-            raise self.note(name, args, Cause.OVERDUE, how) from None
+            raise self.note(name, args, FaultCause.OVERDUE, how) from None
         finally:
             self._note[_RUNNING] = 0
 
@@ -113,20 +113,20 @@ class FunctionWatch:
             return ""
         name = f"join {rule}"
         self.has_called = True
-        mark = self._note[_RUNNING] = _mark(name, ())
+        mark = self._note[_RUNNING] = _call_hash(name, ())
         known = next((fault for fault in self.faults if fault.name == name), None)
         share = AGAIN if known or mark == self._suspect else 1.0
         if not self.interrupts or seconds < share * self.seconds:
             return ""
         if known is None:
-            cause = Cause.OVERDUE
+            cause = FaultCause.OVERDUE
             message = f"a join has not ended within {self.seconds:g} s"
             if mark == self._suspect:
-                cause = Cause.RESTART
+                cause = FaultCause.RESTART
                 message = f"a join {_AT_THE_END}"
             self._suspect = 0
             self._note[_HUNG] = mark
-            self.faults.append(known := Fault(name, (), cause, message))
+            self.faults.append(known := MachineFault(name, (), cause, message))
         return known.message
 
     def spare_memory(self) -> int | None:
@@ -148,35 +148,35 @@ class FunctionWatch:
         self._note[_RUNNING] = 0
         self._spare = None
 
-    def note(self, name: str, args: tuple[Any, ...], cause: Cause, how: str) -> Unfinished:
+    def note(self, name: str, args: tuple[Any, ...], cause: FaultCause, how: str) -> CallUnfinished:
         """Keep a fault, and return the exception for it."""
         message = f"{name}({', '.join(map(repr, args))}) {how}"
-        self.faults.append(Fault(name, args, cause, message))
-        return Unfinished(message)
+        self.faults.append(MachineFault(name, args, cause, message))
+        return CallUnfinished(message)
 
-    def cause_of(self, message: str) -> Cause | None:
+    def cause_of(self, message: str) -> FaultCause | None:
         """Return the cause of the fault that has made a tick fail with this message, if any."""
         return next((fault.cause for fault in self.faults if fault.message in message), None)
 
-    def let_run(self) -> None:
+    def stop_interrupting(self) -> None:
         """Stop interrupting for the rest of this tick, and forget the earlier interruptions."""
         self.interrupts = False
-        self.faults = [fault for fault in self.faults if fault.cause is Cause.ERROR]
+        self.faults = [fault for fault in self.faults if fault.cause is FaultCause.ERROR]
 
     def forget_hung_call(self) -> None:
         """Forget the call that did not finish, so that it runs again like any other."""
         self._suspect = self._note[_HUNG] = 0
 
 
-class Unfinished(Exception):
-    """A call has a `Fault`.  The text is its message."""
+class CallUnfinished(Exception):
+    """A call has a `MachineFault`.  The text is its message."""
 
 
-WATCH: ContextVar[FunctionWatch | None] = ContextVar("watch", default=None)
-"""The `FunctionWatch` of the replica that is running a tick."""
+WATCH: ContextVar[FunctionMonitor | None] = ContextVar("watch", default=None)
+"""The `FunctionMonitor` of the replica that is running a tick."""
 
 
-def _mark(name: str, args: tuple[Any, ...]) -> int:
+def _call_hash(name: str, args: tuple[Any, ...]) -> int:
     """Return a nonzero hash of a call.  The hash stays the same after a restart.
 
     For a tuple or a set, only its length counts.  That is quick, and the order of a set differs

@@ -16,7 +16,7 @@ from bloomish.runtime.evaluate.selection import (
     Comparison,
     Row,
     Selection,
-    TooBig,
+    SelectionTooBig,
 )
 
 LOOKUP = 300
@@ -38,13 +38,13 @@ class NativeSelections:
             return iter([[(self._engine.count(name.removeprefix(SIZE)),)]])
         plain = [comparison for comparison in tests if comparison.op != AMONG]
         if not (sets := [comparison for comparison in tests if comparison.op == AMONG]):
-            return self._copied(name, plain, limit)
-        parts = self._by_values(
+            return self._copy_rows(name, plain, limit)
+        parts = self._look_up_values(
             name, plain, min(sets, key=lambda comparison: len(_values(comparison)))
         )
-        return _passing(parts, sets)
+        return _filter_rows(parts, sets)
 
-    def _by_values(self, name: str, tests: list[Comparison], among: Comparison) -> list[Steps]:
+    def _look_up_values(self, name: str, tests: list[Comparison], among: Comparison) -> list[Steps]:
         """Look up each value of `among`.
 
         If no index helps, scan once instead, for the range from the least to the greatest value.
@@ -53,8 +53,8 @@ class NativeSelections:
         def having(value: object) -> Steps:
             self._work -= LOOKUP
             if self._work < 0:
-                raise TooBig(name)
-            return self._copied(name, [*tests, among._replace(op="==", value=value)], None)
+                raise SelectionTooBig(name)
+            return self._copy_rows(name, [*tests, among._replace(op="==", value=value)], None)
 
         if not (values := [*_values(among)]):
             return []
@@ -67,13 +67,13 @@ class NativeSelections:
         self._work = before
         least, most = min(values, key=order_key), max(values, key=order_key)
         bounds = [among._replace(op=">=", value=least), among._replace(op="<=", value=most)]
-        return [self._copied(name, [*tests, *bounds], None)]
+        return [self._copy_rows(name, [*tests, *bounds], None)]
 
-    def _copied(self, name: str, tests: Sequence[Comparison], limit: int | None) -> Steps:
+    def _copy_rows(self, name: str, tests: Sequence[Comparison], limit: int | None) -> Steps:
         given = [(column, HOLDS[op], value) for column, op, value in tests]
         begun = self._engine.select(name, given, limit, self._work, STEP)
         if begun is None:
-            raise TooBig(name)
+            raise SelectionTooBig(name)
         steps, self._work = begun
         return cast(Steps, steps)
 
@@ -82,7 +82,7 @@ def _values(among: Comparison) -> frozenset[object]:
     return cast("frozenset[object]", among.value)
 
 
-def _passing(parts: list[Steps], tests: list[Comparison]) -> Steps:
+def _filter_rows(parts: list[Steps], tests: list[Comparison]) -> Steps:
     """Yield the rows that pass some tests, in steps of about the usual size."""
     found: list[Row] = []
     seen = 0

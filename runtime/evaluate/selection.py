@@ -69,9 +69,9 @@ class Selection(NamedTuple):
     tests: tuple[Comparison, ...] = ()
     limit: int | None = None
 
-    def of(self, rows: Sequence[Row]) -> list[Row]:
+    def apply(self, rows: Sequence[Row]) -> list[Row]:
         """Return the rows among `rows` that are selected, in value order."""
-        return in_order([row for step in self.steps(rows) for row in step])
+        return sort_rows([row for step in self.steps(rows) for row in step])
 
     def steps(self, rows: Sequence[Row]) -> Iterator[list[Row]]:
         """Yield the selected rows in any order.  Each step is short, and may find none."""
@@ -88,11 +88,11 @@ class Selection(NamedTuple):
         yield [row for _, row in sorted(least)[: self.limit]]
 
 
-class TooBig(Exception):
+class SelectionTooBig(Exception):
     """Copying the rows of this collection would hold up the node."""
 
 
-def in_order(rows: list[Row]) -> list[Row]:
+def sort_rows(rows: list[Row]) -> list[Row]:
     """Return rows in value order."""
     # Python's own order is ten times as fast as ours, and the same for a column with one simple
     # type.

@@ -21,14 +21,14 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.lattices.values import Values, are_simple
 from bloomish.runtime.evaluate.evaluator import MIB, Row
-from bloomish.runtime.evaluate.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.input.cells import JSON, Numbers, cell_parser, may_be_empty, parse_json
 from bloomish.runtime.input.layout import find_layout
 from bloomish.runtime.input.records import not_json
 from bloomish.runtime.input.row_text import RowReader
 from bloomish.runtime.input.times import Times
 
-if ENGINE := engine_built():
+if ENGINE := is_engine_built():
     from bloomish import _engine
 
 LONGEST = 4 * MIB

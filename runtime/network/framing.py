@@ -29,7 +29,7 @@ import msgpack
 from bloomish.ir.order import bare, order_key
 from bloomish.ir.scalars import BY_CLASS, from_extension, to_extension
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, MIB
-from bloomish.runtime.evaluate.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.network.records import Records
 
 REQUEST = "request"
@@ -331,7 +331,7 @@ class FramedConnection(asyncio.BufferedProtocol):
     def _use_checksums(self) -> None:
         self.has_checksums = True
         self.limit += CHECKSUM.size
-        if engine_built():
+        if is_engine_built():
             from bloomish._engine import crc32
 
             self._crc32 = crc32

@@ -22,7 +22,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
-from bloomish.runtime.evaluate.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.network.tls import Credentials
 
 if TYPE_CHECKING:
@@ -43,7 +43,7 @@ class NativeContext(ssl.SSLContext):
     @classmethod
     def beside(cls, usual: ssl.SSLContext, credentials: Credentials) -> Self | None:
         """Return a context for rustls, or None if rustls cannot use these certificates."""
-        if not engine_built():
+        if not is_engine_built():
             return None
         from bloomish._engine import TlsSettings
         from bloomish.runtime.network.chains import proved_names  # takes long to import

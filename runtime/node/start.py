@@ -40,8 +40,8 @@ from bloomish.programs.log.interface import (
 )
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.evaluators import make_evaluator, why_slow
-from bloomish.runtime.evaluate.garbage import collect_regularly
-from bloomish.runtime.evaluate.plan.shared import SharedPlans
+from bloomish.runtime.evaluate.garbage_collection import collect_regularly
+from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.context import Context, Limits, Primary
 from bloomish.runtime.network.directory import HostPort
@@ -212,7 +212,7 @@ def make_node(
             rosters=declared,
             seed=options.seed,
             which=options.evaluator,
-            plans=SharedPlans(declared, rules_version.name),
+            plans=PlanCache(declared, rules_version.name),
         )
         return made, replace(suspended, views={})
 

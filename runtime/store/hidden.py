@@ -23,8 +23,8 @@ from bloomish.ir.order import order_key
 from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES, HiddenPart, hidden_parts
 from bloomish.ir.service import Written
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluate.evaluator import Held, Hiding, Revealing, Row
-from bloomish.runtime.evaluate.selection import Comparison, in_order
+from bloomish.runtime.evaluate.evaluator import HeldInMemory, HideCells, RevealHiddenCells, Row
+from bloomish.runtime.evaluate.selection import Comparison, sort_rows
 from bloomish.runtime.store.hidden_moves import (
     ChangeColumns,
     HideTable,
@@ -241,8 +241,8 @@ def _restored_rows(part: HiddenPart, hidden: Iterable[Row]) -> LazyRows:
 
     if (source := _in_memory(hidden)) is None:
         return LazyRows(steps)
-    revealing = Revealing(source.collection, name, ())
-    held = Held(source.evaluator, "", range(width), (None,) * width, revealing)
+    revealing = RevealHiddenCells(source.collection, name, ())
+    held = HeldInMemory(source.evaluator, "", range(width), (None,) * width, revealing)
     return LazyRows(steps, held=held)
 
 
@@ -269,12 +269,14 @@ def _revealed(
     if source is None or visible is None or visible.evaluator is not source.evaluator:
         return LazyRows(steps)
     width = len(table.columns) + len(defaults)
-    revealing = Revealing(source.collection, table.name, defaults)
-    held = Held(source.evaluator, visible.collection, range(width), (None,) * width, revealing)
+    revealing = RevealHiddenCells(source.collection, table.name, defaults)
+    held = HeldInMemory(
+        source.evaluator, visible.collection, range(width), (None,) * width, revealing
+    )
     return LazyRows(steps, held=held)
 
 
-def _in_memory(rows: Iterable[Row]) -> Held | None:
+def _in_memory(rows: Iterable[Row]) -> HeldInMemory | None:
     """Return where an evaluator holds these rows, unless their columns have been rearranged."""
     return rows.held if isinstance(rows, LazyRows) else None
 
@@ -320,7 +322,7 @@ def _split_without_key(
     defaults = tuple(column.default[0] for column in hiding)
     visible = []
     variants = []
-    for _, alike in groupby(in_order(selected(rows)), row_key(table)):
+    for _, alike in groupby(sort_rows(selected(rows)), row_key(table)):
         first, *others = alike
         visible.append(first[:width])
         if others or order_key(first[width:]) != order_key(defaults):
@@ -347,10 +349,10 @@ def _hidden_rows(
             usual = exactly(defaults)
             candidates = mostly_unlike(rows, dict(enumerate(defaults, key_size)))
             kept = (row for row in candidates if exactly(row[key_size:]) != usual)
-        yield _numbered(name, ((row[:key_size], (row[key_size:],)) for row in in_order([*kept])))
+        yield _numbered(name, ((row[:key_size], (row[key_size:],)) for row in sort_rows([*kept])))
 
     held = held_rows(rows)
-    hiding = Hiding(name, key_size, defaults, BLOCK)
+    hiding = HideCells(name, key_size, defaults, BLOCK)
     return LazyRows(steps, held=held and replace(held, hiding=hiding))
 
 

@@ -20,7 +20,7 @@ from pathlib import Path
 from struct import Struct
 from zlib import crc32
 
-from bloomish.runtime.evaluate.changes import TUPLE, Place, split_changes
+from bloomish.runtime.evaluate.changes import TUPLE, LongValueLocation, split_changes
 from bloomish.runtime.store.commit_marker import CHECKSUM_BYTES, CommitId
 from bloomish.runtime.store.disk import make_private
 from bloomish.runtime.store.tables import ENGINE
@@ -81,7 +81,7 @@ class Recovered:
     def __init__(self, paths: Sequence[Path], last: CommitId) -> None:
         self.last = last
         self.contents: list[bytes] = []
-        self._long: dict[int, tuple[Path, Place, int]] = {}
+        self._long: dict[int, tuple[Path, LongValueLocation, int]] = {}
         for path in (*paths, paths[0]):  # the second journal may hold the earlier commits
             first = _HEADER.size
             for commit, content in read_journal(path, self.last):
@@ -99,16 +99,18 @@ class Recovered:
             return _long_value(path, file.fileno(), place, checksum)
 
 
-def _in_file(place: Place, content: bytes, first: int) -> tuple[Place, int]:
+def _in_file(place: LongValueLocation, content: bytes, first: int) -> tuple[LongValueLocation, int]:
     """Return the position of a long value in the file, and the value's checksum.
 
     `place` is its position within `content`, a commit that begins at the offset `first`.
     """
     start, end, form = place
-    return Place(first + start, first + end, form), crc32(memoryview(content)[start:end])
+    return LongValueLocation(first + start, first + end, form), crc32(
+        memoryview(content)[start:end]
+    )
 
 
-def _long_value(path: Path, file: int, place: Place, checksum: int) -> object:
+def _long_value(path: Path, file: int, place: LongValueLocation, checksum: int) -> object:
     data = os.pread(file, place.end - place.start, place.start)
     if crc32(data) != checksum:
         raise OSError(errno.EIO, f"{path.name} has lost a value that was written to it")
@@ -127,7 +129,7 @@ class Journal:
         self._end = 0
         self.contents: list[bytes] = []
         """The content of each commit in the journal, without its long values."""
-        self.long: dict[int, tuple[Place, int]] = {}
+        self.long: dict[int, tuple[LongValueLocation, int]] = {}
         """By serial number: where the file has each long value, and the value's checksum."""
         self.room = ROOM
         """How many bytes are left until the next commits should go to another journal."""

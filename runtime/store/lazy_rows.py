@@ -9,8 +9,8 @@ from operator import itemgetter
 from sys import maxsize
 
 from bloomish import ir
-from bloomish.runtime.evaluate.evaluator import Evaluator, Held, Row, parts_of
-from bloomish.runtime.evaluate.garbage import collector_paused
+from bloomish.runtime.evaluate.evaluator import Evaluator, HeldInMemory, Row, parts_of
+from bloomish.runtime.evaluate.garbage_collection import collector_paused
 from bloomish.runtime.evaluate.selection import Comparison, Selection
 from bloomish.runtime.store.invariants import require
 
@@ -22,7 +22,7 @@ class LazyRows:
     steps: Callable[[], Iterable[list[Row]]]
     stored_as: str = ""
     """The name of the store's table that holds exactly these rows, or ""."""
-    held: Held | None = None
+    held: HeldInMemory | None = None
     """Where an evaluator has the same rows.
 
     At a switch, a node empties its old evaluator before the store writes the new tables.  So the
@@ -43,7 +43,7 @@ class LazyRows:
         Another evaluator can then take them from there, and need not read the store.
         """
         size = len(table.columns)
-        return replace(self, held=Held(evaluator, table.name, range(size), (None,) * size))
+        return replace(self, held=HeldInMemory(evaluator, table.name, range(size), (None,) * size))
 
     def __iter__(self) -> Iterator[Row]:
         return chain.from_iterable(self.steps())
@@ -61,7 +61,7 @@ class Rearranged:
     constants: Row
 
     @property
-    def held(self) -> Held | None:
+    def held(self) -> HeldInMemory | None:
         """Where an evaluator holds these rows in memory, if one does."""
         held = self.rows.held if isinstance(self.rows, LazyRows) else None
         return held and replace(held, places=self.places, constants=self.constants)
@@ -107,7 +107,7 @@ def mostly_unlike(rows: Iterable[Row], usual: Mapping[int, object]) -> Iterable[
     return rows
 
 
-def held_rows(rows: Iterable[Row]) -> Held | None:
+def held_rows(rows: Iterable[Row]) -> HeldInMemory | None:
     """Return where an evaluator holds these rows in memory, if one does."""
     return rows.held if isinstance(rows, (LazyRows, Rearranged)) else None
 
@@ -140,7 +140,7 @@ def from_memory(
 
 
 def _check_hand_over(
-    name: str, rows: Iterable[Row], held: Held, shapes: Mapping[str, ir.Collection]
+    name: str, rows: Iterable[Row], held: HeldInMemory, shapes: Mapping[str, ir.Collection]
 ) -> None:
     """Raise BrokenInvariant unless both the new engine and the store can get the rows of a table.
 

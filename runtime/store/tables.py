@@ -30,10 +30,10 @@ from bloomish.ir.sets import set_of
 from bloomish.lattices.composed_types import is_optional
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.evaluate.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.store.pages import PageReader
 
-ENGINE = engine_built()
+ENGINE = is_engine_built()
 """Whether the engine does the work for each row."""
 if ENGINE:
     from bloomish import _engine

@@ -10,7 +10,12 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from bloomish.runtime.evaluate.changes import Find, join_changes, referred_to, unpack_changes
+from bloomish.runtime.evaluate.changes import (
+    Find,
+    join_changes,
+    referenced_long_values,
+    unpack_changes,
+)
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.store.tables import DIGESTS, ENGINE, SqlRow, StoredTable
 
@@ -46,7 +51,7 @@ class Translator:
 
     def digests(self, commits: Sequence[Mapping[str, bytes]]) -> dict[str, int]:
         """Return, for each table, the amount that these commits add to its digest."""
-        long = referred_to(*commits)
+        long = referenced_long_values(*commits)
         joined = join_changes(*commits, known=long)
         found = self._engine and self._engine.translate(joined, long, False)
         changes = found or self.in_python(join_changes(*commits), None)

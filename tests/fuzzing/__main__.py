@@ -15,7 +15,7 @@ from pathlib import Path
 import atheris
 
 # Not the journal: atheris would learn its checksums from the comparison, and forge a commit.
-READING = ["readers", "runtime.input", "runtime.evaluate.reference.frames"]
+READING = ["readers", "runtime.input", "runtime.evaluate.reference.frame_codec"]
 READING += ["runtime.simulation.linearizability", "runtime.simulation.story"]
 
 with atheris.instrument_imports(include=[f"bloomish.{name}" for name in READING]):

@@ -27,7 +27,7 @@ from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.evaluate.machine_faults import NOTE_BYTES
-from bloomish.runtime.evaluate.plan.shared import SharedPlans
+from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
 from bloomish.runtime.network.framing import START_OF_DURABLE, rows_in_frame
 from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.node.replica import logs, membership
@@ -76,7 +76,7 @@ class Software:
         self.rules, self.suspended = added_rules.rules_of_node(self.program)
         (self.log,) = membership.log_prefixes(self.program)
         self.periodics = [one for one in self.program.collections if one.kind == "periodic"]
-        self._plans = SharedPlans(self._rosters)
+        self._plans = PlanCache(self._rosters)
         self._evaluators: dict[str, tuple[Any, object]] = {}
 
     def evaluator(self, node: str) -> Any:
@@ -288,7 +288,7 @@ class Machine:
         self._every(RESEND, self._repeat)
 
     def _compare(self) -> None:
-        """Do what `comparing.py` does."""
+        """Do what `replica/checksum_exchange.py` does."""
         world, mine = self.world, self.core.checksums
         if mine.look(world.now * PERIOD / COMPARE):
             self._wake()

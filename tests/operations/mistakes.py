@@ -20,8 +20,8 @@ from typing import Any
 
 from bloomish.programs.log.interface import GIVE_UP, REMOVE, REPAIR_FROM
 from bloomish.programs.log.witnesses import GRACE
+from bloomish.runtime.evaluate.call_timeouts import Interrupted
 from bloomish.runtime.evaluate.changes import pack_changes
-from bloomish.runtime.evaluate.stopwatch import Interrupted
 from tests.operations.machines import Machine
 from tests.operations.runs import LOOK, Run, software
 from tests.operations.workloads import WORKLOADS

@@ -14,7 +14,7 @@ import pytest
 from benchmarks.embedded import free_ports
 from bloomish import connect
 from bloomish.cli.main import run
-from bloomish.runtime.evaluate import garbage
+from bloomish.runtime.evaluate import garbage_collection
 from tests.operations import guests
 from tests.runtime.node.replicas import REPLICAS
 from tests.runtime.node.support import in_virtual_time
@@ -27,14 +27,14 @@ async def test_a_cycle_is_freed_although_nothing_else_is_made(monkeypatch):
     class Connection:
         pass
 
-    monkeypatch.setattr(garbage, "REST", 0)
-    garbage.collect_regularly()
+    monkeypatch.setattr(garbage_collection, "REST", 0)
+    garbage_collection.collect_regularly()
     for _ in range(2):
         connection = Connection()
         connection.itself = connection
         gc.collect()  # it is old now
         connection = weakref.ref(connection)
-        await sleep(garbage.PERIOD * 1.1)
+        await sleep(garbage_collection.PERIOD * 1.1)
         assert connection() is None
 
 

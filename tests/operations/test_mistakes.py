@@ -10,7 +10,7 @@ from dataclasses import replace
 import pytest
 
 from bloomish import ir
-from bloomish.runtime.evaluate.machine_faults import FunctionWatch
+from bloomish.runtime.evaluate.machine_faults import FunctionMonitor
 from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.node.replica.checksums import Checksums
 from bloomish.runtime.node.replica.stalls import Stalls
@@ -232,7 +232,7 @@ TAKEN_OUT = {
     "checksums": (Checksums, "compare", "coordinated", "report of the difference"),
     "stalls": (Stalls, "is_fault", "coordinated_with_function", f"{LOST}|other rows"),
     "the sync after a function": (
-        FunctionWatch,
+        FunctionMonitor,
         "has_called",
         "coordinated_with_function",
         "no acknowledged write",

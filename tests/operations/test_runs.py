@@ -9,7 +9,7 @@ import pytest
 
 from bloomish import ir
 from bloomish.programs.log.interface import ADD, REMOVE
-from bloomish.runtime.evaluate.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.node.replica import logs, sessions
 from bloomish.runtime.node.step import added_rules, core, durable_delivery, suspended
 from bloomish.runtime.node.step.rejected_rows import UnrecoverableTick
@@ -153,7 +153,7 @@ def unwitnessed_answers_before_the_sync(patch: pytest.MonkeyPatch) -> None:
 
 def messages_wait_for_who_has_left(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(durable_delivery.DurableDelivery, "drop", lambda self, nodes: None)
-    if engine_built():
+    if is_engine_built():
         patch.setattr(f"{core.__package__}.native_delivery.NativeDelivery.drop", lambda *_: None)
 
 

@@ -7,7 +7,7 @@ from collections import Counter
 import pytest
 
 from bloomish.ir.service import SERVING
-from bloomish.runtime.evaluate.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.node.replica.admission import NO_MEMORY, SHORTAGE
 from tests.operations import test_groups
 from tests.operations.machines import Machine, Software
@@ -41,7 +41,7 @@ class Cramped(Run):
         world.happened["counts" if counts else "has no effect"] += 1
 
 
-@pytest.mark.skipif(not engine_built(), reason="only the engine estimates what a call needs")
+@pytest.mark.skipif(not is_engine_built(), reason="only the engine estimates what a call needs")
 def test_a_call_that_some_replicas_lack_the_memory_for_counts_everywhere_or_nowhere() -> None:
     workload, happened = service_with_large_calls(), Counter[str]()
     installed = Software(workload.version)

@@ -11,7 +11,7 @@ from bloomish.checks.recoverable_tables import regained_tables
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluator import Tick
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.evaluate.plan.shared import SharedPlans
+from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
 from bloomish.runtime.network.framing import rows_in_frame
 
 Row = tuple[Any, ...]
@@ -22,8 +22,8 @@ RESTLESS = 1_000
 
 
 @cache
-def _plans(**rosters: tuple[str, ...]) -> SharedPlans:
-    return SharedPlans(rosters)
+def _plans(**rosters: tuple[str, ...]) -> PlanCache:
+    return PlanCache(rosters)
 
 
 class Scripted:

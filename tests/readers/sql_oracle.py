@@ -10,7 +10,7 @@ import duckdb
 
 from bloomish.readers.sql.builder import ROWID
 from bloomish.readers.sql.reader import read_sql
-from bloomish.runtime.evaluate.evaluators import Which, engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluators import Which, is_engine_built, make_evaluator
 
 Bag = Counter[tuple[Any, ...]]
 
@@ -35,7 +35,7 @@ def ours(script: str, views: Iterable[str]) -> dict[str, Bag]:
     """Return our rows. All available evaluators must agree on them."""
     views = list(views)
     found = evaluated(script, views, "reference")
-    if engine_built():
+    if is_engine_built():
         assert evaluated(script, views, "engine") == found, script
     return found
 

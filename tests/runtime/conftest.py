@@ -10,7 +10,7 @@ import pytest
 
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluator import Evaluator
-from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 
 Make = Callable[..., Evaluator]
 
@@ -21,7 +21,7 @@ Make = Callable[..., Evaluator]
         pytest.param(
             "engine",
             marks=pytest.mark.skipif(
-                not engine_built(), reason="the engine (bloomish._engine) was not built here"
+                not is_engine_built(), reason="the engine (bloomish._engine) was not built here"
             ),
         ),
     ]

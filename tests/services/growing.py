@@ -30,7 +30,7 @@ from bloomish.ir.limits import tick_limit
 from bloomish.ir.service import Written
 from bloomish.ir.walk import variables_of
 from bloomish.runtime.evaluate.evaluator import TickFailed
-from bloomish.runtime.evaluate.plan import data, joins, order, planner
+from bloomish.runtime.evaluate.plan import join_order, joins, plan_types, planner
 from tests.services.composed_rules import FIRST, TABLES, Case
 from tests.services.composed_services import generated
 from tests.services.lockstep import some_call
@@ -203,7 +203,7 @@ class Trial:
 def unnoted(seed, counts, shapes=12):
     """Yield what grows in the rules of a seed without a note."""
     case, chance = Case(seed), random.Random(seed)
-    with patch.object(data, "FEW", FEW), tick_limit(100_000 * len(case.names)):
+    with patch.object(plan_types, "FEW", FEW), tick_limit(100_000 * len(case.names)):
         trial = Trial(case)
         noted, grown = trial.noted(), set()
         parts = {*case.names, *"h" * (bool(case.helpers) and not case.has_event_helper)}
@@ -240,15 +240,21 @@ def _no(*_):
 
 SWITCHES = {
     "forks": [(joins, "BRANCHES", ())],
-    "kept state": [(data, "FEW", 2**60)],
+    "kept state": [(plan_types, "FEW", 2**60)],
     "narrowed invariants": [(magic_sets, "pushdown_conditions", lambda *_: [])],
     "totals": [(planner, "totals_rules", _none)],
-    "lookups by equations": [(joins, "sought", _none), (order, "sought", _none)],
-    "offsets": [(joins, "solved", _none), (order, "solved", _none)],
-    "ranges": [(joins, "ranges_of", lambda *_: []), (order, "ranges_of", lambda *_: [])],
+    "lookups by equations": [
+        (joins, "equated_expression", _none),
+        (join_order, "equated_expression", _none),
+    ],
+    "offsets": [(joins, "solve_for_variable", _none), (join_order, "solve_for_variable", _none)],
+    "ranges": [
+        (joins, "candidate_ranges", lambda *_: []),
+        (join_order, "candidate_ranges", lambda *_: []),
+    ],
     "twins": [(planner, "twin_plan", _none)],
     "split recursions": [(planner, "split_chain", lambda rule, *_: [rule])],
-    "first ranks": [(planner, "cuts_of", lambda *_: {})],
+    "first ranks": [(planner, "top_k_limits", lambda *_: {})],
     "changed matches": [
         (magic_sets.BodyRewriter, "_aggregate_matches_atom", _none),
         (magic_sets, "_is_existence_test", _no),
@@ -280,7 +286,7 @@ ALWAYS = [name for name, switches in SWITCHES.items() if not callable(switches[0
 def switched_off(name):
     """Take each shortcut as early as possible, except for the one with this name."""
     with ExitStack() as stack:
-        for module, attribute, value in ((data, "FEW", 0), *SWITCHES.get(name, ())):
+        for module, attribute, value in ((plan_types, "FEW", 0), *SWITCHES.get(name, ())):
             stack.enter_context(patch.object(module, attribute, value))
         yield
 
@@ -436,7 +442,7 @@ def unnoted_calls(seed, counts):
             rows[table] = [*{row[:size]: row for row in (*added, *rows[table])}.values()]
         return rows
 
-    with patch.object(data, "FEW", FEW), tick_limit(100_000):
+    with patch.object(plan_types, "FEW", FEW), tick_limit(100_000):
         visits = Visits(cls)
         for name in service.operations:
             grown = []

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from bloomish.runtime.client.service.call_encoding import CallAttempts
-from bloomish.runtime.evaluate.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.network.framing import Kind, pack, unpack
 
 
@@ -51,6 +51,6 @@ def plain_twin(monkeypatch):
         return found
 
     with closing(asyncio.new_event_loop()) as loop:
-        if engine_built():
+        if is_engine_built():
             monkeypatch.setattr(CallAttempts, "answer", compare)
         yield

@@ -7,7 +7,7 @@ import pytest
 from bloomish import Key, Service, _, compile, each, function, operation, sum_, table, variables
 from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.ir import limits
-from bloomish.runtime.evaluate.plan import data, joins, order
+from bloomish.runtime.evaluate.plan import join_order, joins, plan_types
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.services.test_budget import Alone
 
@@ -73,21 +73,21 @@ CALLS = {
 
 
 def without_shortcuts(patch):
-    patch.setattr(data, "FEW", 2**60)
+    patch.setattr(plan_types, "FEW", 2**60)
     patch.setattr(joins, "BRANCHES", ())
 
 
 def in_the_order_of_the_text(patch, sign=1):
     def worth(planned, place, atom, bound):
-        return 2 * bool(order._known_columns(planned, place, atom, bound)), -sign * place
+        return 2 * bool(join_order._known_columns(planned, place, atom, bound)), -sign * place
 
     without_shortcuts(patch)
-    patch.setattr(order, "_worth", worth)
+    patch.setattr(join_order, "_rank_atom", worth)
 
 
 PLANS = (
     lambda patch: None,
-    lambda patch: patch.setattr(data, "FEW", 0),
+    lambda patch: patch.setattr(plan_types, "FEW", 0),
     in_the_order_of_the_text,
     lambda patch: in_the_order_of_the_text(patch, -1),
 )

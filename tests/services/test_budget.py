@@ -23,7 +23,7 @@ from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.ir import limits
 from bloomish.ir.service import FIRST_RANKS
 from bloomish.programs.log.interface import OFFERS, RUNS
-from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 from bloomish.runtime.node.replica.membership import membership_inputs
 from bloomish.runtime.node.step.core import Core
 
@@ -114,7 +114,7 @@ class Alone:
     ("which", "limit"), [("engine", 9_000), ("engine", 10**6), ("reference", 10**6)]
 )
 def test_a_call_beyond_the_budget_fails_and_the_replica_goes_on(squares, which, limit, monkeypatch):
-    if which == "engine" and not engine_built():
+    if which == "engine" and not is_engine_built():
         pytest.skip("the engine was not built here")
     monkeypatch.setenv(limits.TICK_VARIABLE, str(limit))
     replica = Alone(squares, which)
@@ -131,7 +131,7 @@ def test_a_call_beyond_the_budget_fails_and_the_replica_goes_on(squares, which, 
 @pytest.mark.slow
 @pytest.mark.parametrize("which", ["engine", "reference"])
 def test_matches_count_towards_the_budget_even_if_the_engine_keeps_their_total(squares, which):
-    if which == "engine" and not engine_built():
+    if which == "engine" and not is_engine_built():
         pytest.skip("the engine was not built here")
     replica = Alone(squares, which)
     assert replica.call("fill", 1, 500) == "ok"
@@ -142,7 +142,7 @@ def test_matches_count_towards_the_budget_even_if_the_engine_keeps_their_total(s
 @pytest.mark.slow
 @pytest.mark.parametrize("which", ["engine", "reference"])
 def test_of_a_ranking_the_matches_and_the_first_ranks_count(which):
-    if which == "engine" and not engine_built():
+    if which == "engine" and not is_engine_built():
         pytest.skip("the engine was not built here")
     made = with_small_budget(Columns)
     # The rules of an earlier release have no such facts, and there all ranks count.
@@ -158,7 +158,7 @@ def test_of_a_ranking_the_matches_and_the_first_ranks_count(which):
 @pytest.mark.slow
 @pytest.mark.parametrize("which", ["engine", "reference"])
 def test_the_matches_of_an_invariant_count_whether_they_are_read_or_not(which):
-    if which == "engine" and not engine_built():
+    if which == "engine" and not is_engine_built():
         pytest.skip("the engine was not built here")
     replica = Alone(with_small_budget(Columns), which)
     assert replica.call("fill", 1, 500) == "ok"

@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from bloomish.runtime.evaluate.cost import notes
+from bloomish.runtime.evaluate.cost import cost_warnings
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.services import growing
 
@@ -34,7 +34,7 @@ def test_each_call_of_a_composed_service_whose_cost_grows_has_a_note():
 @pytest.mark.slow
 @pytest.mark.parametrize("test", [growing.unnoted, growing.unnoted_calls])
 def test_growth_is_found_if_check_has_no_notes(test, monkeypatch):
-    monkeypatch.setattr(notes, "wastes", lambda *_: ())
+    monkeypatch.setattr(cost_warnings, "find_wasted_reads", lambda *_: ())
     assert any(what for seed in range(8) for what in test(seed, Counter()))
 
 

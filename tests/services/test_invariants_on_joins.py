@@ -8,7 +8,7 @@ import pytest
 
 from bloomish.analysis.services.compiler import magic_sets
 from bloomish.runtime.evaluate.evaluator import TickFailed
-from bloomish.runtime.evaluate.plan import data
+from bloomish.runtime.evaluate.plan import plan_types
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.services.random_services import loaded
 from tests.services.visits import Visits, notes_of
@@ -104,7 +104,7 @@ def test_a_call_is_refused_if_it_adds_a_violation(name):
     def some_row(id_):
         return id_, chance.randrange(3), chance.choice("aAbBcde"), chance.randrange(6)
 
-    with patch.object(data, "FEW", 0):
+    with patch.object(plan_types, "FEW", 0):
         visits = Visits(staff(RULES[name][0]))
         for _ in range(60):
             rows, id_ = [*map(some_row, range(7))], chance.randrange(9)

@@ -8,7 +8,7 @@ from unittest.mock import patch
 import pytest
 
 from bloomish.runtime.evaluate.evaluator import TickFailed
-from bloomish.runtime.evaluate.plan import data
+from bloomish.runtime.evaluate.plan import plan_types
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.services.growing import OF_THE_COMPILER, switched_off
 from tests.services.random_services import loaded
@@ -164,7 +164,7 @@ def test_a_call_reads_as_few_rows_in_a_large_group_as_in_a_small_one(type_, aggr
     one, values = make(-1), [*map(make, range(6, 600))]
     calls = [("post", (-1, 0, one)), ("amend", (2, 1, one)), ("move", (-3, 0, 1, one))]
     calls += [("remove", ((0, 2, 3),)), ("void", (4,)), ("restore", (1,)), ("open", (6, 0, one))]
-    with patch.object(data, "FEW", 2):
+    with patch.object(plan_types, "FEW", 2):
         visits, costs = Visits(cls), []
         for size in (56, 560):
             node = visits.start(rows_of(values, size))

@@ -10,7 +10,7 @@ import pytest
 
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.runtime.evaluate.evaluator import TickFailed
-from bloomish.runtime.evaluate.plan import data
+from bloomish.runtime.evaluate.plan import plan_types
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.services import lockstep
 from tests.services.random_services import loaded
@@ -94,7 +94,7 @@ def test_answers_and_failures_are_those_of_sums_that_each_call_computes(type_, a
     histories = []
     for keeps, which in ((True, "engine"), (True, "reference"), (False, "reference")):
         plain = patch.object(ViewProperties, "can_be_ranked", lambda *_: False)
-        with nullcontext() if keeps else plain, patch.object(data, "FEW", 2):
+        with nullcontext() if keeps else plain, patch.object(plan_types, "FEW", 2):
             visits, chance = (
                 Visits(shop(type_, aggregate, " & (item >= 0)")),
                 random.Random(aggregate),

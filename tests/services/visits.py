@@ -12,9 +12,9 @@ from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.ir.service import BUDGET, FIRST_RANKS
 from bloomish.ir.walk import atoms_of
 from bloomish.programs.serving.records import EDIT
-from bloomish.runtime.evaluate.cost.notes import notes_on
+from bloomish.runtime.evaluate.cost.cost_warnings import notes_on_program
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.evaluate.plan.shared import SharedPlans
+from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
 
 SUCCESS = "serving.logged.success"
 OF_CALLS = tuple(
@@ -26,7 +26,7 @@ OF_CALLS = tuple(
 def notes_of(cls):
     """Return the notes of `check` on the cost of a program or a service."""
     made = compile(cls)
-    return notes_on(made.program, made.externals)
+    return notes_on_program(made.program, made.externals)
 
 
 def calls_alone(program):
@@ -85,7 +85,7 @@ class Visits:
         self.externals = made.externals
         self.names = {one.name for one in self.program.collections}
         self.rules = {rule.name: rule for rule in self.program.rules}
-        self._plans = SharedPlans({})
+        self._plans = PlanCache({})
 
     def plan_anew(self):
         """Let further nodes have plans of their own."""

@@ -9,7 +9,8 @@ call.  If the call inserts `rows`, the matches of that sum are:
 
 The first rule has the stored matches whose keys the call leaves alone.  It begins with the negated
 atoms that say so.  Each other rule begins at a written key, and no two rules share a match.  So the
-engine can adjust a total that it keeps, and need not read the group: see `plan/overlays.py`.
+engine can adjust a total that it keeps, and need not read the group: see
+`plan/aggregate_inlining.py`.
 """
 
 from __future__ import annotations

@@ -270,7 +270,7 @@ def add_facts(
 def add_row_limit(out: ProgramBuilder) -> None:
     """Add the limit on the rows of an ordered call.  `out` must have the rules of all calls."""
     # A call gets a third of a tick's limit.  The rest is for the copies of its writes: see
-    # `runtime/evaluate/budget.py`.
+    # `runtime/evaluate/call_budget.py`.
     out.declare(ir.Collection(BUDGET, "const", (ir.Column("values", INT),)))
     out.facts.append(ir.Facts(BUDGET, ((max(limits.TICK_VALUES, limits.tick_values()) // 3,),)))
     rankings = [

@@ -41,7 +41,7 @@ from bloomish.cli.demo.results import CartsDemoResult
 from bloomish.cli.options import EVALUATOR, FORMAT, IntegerType
 from bloomish.cli.terminal_escaping import unfiltered_stream
 from bloomish.cli.web_options import CONSOLE, web_server
-from bloomish.runtime.evaluate.evaluators import chosen
+from bloomish.runtime.evaluate.evaluators import choose_evaluator
 from bloomish.runtime.simulation.explain.targets import parts_of
 from bloomish.runtime.simulation.explore.space import ExplorationLimits
 from bloomish.runtime.simulation.explore.witness import Witness, find_witness
@@ -136,7 +136,7 @@ def _run_shop_demo(evaluator: str, form: str, web: str | None) -> int:
 
 def _run_carts_demo(actions: int | None, evaluator: str, form: str) -> int:
     progress = Console(file=unfiltered_stream(sys.stderr))
-    name = chosen(evaluator)
+    name = choose_evaluator(evaluator)
     if name == "reference":
         actions = actions or ACTIONS_OF_REFERENCE
     terminal = Console(

@@ -23,11 +23,11 @@ from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown
 from bloomish.runtime.client.service.answers import BadCall, Failed, Ok, Page, Refused, SessionLost
 from bloomish.runtime.client.service.page_cursors import PageCursors, PageStart
 from bloomish.runtime.client.service.tokens import NEW, Token
-from bloomish.runtime.evaluate.evaluators import engine_built
-from bloomish.runtime.evaluate.plan.types import type_data
+from bloomish.runtime.evaluate.evaluators import is_engine_built
+from bloomish.runtime.evaluate.plan.type_encoding import type_data
 from bloomish.runtime.network.framing import pack
 
-if _ENGINE := engine_built():
+if _ENGINE := is_engine_built():
     from bloomish import _engine
 
 DECIDE = f"{SERVING}.decide"

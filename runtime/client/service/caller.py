@@ -26,7 +26,7 @@ from bloomish.runtime.client.service.call_encoding import (
 )
 from bloomish.runtime.client.service.tokens import NEW, Token
 from bloomish.runtime.client.session import Dial, Session
-from bloomish.runtime.evaluate.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluators import is_engine_built
 
 if TYPE_CHECKING:
     from bloomish.runtime.client.service.group_sessions import GroupSessions
@@ -116,7 +116,7 @@ class ServiceCaller:
         """Let the engine make the next plain calls of an operation."""
         session = self._session
         session.announce_timeout(USUAL)
-        if session.takes_batches and engine_built():
+        if session.takes_batches and is_engine_built():
             from bloomish.runtime.client.service.fast_path_calls import (
                 FastPathCalls,  # it needs the engine
             )

@@ -16,7 +16,7 @@ from bloomish import ir
 from bloomish.ir.service import ANSWER, REFUSE, Written, part_name
 from bloomish.lattices.composed_types import is_optional
 from bloomish.runtime.client.service.call_encoding import cursor_option
-from bloomish.runtime.evaluate.reference.calls import REPEATED
+from bloomish.runtime.evaluate.reference.call_effects import REPEATED
 from bloomish.runtime.input.json_values import shape
 
 _PLAIN = {

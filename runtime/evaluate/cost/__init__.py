@@ -2,10 +2,10 @@
 
 | file | what it answers |
 |---|---|
-| `sizes.py` | which lookups find few rows, however large the tables are? |
-| `waste.py` | which steps of the join plans read many rows that do not reach the result? |
-| `notes.py` | what does `check` say about them, for a program and for a service? |
-| `sources.py` | which line of the source does a rule of a plan come from? |
+| `cardinality.py` | which lookups find few rows, however large the tables are? |
+| `wasted_reads.py` | which steps of the join plans read many rows that do not reach the result? |
+| `cost_warnings.py` | what does `check` say about them, for a program and for a service? |
+| `rule_locations.py` | which line of the source does a rule of a plan come from? |
 
 `tests/services/growing.py` compares these notes with the rows that the engine really reads.
 """

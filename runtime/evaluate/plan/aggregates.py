@@ -7,16 +7,16 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.ir.service import SUMS
 from bloomish.ir.walk import group_by_columns
-from bloomish.runtime.evaluate.plan.cuts import per_of, rank_column
-from bloomish.runtime.evaluate.plan.data import (
+from bloomish.runtime.evaluate.plan.plan_types import (
     AggregateColumn,
     AggregatePlan,
     Grouping,
     RelationRule,
 )
+from bloomish.runtime.evaluate.plan.top_k import group_values, rank_column
 
 
-def with_whole_group(rule: RelationRule) -> RelationRule:
+def add_missing_group_columns(rule: RelationRule) -> RelationRule:
     """Add the values of `per` that the head of a maintained ranking lacks, as further columns.
 
     Without them, all rows would be one group, and each change would rank all of them anew.
@@ -26,7 +26,10 @@ def with_whole_group(rule: RelationRule) -> RelationRule:
         return rule
     index = rule.args[place]
     assert isinstance(index, ir.Aggregate)
-    args = (*rule.args, *(expr for expr in dict.fromkeys(per_of(index)) if expr not in rule.args))
+    args = (
+        *rule.args,
+        *(expr for expr in dict.fromkeys(group_values(index)) if expr not in rule.args),
+    )
     return replace(rule, args=args, source=replace(rule.source, args=args))
 
 
@@ -36,7 +39,7 @@ def grouping_of(rule: RelationRule) -> Grouping:
     results = [place for place, arg in enumerate(rule.args) if isinstance(arg, ir.Aggregate)]
     others = [place for place in range(len(rule.args)) if place not in (*group, *results)]
     ranks = any(isinstance(arg, ir.Aggregate) and arg.name == "index" for arg in rule.args)
-    return Grouping((*group, *others, *results), len(group), ranks, _is_running(rule))
+    return Grouping((*group, *others, *results), len(group), ranks, _is_incremental(rule))
 
 
 def aggregate_plan(rule: RelationRule, grouping: Grouping, number: int) -> AggregatePlan:
@@ -70,7 +73,7 @@ def aggregate_plan(rule: RelationRule, grouping: Grouping, number: int) -> Aggre
     )
 
 
-def _is_running(rule: RelationRule) -> bool:
+def _is_incremental(rule: RelationRule) -> bool:
     """Return whether the results can be updated from changes alone.
 
     That holds for `sum` and `count()`.  It holds for `min` and `max` until the extreme value is

@@ -16,18 +16,22 @@ from bloomish import ir
 from bloomish.ir.externals import Externals
 from bloomish.ir.service import TIMED
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluate.reference.expressions import Expressions, Failure, Moment
+from bloomish.runtime.evaluate.reference.expressions import (
+    EvaluationFailure,
+    ExpressionCompiler,
+    TickEnvironment,
+)
 
 Function = Callable[..., Any]
 
 
 @dataclass
-class Recipes:
+class CallbackRecipes:
     """How to make each function, and how to word the error for each value that does not fit."""
 
     names: list[str] = field(default_factory=list)
-    functions: list[Callable[[Expressions], Function]] = field(default_factory=list)
-    misfits: list[Callable[[Expressions, object], str]] = field(default_factory=list)
+    functions: list[Callable[[ExpressionCompiler], Function]] = field(default_factory=list)
+    misfits: list[Callable[[ExpressionCompiler, object], str]] = field(default_factory=list)
     timed: set[int] = field(default_factory=set)
     """The numbers of the functions that run under the time limit of a call."""
 
@@ -50,8 +54,10 @@ class CallbackTable:
             if collection.kind == "roster"
         }
         sizes = {name: len(set(rosters.get(role, ()))) for name, role in roles.items()}
-        self.expressions = Expressions(program, externals, values, Moment(node, seed, sizes))
-        self.recipes = Recipes()
+        self.expressions = ExpressionCompiler(
+            program, externals, values, TickEnvironment(node, seed, sizes)
+        )
+        self.recipes = CallbackRecipes()
         self.columns = {
             collection.name: tuple(column.type for column in collection.columns)
             for collection in program.collections
@@ -61,65 +67,72 @@ class CallbackTable:
             values.operations(ir.Lattice(lattice.name)).merge for lattice in program.lattices
         ]
 
-    def functions(self) -> list[Function]:
+    def make_functions(self) -> list[Function]:
         """Make the functions of the recipes."""
         return [make(self.expressions) for make in self.recipes.functions]
 
-    def misfit_text(self, number: int, value: object) -> str:
+    def type_error_text(self, number: int, value: object) -> str:
         """Return the error message for a value that does not have the needed form."""
         return self.recipes.misfits[number](self.expressions, value)
 
     def expression(self, name: str, expr: ir.Expr, types: Mapping[str, ir.Type], rule: str) -> int:
         """Register an expression whose variables are its parameters; return its number."""
-        number = self._function(name, partial(_expression, expr, types, rule))
+        number = self._add_function(name, partial(_make_expression_callback, expr, types, rule))
         if rule.startswith(TIMED):
             self.recipes.timed.add(number)
         return number
 
-    def method(self, method: ir.Method, types: Mapping[str, ir.Type], is_normal: bool) -> int:
+    def register_method(
+        self, method: ir.Method, types: Mapping[str, ir.Type], is_normal: bool
+    ) -> int:
         """Register a method; return its number."""
-        return self._function(method.name, partial(_method, method, dict(types), is_normal))
+        return self._add_function(
+            method.name, partial(_make_method_callback, method, dict(types), is_normal)
+        )
 
-    def random(self, rule: str, values: int) -> int:
+    def register_random(self, rule: str, values: int) -> int:
         """Register a `random()`, and return its number.
 
         The function takes the tick number, and then `values` values of the body's rows.
         """
-        return self._function("random", partial(_random, rule, values))
+        return self._add_function("random", partial(_make_random_callback, rule, values))
 
     def field(self, place: int, type_: ir.Type, lattice: bool) -> int:
         """Register the error text for a value that lacks this item; return its number."""
-        return self._misfit(partial(_field_text, place, type_, lattice))
+        return self._add_error_text(partial(_field_error_text, place, type_, lattice))
 
-    def misfit(self, collection: str, column: str, type_: ir.Type) -> int:
+    def register_type_error(self, collection: str, column: str, type_: ir.Type) -> int:
         """Register the error text for a value that does not fit a column; return its number."""
-        return self._misfit(partial(_column_text, f"{collection}.{column}", type_))
+        return self._add_error_text(partial(_column_error_text, f"{collection}.{column}", type_))
 
-    def _function(self, name: str, make: Callable[[Expressions], Function]) -> int:
+    def _add_function(self, name: str, make: Callable[[ExpressionCompiler], Function]) -> int:
         self.recipes.names.append(name)
         self.recipes.functions.append(make)
         return len(self.recipes.functions) - 1
 
-    def _misfit(self, text: Callable[[Expressions, object], str]) -> int:
+    def _add_error_text(self, text: Callable[[ExpressionCompiler, object], str]) -> int:
         self.recipes.misfits.append(text)
         return len(self.recipes.misfits) - 1
 
 
-def _expression(
-    expr: ir.Expr, types: Mapping[str, ir.Type], rule: str, expressions: Expressions
+def _make_expression_callback(
+    expr: ir.Expr, types: Mapping[str, ir.Type], rule: str, expressions: ExpressionCompiler
 ) -> Function:
     slots = {name: place for place, name in enumerate(types)}
     compiled = expressions.compile(expr, slots, types, rule)
     return lambda *values: compiled(values)
 
 
-def _method(
-    method: ir.Method, types: Mapping[str, ir.Type], is_normal: bool, expressions: Expressions
+def _make_method_callback(
+    method: ir.Method,
+    types: Mapping[str, ir.Type],
+    is_normal: bool,
+    expressions: ExpressionCompiler,
 ) -> Function:
-    return expressions.method(method, types, is_normal=is_normal)
+    return expressions.compile_method(method, types, is_normal=is_normal)
 
 
-def _random(rule: str, values: int, expressions: Expressions) -> Function:
+def _make_random_callback(rule: str, values: int, expressions: ExpressionCompiler) -> Function:
     compiled = expressions.compile(ir.Random(), {}, {}, rule, list(range(values)))
 
     def random(tick: int, *body: object) -> Any:
@@ -129,17 +142,19 @@ def _random(rule: str, values: int, expressions: Expressions) -> Function:
     return random
 
 
-def _field_text(
-    place: int, type_: ir.Type, lattice: bool, expressions: Expressions, value: object
+def _field_error_text(
+    place: int, type_: ir.Type, lattice: bool, expressions: ExpressionCompiler, value: object
 ) -> str:
     try:
         expressions.field(place, type_, lattice)(value)
-    except Failure as failure:
+    except EvaluationFailure as failure:
         return str(failure)
     return f"field({value!r}, {place}, ...): it does not fit"
 
 
-def _column_text(column: str, type_: ir.Type, expressions: Expressions, value: object) -> str:
+def _column_error_text(
+    column: str, type_: ir.Type, expressions: ExpressionCompiler, value: object
+) -> str:
     try:
         expressions.values.conform(type_)(value)
     except ValueError as misfit:

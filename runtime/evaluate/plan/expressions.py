@@ -14,8 +14,8 @@ from bloomish.ir.variable_binding import Names
 from bloomish.ir.walk import mentions, variables_of
 from bloomish.lattices.composed_types import expand_fully
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable, Function
-from bloomish.runtime.evaluate.plan.data import Data
-from bloomish.runtime.evaluate.plan.types import type_data
+from bloomish.runtime.evaluate.plan.plan_types import Data
+from bloomish.runtime.evaluate.plan.type_encoding import type_data
 
 ANY = ir.Plain("Any")
 MOMENTARY = (ir.Now, ir.TickNumber, ir.Random)
@@ -35,24 +35,24 @@ UNPACKING = "bloomish.programs.serving.functions.edited_rows"
 """The engine implements this function too, but calls Python for bytes that it cannot decode."""
 
 
-def equals_exactly(type_: ir.Type) -> bool:
+def has_exact_equality(type_: ir.Type) -> bool:
     """Return whether `==` on values of this type means that they are the same value."""
     return isinstance(type_, ir.Plain) and type_.name not in ("Any", "float") and not type_.of
 
 
-def usable(arg: ir.Expr, bound: Names) -> bool:
+def is_lookup_argument(arg: ir.Expr, bound: Names) -> bool:
     """Return whether rows can be looked up by an argument."""
     if isinstance(arg, ir.Var):
         return arg.name in bound
     return variables_of(arg) <= bound and not mentions(arg, ir.Wild, ir.Random)
 
 
-def whole_name(function: Function) -> str:
+def qualified_name(function: Function) -> str:
     """Return the name by which the engine may know a function, and compute it without Python."""
     return f"{function.__module__}.{function.__qualname__}"
 
 
-class Compiler:
+class EngineExpressionCompiler:
     """Compiles the expressions of one rule.
 
     `register` returns the register of a variable.  `trail` returns the registers of all values of
@@ -86,11 +86,11 @@ class Compiler:
             case ir.Unary(_, operand):
                 return ("not", self(operand))
             case ir.Binary("|", left, right):
-                return self._merge(expr, left, right)
+                return self._compile_merge(expr, left, right)
             case ir.Binary(op, left, right):
                 return ("binary", op, self(left), self(right))
             case ir.When():
-                return self._when(expr)
+                return self._compile_when(expr)
             case ir.Here():
                 return ("here",)
             case ir.Now():
@@ -106,57 +106,61 @@ class Compiler:
             case ir.Field(of, place, type_):
                 known = self._callbacks.expressions.may_be_none(of, self._types)
                 misfit = self._callbacks.field(place, type_, known)
-                whole = None if known else self._form(of)
+                whole = None if known else self._certain_type(of)
                 fits = isinstance(whole, ir.TupleOf) and whole.items[place:][:1] == (type_,)
                 data = type_data(self._callbacks.values, ANY if fits else type_)
                 return ("field", place, data, misfit, known, self(of))
             case ir.Random():
-                return self._random()
+                return self._compile_random()
             case ir.Size(of):
                 if isinstance(of, str):
                     return ("const", self._callbacks.expressions.moment.rosters[of])
-                return self._size(of)
+                return self._compile_size(of)
             case ir.Call(name, args):
-                return self._call(name, args)
-            case ir.Method(name, receiver, ()) if (part := self._part(name, receiver)) is not None:
+                return self._compile_call(name, args)
+            case ir.Method(name, receiver, ()) if (
+                part := self._compile_lex_part(name, receiver)
+            ) is not None:
                 return part
-            case ir.Method() if (lookup := self._lookup(expr)) is not None:
+            case ir.Method() if (lookup := self._compile_lookup(expr)) is not None:
                 return lookup
             case ir.Method(name, receiver, args):
-                if spelled := self._callbacks.expressions.spelled_out(expr, self._types):
+                if spelled := self._callbacks.expressions.expand_to_datetime(expr, self._types):
                     return self(spelled)
-                number = self._callbacks.method(expr, self._types, receiver in self._stored)
+                number = self._callbacks.register_method(
+                    expr, self._types, receiver in self._stored
+                )
                 return ("call", number, [self(arg) for arg in (receiver, *args)])
             case ir.Wild():
                 raise TypeError("`_` has no value")
             case _:
                 assert_never(expr)
 
-    def _form(self, expr: ir.Expr) -> ir.Type | None:
+    def _certain_type(self, expr: ir.Expr) -> ir.Type | None:
         """Return the type that the value certainly has, or None.  Its items then need no check."""
         if isinstance(expr, ir.Var) and expr in self._stored:
             return self._types[expr.name]
         return expr.type if isinstance(expr, ir.Field) else None
 
-    def _when(self, expr: ir.When) -> Data:
+    def _compile_when(self, expr: ir.When) -> Data:
         chosen: Data = ("when", self(expr.test), self(expr.then), self(expr.otherwise))
-        common = self._callbacks.expressions.widened(expr, self._types)
+        common = self._callbacks.expressions.widened_type(expr, self._types)
         if common is None:
             return chosen
-        misfit = self._callbacks.misfit(self._rule, "when", common)
+        misfit = self._callbacks.register_type_error(self._rule, "when", common)
         return ("conform", type_data(self._callbacks.values, common), misfit, chosen)
 
-    def _call(self, name: str, args: tuple[ir.Expr, ...]) -> Data:
-        function = whole_name(self._callbacks.expressions.externals.functions[name])
+    def _compile_call(self, name: str, args: tuple[ir.Expr, ...]) -> Data:
+        function = qualified_name(self._callbacks.expressions.externals.functions[name])
         if function in FAST:
             return (FAST[function], *map(self, args))
-        call = self._python(name, ir.Call(name, self._names(len(args))), args)
+        call = self._python_call(name, ir.Call(name, self._parameter_variables(len(args))), args)
         return ("unpacked", call[1], *call[2]) if function == UNPACKING else call
 
-    def _names(self, count: int) -> tuple[ir.Var, ...]:
+    def _parameter_variables(self, count: int) -> tuple[ir.Var, ...]:
         return tuple(ir.Var(f"_{place}") for place in range(count))
 
-    def _python(self, name: str, expr: ir.Expr, args: tuple[ir.Expr, ...]) -> Data:
+    def _python_call(self, name: str, expr: ir.Expr, args: tuple[ir.Expr, ...]) -> Data:
         """Return the call of a Python function on values that the engine computes."""
         expressions = self._callbacks.expressions
         types = {
@@ -165,29 +169,29 @@ class Compiler:
         number = self._callbacks.expression(name, expr, types, self._rule)
         return ("call", number, [self(arg) for arg in args])
 
-    def _part(self, name: str, receiver: ir.Expr) -> Data | None:
+    def _compile_lex_part(self, name: str, receiver: ir.Expr) -> Data | None:
         """Compile `version()` or `value()` of a Lex to a field access; return None for others.
 
         A call into Python would copy the Lex's pair, which is often large.
         """
-        lattice = self._callbacks.expressions.lattice(receiver, self._types)
+        lattice = self._callbacks.expressions.lattice_of(receiver, self._types)
         if lattice is None or lattice.name != "Lex" or name not in ("version", "value"):
             return None
         place = ("version", "value").index(name)
         part = lattice.args[place]
         if not isinstance(part, ir.Lattice) or expand_fully(part).name not in ("Max", "Min"):
             return None  # the bottom of this part is not None, unlike the bottom of the Lex
-        number = self._callbacks.misfit(self._rule, name, part)
+        number = self._callbacks.register_type_error(self._rule, name, part)
         data = type_data(self._callbacks.values, part)
         return ("field", place, data, number, True, self(receiver))
 
-    def _lookup(self, method: ir.Method) -> Data | None:
+    def _compile_lookup(self, method: ir.Method) -> Data | None:
         """Compile a lookup in a stored set or map; return None if the method is something else.
 
         A call into Python would copy the whole set or map.
         """
         expressions = self._callbacks.expressions
-        lattice = expressions.lattice(method.receiver, self._types)
+        lattice = expressions.lattice_of(method.receiver, self._types)
         is_normal = method.receiver in self._stored or (
             isinstance(method.receiver, ir.Method) and method.receiver.name == "at"
         )
@@ -201,17 +205,17 @@ class Compiler:
                 return ("at", *parts, ("const", self._callbacks.values.operations(inner).bottom))
             case ir.Lattice("MapUnion"), "contains_key":
                 return ("contains", *parts)
-            case ir.Lattice("SetUnion", (element,)), "contains" if equals_exactly(element):
+            case ir.Lattice("SetUnion", (element,)), "contains" if has_exact_equality(element):
                 if expressions.type(method.args[0], self._types) == element:
                     return ("contains", *parts)
         return None
 
-    def _merge(self, expr: ir.Binary, left: ir.Expr, right: ir.Expr) -> Data:
-        lattice = self._callbacks.expressions.lattice(expr, self._types)
+    def _compile_merge(self, expr: ir.Binary, left: ir.Expr, right: ir.Expr) -> Data:
+        lattice = self._callbacks.expressions.lattice_of(expr, self._types)
         if lattice is None:
             return ("merge", None, self(left), self(right))
         data = type_data(self._callbacks.values, lattice)
-        misfit = self._callbacks.misfit(self._rule, "|", lattice)
+        misfit = self._callbacks.register_type_error(self._rule, "|", lattice)
         return (
             "merge",
             data,
@@ -219,16 +223,16 @@ class Compiler:
             ("conform", data, misfit, self(right)),
         )
 
-    def _size(self, of: ir.Expr) -> Data:
-        lattice = self._callbacks.expressions.lattice(of, self._types)
+    def _compile_size(self, of: ir.Expr) -> Data:
+        lattice = self._callbacks.expressions.lattice_of(of, self._types)
         if self._callbacks.expressions.is_optional(of, self._types):
             is_none = ("binary", "==", self(of), ("const", None))
             return ("when", is_none, ("const", None), ("size", self(of)))
         if lattice is None or expand_fully(lattice).name in MEASURED:
             return ("size", self(of))
-        return self._python("size", ir.Size(ir.Var("_0")), (of,))
+        return self._python_call("size", ir.Size(ir.Var("_0")), (of,))
 
-    def _random(self) -> Data:
+    def _compile_random(self) -> Data:
         trail = self._trail()
         args = [("tick",), *(("reg", register) for register in trail)]
-        return ("call", self._callbacks.random(self._rule, len(trail)), args)
+        return ("call", self._callbacks.register_random(self._rule, len(trail)), args)

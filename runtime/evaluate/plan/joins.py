@@ -16,7 +16,21 @@ from bloomish import ir
 from bloomish.ir.type_compatibility import without_none
 from bloomish.ir.variable_binding import as_assignment, evaluation_order, is_positive
 from bloomish.ir.walk import LEAVES, mentions, variables_of
-from bloomish.runtime.evaluate.plan.data import (
+from bloomish.runtime.evaluate.plan.expressions import (
+    ANY,
+    MOMENTARY,
+    has_exact_equality,
+    is_lookup_argument,
+)
+from bloomish.runtime.evaluate.plan.head_values import columns_without_conversion, never_converts
+from bloomish.runtime.evaluate.plan.join_order import (
+    alternative_atoms,
+    equated_expression,
+    known_bounds,
+    rank_literal,
+)
+from bloomish.runtime.evaluate.plan.linear_comparisons import EXACT, ShiftedComparison, safe_range
+from bloomish.runtime.evaluate.plan.plan_types import (
     DELTA,
     PRIMARY,
     SCAN,
@@ -34,13 +48,13 @@ from bloomish.runtime.evaluate.plan.data import (
     TwinPlan,
     ValueStep,
 )
-from bloomish.runtime.evaluate.plan.expressions import ANY, MOMENTARY, equals_exactly, usable
-from bloomish.runtime.evaluate.plan.heads import columns_in_form, never_converts
-from bloomish.runtime.evaluate.plan.limits import column_name, head_name
-from bloomish.runtime.evaluate.plan.offsets import EXACT, Comparison, safe_range
-from bloomish.runtime.evaluate.plan.order import bounds, prefer, rivals, sought
-from bloomish.runtime.evaluate.plan.ranges import column_of, ranges_of, solved
-from bloomish.runtime.evaluate.plan.rule import PlannedRule
+from bloomish.runtime.evaluate.plan.planned_rule import PlannedRule
+from bloomish.runtime.evaluate.plan.range_predicates import column_variable, head_variable
+from bloomish.runtime.evaluate.plan.range_scans import (
+    candidate_ranges,
+    range_column,
+    solve_for_variable,
+)
 
 WIDEST = 16
 """The most columns that an index may have."""
@@ -50,12 +64,12 @@ BRANCHES = (3, 1)
 
 def full_steps(planned: PlannedRule) -> list[Step]:
     """Return the steps that find all matches of the body."""
-    return _Steps(planned).full()
+    return _JoinPlanBuilder(planned).full()
 
 
 def delta_steps(planned: PlannedRule, driver: int) -> list[Step]:
     """Return the steps that find the matches with a changed row of one literal."""
-    return _Steps(planned).run(driver)
+    return _JoinPlanBuilder(planned).run(driver)
 
 
 def twin_plan(planned: PlannedRule, driver: int, steps: Sequence[Step]) -> TwinPlan | None:
@@ -83,34 +97,34 @@ def twin_plan(planned: PlannedRule, driver: int, steps: Sequence[Step]) -> TwinP
     columns = [column for column, arg in enumerate(atom.args) if variables_of(arg) & needed]
     if all(column in columns or isinstance(arg, ir.Const) for column, arg in enumerate(atom.args)):
         return None
-    return TwinPlan(columns, _Steps(planned).only(driver, tests))
+    return TwinPlan(columns, _JoinPlanBuilder(planned).plan_filter(driver, tests))
 
 
 def bound_plan(planned: PlannedRule, width: int) -> BoundPlan:
     """Return the plan that asks whether a head row is derived, given its first columns."""
     rule = planned.rule
-    start = planned.fresh(planned.relations[rule.head].arity)
-    steps = _Steps(planned)
-    same_form = columns_in_form(planned)
+    start = planned.allocate_registers(planned.relations[rule.head].arity)
+    steps = _JoinPlanBuilder(planned)
+    same_form = columns_without_conversion(planned)
     for place, arg in enumerate(rule.args[:width]):
         assert not isinstance(arg, ir.Aggregate)
         if isinstance(arg, ir.Var) and (
             same_form[place]
             or (arg.name in planned.ranged and never_converts(rule.head_types[place]))
         ):
-            steps.given(arg, start + place)
+            steps.bind_variable(arg, start + place)
         else:
-            name = head_name(place)
+            name = head_variable(place)
             type_ = None if rule.raw else rule.head_types[place]
-            if name in planned.limiting:
-                steps.given(ir.Var(name), start + place)
+            if name in planned.predicate_variables:
+                steps.bind_variable(ir.Var(name), start + place)
             steps.compare_later(start + place, arg, type_, name)
     return BoundPlan(width, start, steps.run())
 
 
 def derives_once(planned: PlannedRule) -> bool:
     """Return whether a head row determines its body rows, so that it has only one derivation."""
-    pairs = zip(planned.rule.args, columns_in_form(planned), strict=True)
+    pairs = zip(planned.rule.args, columns_without_conversion(planned), strict=True)
     shown = {arg for arg, in_form in pairs if in_form}
     return all(
         arg in shown or isinstance(arg, ir.Const) or (isinstance(arg, ir.Wild) and atom.negated)
@@ -120,7 +134,7 @@ def derives_once(planned: PlannedRule) -> bool:
     )
 
 
-def counts_changes(planned: PlannedRule) -> bool:
+def has_exact_deltas(planned: PlannedRule) -> bool:
     """Return whether the delta plans tell exactly which matches came and went.
 
     The plan of a negated atom takes its variables from a changed row.  If an equation assigns such
@@ -128,7 +142,7 @@ def counts_changes(planned: PlannedRule) -> bool:
     """
     return not planned.is_recursive and all(
         arg.name in planned.ranged
-        or (equals_exactly(type_) and planned.rule.types.get(arg.name) == type_)
+        or (has_exact_equality(type_) and planned.rule.types.get(arg.name) == type_)
         for atom, relation in planned.rule.body
         if isinstance(atom, ir.Atom) and atom.negated
         for arg, type_ in zip(atom.args, planned.column_types(atom, relation), strict=True)
@@ -145,7 +159,7 @@ class _Lookup(NamedTuple):
     checks: list[tuple[int, Data]]
 
 
-class _Steps:
+class _JoinPlanBuilder:
     """Builds one join plan."""
 
     def __init__(self, planned: PlannedRule) -> None:
@@ -170,40 +184,42 @@ class _Steps:
         planned = self._planned
         done: tuple[int, ...] = ()
         if driver is not None:
-            self._rows(driver, driven=True)
+            self._emit_atom(driver, driven=True)
             # A changed row of a negated atom does not prove that no row matches, so test the atom,
             # too.
             done = (driver,) if is_positive(planned.literals[driver]) else ()
-        return self._finish(done, () if planned.stop_after else BRANCHES)
+        return self._add_remaining_literals(done, () if planned.stop_after else BRANCHES)
 
-    def only(self, driver: int, tests: Sequence[int]) -> list[Step]:
+    def plan_filter(self, driver: int, tests: Sequence[int]) -> list[Step]:
         """Return the steps that apply some conditions to the changed rows of a literal."""
-        self._rows(driver, driven=True)
+        self._emit_atom(driver, driven=True)
         for place in tests:
-            self._literal(place)
+            self._emit_literal(place)
         return self._steps
 
-    def _finish(self, done: Sequence[int], widths: Sequence[int]) -> list[Step]:
+    def _add_remaining_literals(self, done: Sequence[int], widths: Sequence[int]) -> list[Step]:
         """Add the literals that are not `done`.  `widths` limits the forks: see `BRANCHES`."""
         planned = self._planned
-        places = evaluation_order(planned.loose, partial(prefer, planned), self._bound, done)
+        places = evaluation_order(planned.loose, partial(rank_literal, planned), self._bound, done)
         atoms = [place for place in places if is_positive(planned.literals[place])]
         for number, place in enumerate(places):
-            self._compare()
+            self._emit_ready_comparisons()
             has_choice = place in atoms[:-1] or len(planned.limits[place]) > 1
             before = self._copy() if widths and has_choice else None
-            self._literal(place)
+            self._emit_literal(place)
             usual = self._steps[-1]
             if isinstance(usual, AtomStep) and self._may_read_many(usual):
                 if before:
                     joined = (*done, *places[:number])
-                    others = before._branches(joined, places[number:], usual, widths[1:])
-                    self._fork([*islice(others, widths[0])])
+                    others = before._alternative_branches(
+                        joined, places[number:], usual, widths[1:]
+                    )
+                    self._insert_fork([*islice(others, widths[0])])
                 self._has_read_many = True
-        self._compare(all_rows=True)
+        self._emit_ready_comparisons(all_rows=True)
         return self._steps
 
-    def _fork(self, branches: list[list[Step]]) -> None:
+    def _insert_fork(self, branches: list[list[Step]]) -> None:
         """Put a fork before the last step.
 
         The engine compares lookups, so the values that a branch looks up are computed before it.
@@ -219,7 +235,7 @@ class _Steps:
         if branches:
             self._steps[-1:-1] = [*values, ForkStep("fork", rests)]
 
-    def _copy(self) -> _Steps:
+    def _copy(self) -> _JoinPlanBuilder:
         """Return a plan that begins where this one ends."""
         other = copy(self)
         other._bound = {*self._bound}
@@ -227,7 +243,7 @@ class _Steps:
         other._steps = []
         return other
 
-    def _scans(self, step: AtomStep) -> bool:
+    def _is_full_scan(self, step: AtomStep) -> bool:
         """Return whether a step reads all rows of a stored relation."""
         return step.access == SCAN and not self._planned.relations[step.relation].ephemeral
 
@@ -242,7 +258,7 @@ class _Steps:
             return False
         return step.access != SCAN or self._planned.rule.each_tick or not self._is_full
 
-    def _branches(
+    def _alternative_branches(
         self, done: Sequence[int], waiting: Sequence[int], usual: AtomStep, widths: Sequence[int]
     ) -> Iterator[list[Step]]:
         """Yield the remaining steps for each atom that could run in place of the `usual` step.
@@ -255,27 +271,27 @@ class _Steps:
         """
         planned = self._planned
         own = waiting[0]
-        choices = [(rival, 0) for rival in rivals(planned, own, waiting, self._bound)]
-        if usual.order and len(ranges_of(planned, own, self._bound, usual.columns)) > 1:
+        choices = [(rival, 0) for rival in alternative_atoms(planned, own, waiting, self._bound)]
+        if usual.order and len(candidate_ranges(planned, own, self._bound, usual.columns)) > 1:
             choices.append((own, 1))
         for rival, choice in choices:
             branch = self._copy()
-            branch._rows(rival, choice=choice)
+            branch._emit_atom(rival, choice=choice)
             branch._has_read_many = True
             *values, first = branch._steps
             assert isinstance(first, AtomStep)
             if self._has_read_many and any(isinstance(step, ValueStep) for step in values):
                 continue
             takes_scans = not usual.columns and (planned.rule.each_tick or usual.order)
-            if takes_scans or not self._scans(first):
-                yield branch._finish((*done, rival), widths)
+            if takes_scans or not self._is_full_scan(first):
+                yield branch._add_remaining_literals((*done, rival), widths)
 
-    def given(self, variable: ir.Var, register: int) -> None:
+    def bind_variable(self, variable: ir.Var, register: int) -> None:
         """Take a variable's value from a register; if it is bound already, compare the two."""
         if variable.name in self._bound:
-            self._same(register, variable, None)
+            self._emit_equality(register, variable, None)
         else:
-            self._let(variable.name, ("reg", register), [])
+            self._emit_let(variable.name, ("reg", register), [])
 
     def compare_later(
         self, register: int, expr: ir.Expr, type_: ir.Type | None, source: str | None = None
@@ -283,16 +299,16 @@ class _Steps:
         """Compare a register with an expression as soon as the expression's variables are bound."""
         self._later.append((register, expr, type_, source))
 
-    def _compare(self, all_rows: bool = False) -> None:
+    def _emit_ready_comparisons(self, all_rows: bool = False) -> None:
         waiting = []
         for register, expr, type_, source in self._later:
             if variables_of(expr) <= self._bound and (all_rows or not mentions(expr, ir.Random)):
-                self._same(register, expr, type_, source)
+                self._emit_equality(register, expr, type_, source)
             else:
                 waiting.append((register, expr, type_, source))
         self._later = waiting
 
-    def _same(
+    def _emit_equality(
         self, register: int, expr: ir.Expr, type_: ir.Type | None, source: str | None = None
     ) -> None:
         planned = self._planned
@@ -300,30 +316,30 @@ class _Steps:
         value = planned.compile(expr)
         self._steps.append(ValueStep("same", register, value, form, planned.uses(expr), source))
 
-    def _let(self, name: str, value: Data, uses: list[int]) -> None:
+    def _emit_let(self, name: str, value: Data, uses: list[int]) -> None:
         self._steps.append(ValueStep("let", self._planned.register(name), value, None, uses))
         self._bound.add(name)
 
     # ------------------------------------------------------------- literals
 
-    def _literal(self, place: int) -> None:
+    def _emit_literal(self, place: int) -> None:
         planned = self._planned
         literal, relation = planned.rule.body[place]
         if isinstance(literal, ir.Atom):
             if literal.negated:
-                self._absent(place, literal, relation)
+                self._emit_negation(place, literal, relation)
             else:
-                self._rows(place)
+                self._emit_atom(place)
         elif isinstance(literal, ir.Each):
-            self._each(place, literal)
+            self._emit_each(place, literal)
         elif (pair := as_assignment(literal, self._bound)) is not None:
             name, value = pair
-            self._let(name, planned.compile(value), planned.uses(value))
+            self._emit_let(name, planned.compile(value), planned.uses(value))
         else:
             test = planned.compile(literal.test)
             self._steps.append(TestStep("test", test, planned.uses(literal.test), place))
 
-    def _rows(self, place: int, driven: bool = False, choice: int = 0) -> None:
+    def _emit_atom(self, place: int, driven: bool = False, choice: int = 0) -> None:
         """Add the step that reads an atom.  `choice` says which of its ranges to read."""
         planned = self._planned
         atom, relation = planned.rule.body[place]
@@ -336,7 +352,7 @@ class _Steps:
         first: dict[str, int] = {}
         for column, arg in enumerate(atom.args):
             if planned.needs_all_values and is_positive(atom):
-                binds.append((column, planned.row_value(place, column)))
+                binds.append((column, planned.row_value_register(place, column)))
             if isinstance(arg, ir.Wild):
                 continue
             if isinstance(arg, ir.Var) and arg.name not in self._bound:
@@ -345,16 +361,16 @@ class _Steps:
                     continue
                 first[arg.name] = column
                 if not driven:
-                    value = sought(planned, arg, types[column], self._bound)
+                    value = equated_expression(planned, arg, types[column], self._bound)
                     if value is not None:
                         known[column] = self._operand(value, types[column])
-                    elif equation := solved(planned, place, arg, self._bound):
-                        known[column] = self._hint(equation)
+                    elif equation := solve_for_variable(planned, place, arg, self._bound):
+                        known[column] = self._hint_operand(equation)
                 binds.append((column, planned.register(arg.name)))
-            elif usable(arg, self._bound):
+            elif is_lookup_argument(arg, self._bound):
                 known[column] = self._operand(arg, types[column])
             else:
-                first[name := column_name(place, column)] = column
+                first[name := column_variable(place, column)] = column
                 binds.append((column, planned.register(name)))
                 self.compare_later(planned.register(name), arg, types[column], name)
         # Reading the rows of an event once is quicker than building an index for them.
@@ -362,9 +378,9 @@ class _Steps:
         in_order = None
         if not (driven or read_once):
             # A rule that stops early must keep the compiler's order.  Other rules prefer a range.
-            in_order = self._order(atom, relation, known) if planned.stop_after else None
-            in_order = in_order or self._range(place, relation, known, choice)
-            in_order = in_order or self._order(atom, relation, known)
+            in_order = self._choose_order(atom, relation, known) if planned.stop_after else None
+            in_order = in_order or self._choose_range(place, relation, known, choice)
+            in_order = in_order or self._choose_order(atom, relation, known)
         self._bound |= first.keys()
         if driven or read_once:
             lookup = _Lookup(DELTA if driven else SCAN, [], [], list(known.items()))
@@ -374,12 +390,12 @@ class _Steps:
                 spec.index_on(columns), columns, [known[column] for column in columns], []
             )
         else:
-            lookup = _lookup(spec, known)
+            lookup = _choose_lookup(spec, known)
         self._is_in_loop |= bool(binds) or planned.rule.grouping is not None
         ordered = relation in planned.stratum and spec.kind == "view"
         self._atom_step("rows", place, relation, ordered, lookup, binds, equal, in_order)
 
-    def _order(self, atom: ir.Atom, relation: int, known: dict[int, Data]) -> Order | None:
+    def _choose_order(self, atom: ir.Atom, relation: int, known: dict[int, Data]) -> Order | None:
         """Return how to read an atom in sorted order, if requested and if fewer rows are read."""
         planned = self._planned
         advice = atom.order
@@ -390,16 +406,16 @@ class _Steps:
         if by_key or advice.column in known or len(known) > WIDEST:
             return None
         stop = planned.stop_after if self._bound >= set(advice.after) else None
-        found = bounds(planned, atom.args[advice.column], self._bound)
+        found = known_bounds(planned, atom.args[advice.column], self._bound)
         if not (found or stop):
             return None
         begin = stop and (advice.begin if advice.breaks_ties else stop.start)
         start = self._operand(ir.Var(begin), ANY) if begin else None
         first = stop.rows if stop else 0
         order = Order(advice.column, advice.descending, first, start=start)
-        return self._bounded(order, found, planned.column_types(atom, relation)[advice.column])
+        return self._add_bounds(order, found, planned.column_types(atom, relation)[advice.column])
 
-    def _range(
+    def _choose_range(
         self, place: int, relation: int, known: dict[int, Data], choice: int
     ) -> Order | None:
         """Return how to read only a range of an atom's rows, if it has limits."""
@@ -407,10 +423,10 @@ class _Steps:
         by_key = known.keys() >= set(range(planned.relations[relation].key))
         if by_key or len(known) > WIDEST:
             return None
-        if not (ranges := ranges_of(planned, place, self._bound, known)):
+        if not (ranges := candidate_ranges(planned, place, self._bound, known)):
             return None
         limits, is_hashed, _ = ranges[choice]
-        column, tests = column_of(planned, place, ranges[choice])
+        column, tests = range_column(planned, place, ranges[choice])
         atom = planned.literals[place]
         solves = (*tests, *(limit.source for limit in limits))
         is_asked_for = isinstance(atom, ir.Atom) and atom.order and atom.order.column == column
@@ -419,14 +435,21 @@ class _Steps:
         comparisons = [limit.comparison for limit in limits]
         if is_hashed:
             return order._replace(
-                equal=tuple(self._hint(comparison, lazy) for comparison in comparisons)
+                equal=tuple(self._hint_operand(comparison, lazy) for comparison in comparisons)
             )
-        return self._bounded(order, comparisons, limits[0].type, lazy)
+        return self._add_bounds(order, comparisons, limits[0].type, lazy)
 
-    def _bounded(
-        self, order: Order, found: Sequence[Comparison], type_: ir.Type, lazy: int | None = None
+    def _add_bounds(
+        self,
+        order: Order,
+        found: Sequence[ShiftedComparison],
+        type_: ir.Type,
+        lazy: int | None = None,
     ) -> Order:
-        """Add the bounds that comparisons put on a value of this type.  For `lazy`, see `_hint`."""
+        """Add the bounds that comparisons put on a value of this type.
+
+        For `lazy`, see `_hint_operand`.
+        """
         shifts = [comparison.shift for comparison in found if comparison.shift is not None]
         is_exact = without_none(type_) in EXACT and not shifts
         strict = ("<", ">")
@@ -434,7 +457,7 @@ class _Steps:
             (
                 comparison.op,
                 Bound(
-                    self._hint(comparison, lazy),
+                    self._hint_operand(comparison, lazy),
                     is_exact and comparison.op in strict,
                     comparison.shift or 0.0,
                 ),
@@ -448,7 +471,7 @@ class _Steps:
             reads_ties=not is_exact and any(comparison.op in strict for comparison in found),
         )
 
-    def _hint(self, comparison: Comparison, lazy: int | None = None) -> Data:
+    def _hint_operand(self, comparison: ShiftedComparison, lazy: int | None = None) -> Data:
         """Return a register or constant with the known side of a comparison.
 
         If `lazy` names a relation, the engine skips the computation while that has few rows.
@@ -457,13 +480,13 @@ class _Steps:
         known = comparison.known
         if isinstance(known, LEAVES):
             return self._operand(known, ANY)
-        register = planned.fresh()
+        register = planned.allocate_registers()
         value = planned.compile(known)
         amount = planned.compile(comparison.amount) if comparison.amount else None
         self._steps.append(HintStep("hint", register, value, amount, planned.uses(known), lazy))
         return ("reg", register)
 
-    def _absent(self, place: int, atom: ir.Atom, relation: int) -> None:
+    def _emit_negation(self, place: int, atom: ir.Atom, relation: int) -> None:
         planned = self._planned
         types = planned.column_types(atom, relation)
         known = {
@@ -471,7 +494,7 @@ class _Steps:
             for column, arg in enumerate(atom.args)
             if not isinstance(arg, ir.Wild)
         }
-        lookup = _lookup(planned.relations[relation], known)
+        lookup = _choose_lookup(planned.relations[relation], known)
         self._atom_step("absent", place, relation, False, lookup, [], [])
 
     def _atom_step(
@@ -490,7 +513,7 @@ class _Steps:
         found = (access, columns, key, binds, checks, equal, in_order)
         self._steps.append(AtomStep(kind, place, relation, same, ordered, *found))
 
-    def _each(self, place: int, literal: ir.Each) -> None:
+    def _emit_each(self, place: int, literal: ir.Each) -> None:
         planned = self._planned
         binds: list[tuple[int, int]] = []
         same: list[tuple[int, Data]] = []
@@ -498,7 +521,7 @@ class _Steps:
         first: set[str] = set()
         for at, item in enumerate(literal.items):
             if planned.needs_all_values:
-                binds.append((at, planned.row_value(place, at)))
+                binds.append((at, planned.row_value_register(place, at)))
             if isinstance(item, ir.Wild):
                 continue
             if isinstance(item, ir.Var) and item.name not in self._bound | first:
@@ -509,7 +532,7 @@ class _Steps:
             elif isinstance(item, ir.Var):
                 same.append((at, planned.compile(item)))
             else:
-                register = planned.fresh()
+                register = planned.allocate_registers()
                 binds.append((at, register))
                 self.compare_later(register, item, ANY)
         source = planned.compile(literal.source)
@@ -526,14 +549,14 @@ class _Steps:
             return ("reg", planned.register(arg.name))
         if isinstance(arg, ir.Const):
             return planned.constant(arg.value, type_)
-        register = planned.fresh()
+        register = planned.allocate_registers()
         form = planned.type_data(type_)
         value = planned.compile(arg)
         self._steps.append(ValueStep("let", register, value, form, planned.uses(arg)))
         return ("reg", register)
 
 
-def _lookup(spec: RelationPlan, known: dict[int, Data]) -> _Lookup:
+def _choose_lookup(spec: RelationPlan, known: dict[int, Data]) -> _Lookup:
     """Choose how to find the rows with known values in some columns."""
     columns: list[int] = []
     if known.keys() >= set(range(spec.key)) and spec.key <= WIDEST:

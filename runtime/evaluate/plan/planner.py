@@ -30,13 +30,30 @@ from bloomish.ir.service import CALL_ID, TIMED
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluate.budget import budget_of
-from bloomish.runtime.evaluate.lenient import lenient_rules
-from bloomish.runtime.evaluate.plan.aggregates import aggregate_plan, grouping_of, with_whole_group
+from bloomish.runtime.evaluate.call_budget import budget_of
+from bloomish.runtime.evaluate.lenient_rules import lenient_rules
+from bloomish.runtime.evaluate.plan.aggregate_inlining import (
+    before_the_call,
+    inline_match_scratches,
+)
+from bloomish.runtime.evaluate.plan.aggregates import (
+    add_missing_group_columns,
+    aggregate_plan,
+    grouping_of,
+)
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
-from bloomish.runtime.evaluate.plan.chains import split_chain
-from bloomish.runtime.evaluate.plan.cuts import cuts_of
-from bloomish.runtime.evaluate.plan.data import (
+from bloomish.runtime.evaluate.plan.head_values import head_values
+from bloomish.runtime.evaluate.plan.join_splitting import split_chain
+from bloomish.runtime.evaluate.plan.joins import (
+    bound_plan,
+    delta_steps,
+    derives_once,
+    full_steps,
+    has_exact_deltas,
+    twin_plan,
+)
+from bloomish.runtime.evaluate.plan.maintained_totals import TOTALS_OF, totals_rules
+from bloomish.runtime.evaluate.plan.plan_types import (
     NO_RELATION,
     ArrivalPlan,
     BudgetPlan,
@@ -54,26 +71,16 @@ from bloomish.runtime.evaluate.plan.data import (
     TablePlan,
     TotalsPlan,
 )
-from bloomish.runtime.evaluate.plan.heads import head_values
-from bloomish.runtime.evaluate.plan.joins import (
-    bound_plan,
-    counts_changes,
-    delta_steps,
-    derives_once,
-    full_steps,
-    twin_plan,
-)
-from bloomish.runtime.evaluate.plan.overlays import before_the_call, with_bodies
-from bloomish.runtime.evaluate.plan.rule import PlannedRule
-from bloomish.runtime.evaluate.plan.totals import TOTALS_OF, totals_rules
-from bloomish.runtime.evaluate.plan.types import type_data
+from bloomish.runtime.evaluate.plan.planned_rule import PlannedRule
+from bloomish.runtime.evaluate.plan.top_k import top_k_limits
+from bloomish.runtime.evaluate.plan.type_encoding import type_data
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
 
 ARRIVING = ("channel", "input", "periodic")
 SHOWN = ("output", "invariant")
 
 
-def plan(
+def plan_program(
     program: ir.Program,
     externals: Externals,
     rosters: Mapping[str, Sequence[str]],
@@ -116,7 +123,7 @@ class _Planner:
             self._feeding[rule.head].append(rule)
         self._with_facts = {facts.collection for facts in program.facts}
         self._places = {rule.name: place for place, rule in enumerate(program.rules)}
-        self._cuts = cuts_of(program, self._collections)
+        self._cuts = top_k_limits(program, self._collections)
         self._visible: dict[str, int] = {}
         """The relation that rules see when they read a collection."""
         self._events: dict[str, int] = {}
@@ -135,7 +142,7 @@ class _Planner:
         self._plan = Plan()
 
     def run(self) -> Plan:
-        mirrors = self._mirrors()
+        mirrors = self._mirror_outputs()
         for collection in self._program.collections:
             if collection.name not in mirrors:
                 self._declare(collection)
@@ -145,30 +152,30 @@ class _Planner:
         names = list(self._collections)
         self._plan.outputs.sort(key=lambda output: names.index(output.name))
         for name, at in self._absolute_times():
-            self._remember(name, at)
+            self._add_history_relation(name, at)
         for facts in self._program.facts:
-            self._facts(facts)
+            self._add_facts(facts)
         for rule in self._program.rules:
             if rule.head not in mirrors:
-                self._rule(rule)
-        self._meter()
+                self._add_rule(rule)
+        self._apply_budget()
         for relation_rule in self._rules:
-            self._track(relation_rule)
-        self._add_parts()
-        self._rules = with_bodies(self._rules, self._plan.relations)
+            self._mark_tracked_relations(relation_rule)
+        self._add_partial_joins()
+        self._rules = inline_match_scratches(self._rules, self._plan.relations)
         self._add_totals()
         self._stratify()
         self._link_totals()
-        self._list_cuts()
+        self._list_top_k_cuts()
         return self._plan
 
     # ------------------------------------------------------------ relations
 
-    def _add(self, relation: RelationPlan) -> int:
+    def _add_relation(self, relation: RelationPlan) -> int:
         self._plan.relations.append(relation)
         return len(self._plan.relations) - 1
 
-    def _relation(
+    def _add_collection_relation(
         self, collection: ir.Collection, kind: str, *, as_set: bool = False, ephemeral: bool = False
     ) -> int:
         """Add a relation with a collection's columns.
@@ -178,7 +185,7 @@ class _Planner:
         schema = self._schemas[collection.name]
         merged = dict(schema.merged)
         types = [type_data(self._values, type_) for type_ in schema.types]
-        return self._add(
+        return self._add_relation(
             RelationPlan(
                 name=collection.name,
                 arity=len(types),
@@ -202,25 +209,25 @@ class _Planner:
         """Add the relation that rules see when they read a collection."""
         match c.kind:
             case "channel" | "input" | "periodic":
-                relation = self._relation(c, "base", ephemeral=True)
+                relation = self._add_collection_relation(c, "base", ephemeral=True)
                 wire = (c.wire or c.name) if c.kind == "channel" else None
                 self._plan.arrivals.append(ArrivalPlan(c.name, relation, wire))
             case "table":
-                relation = self._relation(c, "table")
+                relation = self._add_collection_relation(c, "table")
                 self._plan.tables.append(TablePlan(relation, c.name, c.durable))
             case "roster":
-                relation = self._relation(c, "base")
+                relation = self._add_collection_relation(c, "base")
                 addresses = dict.fromkeys(self._rosters.get(c.role, ()))
                 rows: list[tuple[object, ...]] = [(address,) for address in addresses]
                 self._plan.facts.append(FactsPlan(relation, rows, roster=True))
             case "const":
-                relation = self._relation(c, "base")
+                relation = self._add_collection_relation(c, "base")
             case _:
                 relation = self._declare_view(c)
         self._visible[c.name] = relation
         self._plan.contents.append((c.name, relation))
 
-    def _mirrors(self) -> dict[str, tuple[str, str]]:
+    def _mirror_outputs(self) -> dict[str, tuple[str, str]]:
         """Return the outputs that only copy a table, each with its rule and that table.
 
         They need no relation of their own.
@@ -238,13 +245,13 @@ class _Planner:
                         table.kind == "table"
                         and len({arg for arg in atom.args if isinstance(arg, ir.Var)})
                         == len(atom.args)
-                        and _types(c) == _types(table)
+                        and _column_types(c) == _column_types(table)
                         and not (self._schemas[name].merged or self._schemas[name].plain_places)
                     ):
                         found[name] = rule.name, table.name
         return found
 
-    def _meter(self) -> None:
+    def _apply_budget(self) -> None:
         if (budget := self._budget) is not None:
             for name in budget.metered:
                 self._plan.relations[self._visible[name]].metered = True
@@ -262,26 +269,26 @@ class _Planner:
         view = facts or any(rule.name not in self._ephemeral for rule in feeding)
         shown = c.kind in SHOWN
         if events and view:
-            relation = self._relation(c, "event")
-            self._views[c.name] = self._relation(c, "view")
-            self._copy(self._views[c.name], relation, c, each_tick=True)
-            self._events[c.name] = self._relation(c, "event") if shown else relation
+            relation = self._add_collection_relation(c, "event")
+            self._views[c.name] = self._add_collection_relation(c, "view")
+            self._add_copy_rule(self._views[c.name], relation, c, each_tick=True)
+            self._events[c.name] = self._add_collection_relation(c, "event") if shown else relation
             if shown:
-                self._copy(self._events[c.name], relation, c, each_tick=True)
+                self._add_copy_rule(self._events[c.name], relation, c, each_tick=True)
         elif events:
-            relation = self._events[c.name] = self._relation(c, "event")
+            relation = self._events[c.name] = self._add_collection_relation(c, "event")
         else:
-            relation = self._views[c.name] = self._relation(c, "view")
+            relation = self._views[c.name] = self._add_collection_relation(c, "view")
         if shown:
             output = OutputPlan(c.name, self._events.get(c.name), self._views.get(c.name))
             self._plan.outputs.append(output)
         return relation
 
-    def _copy(
+    def _add_copy_rule(
         self, source: int, head: int, c: ir.Collection, *, each_tick: bool, name: str = ""
     ) -> None:
         """Add a rule that copies one relation of a collection to another."""
-        columns = _variables(len(c.columns))
+        columns = _column_variables(len(c.columns))
         rules = [rule.name for rule in self._feeding[c.name]]
         self._rules.append(
             RelationRule(
@@ -289,7 +296,7 @@ class _Planner:
                 head,
                 columns,
                 ((ir.Atom(c.name, columns), source),),
-                _types(c),
+                _column_types(c),
                 each_tick,
                 raw=True,
                 copy=True,
@@ -307,19 +314,19 @@ class _Planner:
         self._plan.last_time = max(times, default=0)
         return read
 
-    def _remember(self, name: str, at: int) -> None:
+    def _add_history_relation(self, name: str, at: int) -> None:
         """Add a relation that keeps the rows of a collection at one tick."""
         c = self._collections[name]
-        relation = self._relation(c, "table", as_set=True)
+        relation = self._add_collection_relation(c, "table", as_set=True)
         self._remembered[name, at] = relation
-        columns = _variables(len(c.columns))
+        columns = _column_variables(len(c.columns))
         test = ir.Condition(ir.Binary("==", ir.TickNumber(), ir.Const(at)))
         body = ((test, NO_RELATION), (ir.Atom(name, columns), self._visible[name]))
         self._rules.append(
-            RelationRule(name, relation, columns, body, _types(c), each_tick=True, raw=True)
+            RelationRule(name, relation, columns, body, _column_types(c), each_tick=True, raw=True)
         )
 
-    def _facts(self, facts: ir.Facts) -> None:
+    def _add_facts(self, facts: ir.Facts) -> None:
         c = self._collections[facts.collection]
         rows = [self._schemas[c.name].row(row) for row in facts.rows]
         relation = self._visible[c.name]
@@ -328,33 +335,33 @@ class _Planner:
         elif c.kind in ARRIVING or (c.kind in ("const", "roster") and facts.at is None):
             spec = FactsPlan(relation, rows, facts.at)
         else:
-            base = self._relation(c, "base")
+            base = self._add_collection_relation(c, "base")
             head = self._views.get(c.name, relation)
-            self._copy(base, head, c, each_tick=False, name="a fact")
+            self._add_copy_rule(base, head, c, each_tick=False, name="a fact")
             spec = FactsPlan(base, rows, facts.at)
         self._plan.facts.append(spec)
 
     # ---------------------------------------------------------------- rules
 
-    def _rule(self, rule: ir.Rule) -> None:
+    def _add_rule(self, rule: ir.Rule) -> None:
         ephemeral = rule.name in self._ephemeral
         c = self._collections[rule.head]
         relation_rule = RelationRule(
             rule.name,
-            self._head(rule, c, ephemeral),
+            self._head_relation(rule, c, ephemeral),
             rule.args,
-            tuple((literal, self._read(literal)) for literal in rule.body),
+            tuple((literal, self._relation_read(literal)) for literal in rule.body),
             self._types.rule(rule),
             ephemeral,
             head_types=[column.type for column in c.columns],
             source=rule,
         )
         if any(isinstance(arg, ir.Aggregate) for arg in rule.args):
-            self._aggregated(relation_rule, c)
+            self._add_aggregate_relation(relation_rule, c)
         else:
             self._rules.append(relation_rule)
 
-    def _read(self, literal: ir.Literal) -> int:
+    def _relation_read(self, literal: ir.Literal) -> int:
         """Return the relation that a literal reads."""
         if not isinstance(literal, ir.Atom):
             return NO_RELATION
@@ -362,9 +369,9 @@ class _Planner:
             return self._remembered[literal.collection, literal.at]
         return self._visible[literal.collection]
 
-    def _aggregated(self, rule: RelationRule, c: ir.Collection) -> None:
+    def _add_aggregate_relation(self, rule: RelationRule, c: ir.Collection) -> None:
         """Add a relation for the rule's results, and a rule that copies them to the head."""
-        whole = with_whole_group(rule)
+        whole = add_missing_group_columns(rule)
         cut = None if rule.each_tick else self._cuts.get(c.name)
         grouping = grouping_of(whole)._replace(cut=cut)
         order = grouping.order
@@ -377,7 +384,7 @@ class _Planner:
             relation = rule.head
             head.indexes = indexes
         else:
-            relation = self._add(
+            relation = self._add_relation(
                 RelationPlan(
                     name=c.name,
                     arity=arity,
@@ -394,7 +401,7 @@ class _Planner:
         self._results[relation] = rule.head, columns
         if relation == rule.head:
             return
-        results = _variables(arity)
+        results = _column_variables(arity)
         read = tuple(
             variable if at in columns else ir.Wild() for at, variable in enumerate(results)
         )
@@ -411,19 +418,19 @@ class _Planner:
             )
         )
 
-    def _head(self, rule: ir.Rule, c: ir.Collection, ephemeral: bool) -> int:
+    def _head_relation(self, rule: ir.Rule, c: ir.Collection, ephemeral: bool) -> int:
         """Return the relation that a rule fills, according to its operator."""
         kind = "event" if ephemeral else "view"
         if rule.op == "<=":
             part = self._events if ephemeral else self._views
             return part.get(c.name, self._visible[c.name])
         if rule.op == "<~":
-            return self._sent(c, ephemeral)
+            return self._sent_relation(c, ephemeral)
         if c.kind == "table":
             table = next(
                 table_plan for table_plan in self._plan.tables if table_plan.name == c.name
             )
-            return self._table_change(rule.op, table, c, kind)
+            return self._table_change_relation(rule.op, table, c, kind)
         plans = self._plan.staged
         staged = next(
             (staged_plan for staged_plan in plans if staged_plan.relation == self._visible[c.name]),
@@ -434,18 +441,20 @@ class _Planner:
             plans.append(staged)
         pair = staged.events if ephemeral else staged.view
         if pair is None:
-            base = self._relation(c, "base", as_set=True, ephemeral=ephemeral)
-            pair = (self._relation(c, kind, as_set=True), base)
+            base = self._add_collection_relation(c, "base", as_set=True, ephemeral=ephemeral)
+            pair = (self._add_collection_relation(c, kind, as_set=True), base)
             part = self._events if ephemeral else self._views
             name = "<+ of the last tick"
-            self._copy(base, part[c.name], c, each_tick=ephemeral, name=name)
+            self._add_copy_rule(base, part[c.name], c, each_tick=ephemeral, name=name)
             if ephemeral:
                 staged.events = pair
             else:
                 staged.view = pair
         return pair[0]
 
-    def _table_change(self, op: ir.Operator, table: TablePlan, c: ir.Collection, kind: str) -> int:
+    def _table_change_relation(
+        self, op: ir.Operator, table: TablePlan, c: ir.Collection, kind: str
+    ) -> int:
         """Return the relation with the rows that `op` adds to a table or deletes from it."""
         relations = self._plan.relations
         known = {
@@ -456,7 +465,7 @@ class _Planner:
         for relation in known:
             if relations[relation].kind == kind:
                 return relation
-        relation = self._relation(c, kind, as_set=op != "<+-")
+        relation = self._add_collection_relation(c, kind, as_set=op != "<+-")
         if op == "<-":
             table.minus.append(relation)
         elif op == "<+-":
@@ -468,7 +477,7 @@ class _Planner:
             table.plus.append((relation, index))
         return relation
 
-    def _sent(self, c: ir.Collection, ephemeral: bool) -> int:
+    def _sent_relation(self, c: ir.Collection, ephemeral: bool) -> int:
         """Return the relation with the rows that are sent on a channel."""
         wire = c.wire or c.name
         send = next((send_plan for send_plan in self._plan.sends if send_plan.wire == wire), None)
@@ -479,14 +488,16 @@ class _Planner:
         if relation is None:
             # Several rows with the same key are all sent, but values of lattices merge.
             merges = bool(self._schemas[c.name].merged)
-            relation = self._relation(c, "event" if ephemeral else "view", as_set=not merges)
+            relation = self._add_collection_relation(
+                c, "event" if ephemeral else "view", as_set=not merges
+            )
             if ephemeral:
                 send.events = relation
             else:
                 send.standing = relation
         return relation
 
-    def _track(self, rule: RelationRule) -> None:
+    def _mark_tracked_relations(self, rule: RelationRule) -> None:
         """Mark the ephemeral relations whose changes a maintained rule follows."""
         if rule.each_tick:
             return
@@ -496,7 +507,7 @@ class _Planner:
 
     # --------------------------------------------------------------- strata
 
-    def _groups(self) -> list[list[int]]:
+    def _recursive_groups(self) -> list[list[int]]:
         """Return the groups of mutually dependent relations.
 
         A group comes after the groups that it reads.
@@ -511,9 +522,9 @@ class _Planner:
         nodes = [str(relation) for relation in range(len(self._plan.relations))]
         return [sorted(map(int, group)) for group in strongly_connected_components(nodes, reads)]
 
-    def _add_parts(self) -> None:
+    def _add_partial_joins(self) -> None:
         """Add views for the partial results of long recursive joins."""
-        group_of = {relation: group for group in self._groups() for relation in group}
+        group_of = {relation: group for group in self._recursive_groups() for relation in group}
         relations = self._plan.relations
         callbacks = self._callbacks
         rules = self._rules
@@ -523,7 +534,9 @@ class _Planner:
 
     def _add_totals(self) -> None:
         """Add the rules that keep totals for the aggregates over events."""
-        recursive = {relation for group in self._groups() if len(group) > 1 for relation in group}
+        recursive = {
+            relation for group in self._recursive_groups() if len(group) > 1 for relation in group
+        }
         for number, rule in enumerate(tuple(self._rules)):
             if rule.head in recursive or rule.name in lenient_rules(self._program):
                 continue
@@ -546,7 +559,7 @@ class _Planner:
         rules = self._plan.rules
 
         def added(rule: RelationRule) -> int:
-            rules.append(self._planned(rule, {rule.head}, is_alone=False))
+            rules.append(self._plan_rule(rule, {rule.head}, is_alone=False))
             return len(rules) - 1
 
         for number, (keeping, helpers) in self._totals.items():
@@ -558,7 +571,7 @@ class _Planner:
                 planned.more.append(other)
                 planned.reads = [read for read in planned.reads if read in rules[other].reads]
 
-    def _list_cuts(self) -> None:
+    def _list_top_k_cuts(self) -> None:
         """Tell the engine which collections lack the ranks behind a cut."""
         for number, rule in enumerate(self._rules):
             if rule.grouping and rule.grouping.cut and rule.head in self._results:
@@ -568,14 +581,14 @@ class _Planner:
     def _stratify(self) -> None:
         """Plan each rule, and group the relations into strata."""
         relations = self._plan.relations
-        groups = self._groups()
+        groups = self._recursive_groups()
         stratum_of = {relation: set(group) for group in groups for relation in group}
         filling: dict[int, list[int]] = {}
         for number, rule in enumerate(self._rules):
             filling.setdefault(rule.head, []).append(number)
         for rule in self._rules:
             is_alone = len(filling[rule.head]) == len(stratum_of[rule.head]) == 1
-            self._plan.rules.append(self._planned(rule, stratum_of[rule.head], is_alone))
+            self._plan.rules.append(self._plan_rule(rule, stratum_of[rule.head], is_alone))
         for group in groups:
             rules = sorted(number for head in group for number in filling.get(head, ()))
             if not rules:
@@ -589,7 +602,7 @@ class _Planner:
                 for view in views:
                     relations[view].ranked = True
 
-    def _planned(self, rule: RelationRule, stratum: set[int], is_alone: bool) -> RulePlan:
+    def _plan_rule(self, rule: RelationRule, stratum: set[int], is_alone: bool) -> RulePlan:
         """Plan a rule.  `is_alone` says that its stratum has no other rule."""
         planned = PlannedRule(rule, self._plan.relations, stratum, self._values, self._callbacks)
         args = head_values(planned)
@@ -608,7 +621,7 @@ class _Planner:
         bound = None
         # If a row has only one derivation, the engine need not look for another one.
         if not (rule.each_tick or (is_alone and is_plain_view and derives_once(planned))):
-            bound = bound_plan(planned, self._identifying(rule))
+            bound = bound_plan(planned, self._key_width(rule))
         aggregate = None
         if rule.grouping is not None:
             aggregate = aggregate_plan(
@@ -620,7 +633,7 @@ class _Planner:
             head=rule.head,
             each_tick=rule.each_tick,
             registers=planned.registers,
-            names=planned.names(),
+            names=planned.variables_by_register(),
             args=args,
             full=full,
             deltas=deltas,
@@ -628,12 +641,12 @@ class _Planner:
             aggregate=aggregate,
             reads=[relation for literal, relation in rule.body if is_positive(literal)],
             copies=rule.body[0][1] if rule.copy else None,
-            calls=_calls(rule),
+            calls=_call_literals(rule),
             lenient=is_lenient,
-            counts_changes=bound is not None and not is_lenient and counts_changes(planned),
+            counts_changes=bound is not None and not is_lenient and has_exact_deltas(planned),
         )
 
-    def _identifying(self, rule: RelationRule) -> int:
+    def _key_width(self, rule: RelationRule) -> int:
         """Return how many leading head columns identify a row or a group."""
         head = self._plan.relations[rule.head]
         if head.merges:
@@ -641,7 +654,7 @@ class _Planner:
         return head.arity if rule.grouping is None else rule.grouping.group
 
 
-def _calls(rule: RelationRule) -> list[int]:
+def _call_literals(rule: RelationRule) -> list[int]:
     """Return the literals that say which call a match belongs to, if the rule has a time limit."""
     return [
         place
@@ -650,9 +663,9 @@ def _calls(rule: RelationRule) -> list[int]:
     ]
 
 
-def _variables(count: int) -> tuple[ir.Var, ...]:
+def _column_variables(count: int) -> tuple[ir.Var, ...]:
     return tuple(ir.Var(f"c{place}") for place in range(count))
 
 
-def _types(c: ir.Collection) -> dict[str, ir.Type]:
+def _column_types(c: ir.Collection) -> dict[str, ir.Type]:
     return {f"c{place}": column.type for place, column in enumerate(c.columns)}

@@ -34,31 +34,39 @@ from bloomish.ir.service import CALL_ID, TIMED
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import LEAVES, walk
 from bloomish.lattices.values import Values, ValueTypeError
-from bloomish.runtime.evaluate.budget import budget_of
+from bloomish.runtime.evaluate.call_budget import budget_of
+from bloomish.runtime.evaluate.call_timeouts import CallOverdue, CallWatchdog
 from bloomish.runtime.evaluate.evaluator import (
     FRAME_LIMIT,
     Arrival,
-    LeftOut,
     Received,
     Row,
     RowRefused,
     Series,
+    SkippedMatchFailures,
     Tick,
     TickFailed,
 )
-from bloomish.runtime.evaluate.lenient import lenient_rules
-from bloomish.runtime.evaluate.reference.expressions import Expressions, Moment, pack
-from bloomish.runtime.evaluate.reference.frames import decode, encode
+from bloomish.runtime.evaluate.lenient_rules import lenient_rules
+from bloomish.runtime.evaluate.reference.expressions import (
+    ExpressionCompiler,
+    TickEnvironment,
+    pack,
+)
+from bloomish.runtime.evaluate.reference.frame_codec import decode_frame, encode_frames
 from bloomish.runtime.evaluate.reference.relation import (
     CollectionSchema,
-    Conflict,
+    KeyConflict,
     Relation,
     difference,
 )
-from bloomish.runtime.evaluate.reference.rules import LenientRule, RuleEvaluator, too_many_matches
-from bloomish.runtime.evaluate.reference.series import series
-from bloomish.runtime.evaluate.selection import SIZE, WORK, Selection, TooBig
-from bloomish.runtime.evaluate.stopwatch import Overdue, Stopwatch
+from bloomish.runtime.evaluate.reference.rule_evaluator import (
+    LenientRule,
+    RuleEvaluator,
+    too_many_matches_error,
+)
+from bloomish.runtime.evaluate.reference.tick_series import run_series
+from bloomish.runtime.evaluate.selection import SIZE, WORK, Selection, SelectionTooBig
 
 ARRIVING = ("channel", "input", "periodic")
 SHOWN = ("output", "invariant")
@@ -67,7 +75,7 @@ NAIVE_ROUNDS = 50
 TESTING = (*COMPARISONS, "and", "or")
 
 
-def computes(rule: ir.Rule) -> bool:
+def computes_new_values(rule: ir.Rule) -> bool:
     """Return whether a rule can compute new values, which do not occur in the rows it reads."""
     return any(
         not isinstance(part, (*LEAVES, ir.Here))
@@ -77,7 +85,7 @@ def computes(rule: ir.Rule) -> bool:
 
 
 @dataclass(frozen=True)
-class Staged:
+class StagedRows:
     """The `<+` rows of a collection that is not a table, from ephemeral and from other rules."""
 
     events: tuple[Row, ...] = ()
@@ -91,7 +99,7 @@ class NodeState:
     number: int = 0
     loaded: bool = False
     tables: dict[str, Relation] = field(default_factory=dict)  # at the start of the next tick
-    staged: dict[str, Staged] = field(default_factory=dict)
+    staged: dict[str, StagedRows] = field(default_factory=dict)
     standing: dict[str, Relation] = field(default_factory=dict)  # sends that are still derived
     views: dict[str, Relation] = field(default_factory=dict)
     history: dict[tuple[str, int], Relation] = field(default_factory=dict)
@@ -115,8 +123,8 @@ class ReferenceEvaluator:
         self.node = node
         self.program = program
         self._budget = budget_of(program)
-        self.stopwatch = Stopwatch()
-        self.left_out = LeftOut()
+        self.stopwatch = CallWatchdog()
+        self.left_out = SkippedMatchFailures()
         self._overdue: dict[object, TickFailed] = {}
         """The calls that make the next tick fail, because they take too long."""
         values = Values(program.lattices, externals.lattices if externals else {})
@@ -126,25 +134,27 @@ class ReferenceEvaluator:
         }
         self._wires = {
             collection.wire or collection.name: collection.name
-            for collection in self._of_kind("channel")
+            for collection in self._collections_of_kind("channel")
         }
         self._durable_channels = {
-            collection.name for collection in self._of_kind("channel") if collection.durable
+            collection.name
+            for collection in self._collections_of_kind("channel")
+            if collection.durable
         }
         self._rosters = {
             collection.name: [
                 self._schemas[collection.name].row((address,))
                 for address in (rosters or {}).get(collection.role, ())
             ]
-            for collection in self._of_kind("roster")
+            for collection in self._collections_of_kind("roster")
         }
         sizes = {name: len(set(rows)) for name, rows in self._rosters.items()}
-        self._moment = Moment(node, seed, sizes)
+        self._moment = TickEnvironment(node, seed, sizes)
         self._facts = [
             (facts, [self._schemas[facts.collection].row(row) for row in facts.rows])
             for facts in program.facts
         ]
-        expressions = Expressions(program, externals or Externals(), values, self._moment)
+        expressions = ExpressionCompiler(program, externals or Externals(), values, self._moment)
         types = RuleChecker(program, values)
         self._rules = {
             rule.name: (LenientRule if rule.name in lenient_rules(program) else RuleEvaluator)(
@@ -161,17 +171,17 @@ class ReferenceEvaluator:
             rule.name for rule in program.rules if is_ephemeral(program, rule, ephemeral)
         }
         self._waking = events_forcing_tick(program)
-        self._strata = [self._rules_of(group) for group in strata(program)]
+        self._strata = [self._stratum_rules(group) for group in strata(program)]
         self._empty = {name: Relation(schema) for name, schema in self._schemas.items()}
         self._last_rules: dict[ir.Operator, list[RuleEvaluator]] = {}
         """The rules that run on the result of the fixpoint, by operator."""
-        shown = {collection.name for collection in self._of_kind(*SHOWN)}
+        shown = {collection.name for collection in self._collections_of_kind(*SHOWN)}
         for rule in program.rules:
             if rule.op != "<=" or rule.head in shown:
                 self._last_rules.setdefault(rule.op, []).append(self._rules[rule.name])
         self._kept: dict[tuple[str, str], tuple[int, Sequence[Row], Relation]] = {}
-        """A cache for `_put`.  By collection and origin: the relation's version before rows were
-        added, the added rows, and the resulting relation.
+        """A cache for `_add_rows`.  By collection and origin: the relation's version before rows
+        were added, the added rows, and the resulting relation.
         """
         atoms = [lit for rule in program.rules for lit in rule.body if isinstance(lit, ir.Atom)]
         self._remembered = {(atom.collection, atom.at) for atom in atoms if atom.at is not None}
@@ -183,17 +193,17 @@ class ReferenceEvaluator:
         self._queue: dict[Any, tuple[str, str, Row]] = {}
         tables = {
             collection.name: Relation(self._schemas[collection.name])
-            for collection in self._of_kind("table")
+            for collection in self._collections_of_kind("table")
         }
         self._state = NodeState(tables=tables)
         self._stood: set[tuple[str, object]] = set()
         self._tells = True
         self._hidden: Set[str] = frozenset()
 
-    def _of_kind(self, *kinds: str) -> list[ir.Collection]:
+    def _collections_of_kind(self, *kinds: str) -> list[ir.Collection]:
         return [collection for collection in self.program.collections if collection.kind in kinds]
 
-    def _rules_of(self, group: Iterable[str]) -> tuple[list[RuleEvaluator], bool]:
+    def _stratum_rules(self, group: Iterable[str]) -> tuple[list[RuleEvaluator], bool]:
         """Return the `<=` rules of a stratum, and whether they depend on each other."""
         members = set(group)
         rules = [rule for rule in self.program.rules if rule.op == "<=" and rule.head in members]
@@ -215,18 +225,18 @@ class ReferenceEvaluator:
             conformed = [schema.row(row) for row in rows]
         except (ValueTypeError, TypeError) as error:
             raise RowRefused(str(error)) from None
-        self._arrive(schema, conformed)
+        self._add_arrivals(schema, conformed)
 
-    def _arrive(self, schema: CollectionSchema, rows: Iterable[Row]) -> None:
+    def _add_arrivals(self, schema: CollectionSchema, rows: Iterable[Row]) -> None:
         there = self._arrivals.setdefault(schema.name, {})
         for row in rows:
             there[schema.identity(row)] = row
 
     def receive(self, frame: bytes) -> Received:
         channels = {wire: self._schemas[name] for wire, name in self._wires.items()}
-        sender, taken, refused = decode(frame, self.node, channels)
+        sender, taken, refused = decode_frame(frame, self.node, channels)
         for collection, row in taken:
-            self._arrive(self._schemas[collection], [row])
+            self._add_arrivals(self._schemas[collection], [row])
         return Received(len(taken), tuple(refused), sender)
 
     def arrivals(self) -> list[Arrival]:
@@ -254,7 +264,7 @@ class ReferenceEvaluator:
                 raise RowRefused(f"{name} is not a durable table of this program")
             try:
                 loaded[name] = Relation(self._schemas[name], map(self._schemas[name].row, rows))
-            except (ValueTypeError, Conflict) as error:
+            except (ValueTypeError, KeyConflict) as error:
                 raise RowRefused(str(error)) from None
         self._state = replace(self._state, loaded=True, tables=loaded, contents=dict(loaded))
 
@@ -272,7 +282,7 @@ class ReferenceEvaluator:
         return tick
 
     def series(self, now: float, limit: int, patience: float, until_sent: bool = False) -> Series:
-        return series(self.tick, now, limit, patience)
+        return run_series(self.tick, now, limit, patience)
 
     def probe(self, now: float, arrivals: Sequence[Arrival]) -> TickFailed | None:
         try:
@@ -308,19 +318,19 @@ class ReferenceEvaluator:
         return [
             (peer, frame)
             for peer, rows in peers.items()
-            for frame in encode(self.node, rows, limit)
+            for frame in encode_frames(self.node, rows, limit)
         ]
 
     def resend(self) -> int:
-        return self._send(self._repeated())
+        return self._send(self._standing_sends())
 
     def resend_stood(self) -> tuple[int, int]:
-        standing = {(name, order_key(row)): (name, row) for name, row in self._repeated()}
+        standing = {(name, order_key(row)): (name, row) for name, row in self._standing_sends()}
         stood, self._stood = self._stood, set(standing)
         count = self._send(row for key, row in standing.items() if key in stood)
         return count, len(standing)
 
-    def _repeated(self) -> Iterator[tuple[str, Row]]:
+    def _standing_sends(self) -> Iterator[tuple[str, Row]]:
         """Yield the standing sends that no durable channel repeats."""
         for name, relation in self._state.standing.items():
             if name not in self._durable_channels:
@@ -370,7 +380,7 @@ class ReferenceEvaluator:
                 continue
             # Copying a reference to a row costs about 16 units of work.
             if (work := work - 16 * len(rows)) < 0:
-                raise TooBig(name)
+                raise SelectionTooBig(name)
             copies[name] = list(rows)
         return [selection.steps(copies[selection.collection]) for selection in selections]
 
@@ -384,20 +394,20 @@ class ReferenceEvaluator:
         """
         state = self._state
         parts = [
-            _digestible(state.tables),
+            _canonical_contents(state.tables),
             sorted(
-                (name, _keys(staged.events), _keys(staged.view))
+                (name, _sorted_order_keys(staged.events), _sorted_order_keys(staged.view))
                 for name, staged in state.staged.items()
             ),
-            _digestible(state.standing),
-            _digestible(state.views),
+            _canonical_contents(state.standing),
+            _canonical_contents(state.views),
             sorted(
                 (name, at, relation.ordered()) for (name, at), relation in state.history.items()
             ),
             state.loaded and not state.number,
             min(state.number, max(1, self._last_time)),
             [order_key(arrival) for arrival in self.arrivals()],
-            _keys(self._queue.values()),
+            _sorted_order_keys(self._queue.values()),
         ]
         return blake2b(pack(parts), digest_size=16).digest()
 
@@ -432,28 +442,28 @@ class TickRun:
 
     def run(self) -> tuple[NodeState, Tick, list[tuple[str, Row]]]:
         before = self._before
-        self._start()
+        self._load_initial_rows()
         for rules, recursive in self._node._strata:
-            self._fixpoint(rules, recursive)
+            self._run_to_fixpoint(rules, recursive)
         tables = self._next_tables()
-        staged = self._staged()
-        standing, sends = self._sends()
-        events, views = self._shown()
+        staged = self._staged_rows()
+        standing, sends = self._compute_sends()
+        events, views = self._output_rows()
         history = dict(before.history)
         for name, at in self._node._remembered:
             if at == self._number:
                 history[name, at] = self._db[name]
-        shown = self._changes(views, before.views)
+        shown = self._view_changes(views, before.views)
         durable = {
             collection.name: changed
-            for collection in self._node._of_kind("table")
+            for collection in self._node._collections_of_kind("table")
             if collection.durable
             and self._node._tells
             and any(changed := difference(tables[collection.name], before.tables[collection.name]))
         }
         tick = Tick(
             number=self._number,
-            again=self._again(tables, staged),
+            again=self._needs_another_tick(tables, staged),
             events={name: rel.ordered() for name, rel in sorted(events.items()) if len(rel)},
             added={name: added for name, (_, added) in shown.items() if added},
             removed={name: removed for name, (removed, _) in shown.items() if removed},
@@ -475,19 +485,19 @@ class TickRun:
 
     # --------------------------------------------------- 1. rows at the start
 
-    def _start(self) -> None:
+    def _load_initial_rows(self) -> None:
         for name, rows in self._node._rosters.items():
-            self._put(name, rows, "the roster")
+            self._add_rows(name, rows, "the roster")
         for facts, rows in self._node._facts:
-            if self._holds(facts):
-                self._put(facts.collection, rows, "a fact", facts.span)
+            if self._facts_apply(facts):
+                self._add_rows(facts.collection, rows, "a fact", facts.span)
         for collection, row in self._arrivals:
-            self._insert(self._changing(collection), [row], "an arrival")
+            self._insert(self._writable_relation(collection), [row], "an arrival")
         for name, staged in self._before.staged.items():
             waiting = staged.events + staged.view
-            self._insert(self._changing(name), waiting, "<+ of the last tick")
+            self._insert(self._writable_relation(name), waiting, "<+ of the last tick")
 
-    def _holds(self, facts: ir.Facts) -> bool:
+    def _facts_apply(self, facts: ir.Facts) -> bool:
         collection = self._node._schemas[facts.collection].collection
         if facts.at is not None:
             return facts.at == self._number
@@ -495,14 +505,14 @@ class TickRun:
             return True
         return self._number == 1 and not (collection.durable and self._before.loaded)
 
-    def _changing(self, name: str) -> Relation:
+    def _writable_relation(self, name: str) -> Relation:
         """Return the rows of a collection, as a copy that this tick may change."""
         if name not in self._own:
             self._own.add(name)
             self._db[name] = self._db[name].copy()
         return self._db[name]
 
-    def _put(
+    def _add_rows(
         self, name: str, rows: Sequence[Row], origin: str, span: ir.Span | None = None
     ) -> bool:
         """Add rows to a collection, and return whether that changed anything.
@@ -511,7 +521,7 @@ class TickRun:
         The cache leaves out tables, which keep their rows anyway, and relations whose rows can
         conflict, because the error must name the rules that derived them.
         """
-        relation = self._changing(name)
+        relation = self._writable_relation(name)
         kept = self._node._kept
         before = relation.version
         version, added, result = kept.get((name, origin), (None, None, relation))
@@ -535,8 +545,8 @@ class TickRun:
         for row in rows:
             try:
                 new = relation.insert(row)
-            except Conflict as conflict:
-                raise self._conflict(schema, conflict, origin, span) from None
+            except KeyConflict as conflict:
+                raise self._conflict_error(schema, conflict, origin, span) from None
             except ValueTypeError as misfit:
                 raise TickFailed(origin, [(schema.name, row)], str(misfit), span) from None
             if new:
@@ -545,8 +555,8 @@ class TickRun:
                     self._origins[schema.name, schema.key(row)] = origin
         return changed
 
-    def _conflict(
-        self, schema: CollectionSchema, conflict: Conflict, origin: str, span: ir.Span | None
+    def _conflict_error(
+        self, schema: CollectionSchema, conflict: KeyConflict, origin: str, span: ir.Span | None
     ) -> TickFailed:
         first = self._origins.get((schema.name, schema.key(conflict.there)), "the table")
         key = tuple(conflict.new[place] for place in schema.key_places)
@@ -566,17 +576,17 @@ class TickRun:
         there = self._before.history.get((atom.collection, atom.at))
         return there or Relation(self._node._schemas[atom.collection])
 
-    def _fixpoint(self, rules: list[RuleEvaluator], recursive: bool) -> None:
+    def _run_to_fixpoint(self, rules: list[RuleEvaluator], recursive: bool) -> None:
         for _ in range(NAIVE_ROUNDS):
             changed = False
-            for rule, rows in self._fire(rules):
-                changed |= self._put(rule.head, rows, rule.name, rule.span)
-                self._meter(rule)
+            for rule, rows in self._fire_rules(rules):
+                changed |= self._add_rows(rule.head, rows, rule.name, rule.span)
+                self._check_budget(rule)
             if not (changed and recursive):
                 return
-        self._long_fixpoint(rules)
+        self._semi_naive_fixpoint(rules)
 
-    def _meter(self, rule: ir.Rule) -> None:
+    def _check_budget(self, rule: ir.Rule) -> None:
         """Fail if a rule has taken the calls of a service beyond their budget."""
         budget = self._node._budget
         if budget is None or rule.head not in budget.metered:
@@ -595,11 +605,11 @@ class TickRun:
         if used > budget.values and used > budget.values + sum(map(values, budget.tables)):
             raise TickFailed(rule.name, (), budget.message, rule.span)
 
-    def _long_fixpoint(self, rules: list[RuleEvaluator]) -> None:
+    def _semi_naive_fixpoint(self, rules: list[RuleEvaluator]) -> None:
         """Go on semi-naively: each match of a round has a row that the last round added."""
         endless = {rule.name for rule in endless_rules(self._node.program)}
         room = limits.tick_matches()
-        news = {rule.rule.head: self._changing(rule.rule.head) for rule in rules}
+        news = {rule.rule.head: self._writable_relation(rule.rule.head) for rule in rules}
         for rounds in count(NAIVE_ROUNDS):
             derived = [(rule.rule, rule.derive_from(news, self._lookup)) for rule in rules]
             news = {head: Relation(relation.schema) for head, relation in news.items()}
@@ -608,29 +618,33 @@ class TickRun:
                 for row in rows:
                     if not self._insert(relation, (row,), rule.name, rule.span):
                         continue
-                    if rule.name in endless or (rounds >= limits.ROUNDS and computes(rule)):
+                    if rule.name in endless or (
+                        rounds >= limits.ROUNDS and computes_new_values(rule)
+                    ):
                         raise TickFailed(rule.name, (), limits.too_many_rounds(), rule.span)
                     if (room := room - 1) < 0:
-                        raise too_many_matches(rule)
+                        raise too_many_matches_error(rule)
                     news[rule.head].insert(relation.rows[relation.schema.key(row)])
-                self._meter(rule)
+                self._check_budget(rule)
             if not any(news.values()):
                 return
 
-    def _fire(self, rules: Iterable[RuleEvaluator]) -> Iterator[tuple[ir.Rule, list[Row]]]:
+    def _fire_rules(self, rules: Iterable[RuleEvaluator]) -> Iterator[tuple[ir.Rule, list[Row]]]:
         """Yield the rules that derive rows now, and these rows."""
         for evaluator in rules:
             # Most rules wait for an event, and most of the time there is none.
             if evaluator.event and not self._db[evaluator.event].rows:
                 continue
             is_timed = evaluator.rule.name.startswith(TIMED)
-            rows = self._in_time(evaluator) if is_timed else evaluator.derive(self._lookup)
+            rows = (
+                self._run_with_time_limit(evaluator) if is_timed else evaluator.derive(self._lookup)
+            )
             if isinstance(evaluator, LenientRule) and evaluator.failure is not None:
                 self._node.left_out.note(evaluator.failure)
             if rows:
                 yield evaluator.rule, rows
 
-    def _in_time(self, evaluator: RuleEvaluator) -> list[Row]:
+    def _run_with_time_limit(self, evaluator: RuleEvaluator) -> list[Row]:
         """Run a rule of a service's calls.  If it takes too long, all of its calls fail."""
         rule = evaluator.rule
         overdue = self._node._overdue
@@ -640,16 +654,16 @@ class TickRun:
             raise overdue[call]
         try:
             return self._node.stopwatch.run(evaluator.derive, self._lookup)
-        except Overdue as why:
+        except CallOverdue as why:
             failure = TickFailed(rule.name, (), str(why), rule.span)
             overdue |= dict.fromkeys(calls, failure)
             raise failure from None
 
     # ----------------------------------------------------- 3. the next tick
 
-    def _derived(self, op: ir.Operator) -> Iterator[tuple[ir.Rule, list[Row]]]:
+    def _derived_rows(self, op: ir.Operator) -> Iterator[tuple[ir.Rule, list[Row]]]:
         """Yield each rule with the operator `op` that derives rows, together with its rows."""
-        for rule, rows in self._fire(self._node._last_rules.get(op, ())):
+        for rule, rows in self._fire_rules(self._node._last_rules.get(op, ())):
             if rule.name in self._node._ephemeral:
                 self._stirred.add(rule.head)
             yield rule, rows
@@ -661,13 +675,13 @@ class TickRun:
         """
         schemas = self._node._schemas
         tables = {name: self._db[name].copy() for name in self._before.tables}
-        for rule, rows in self._derived("<-"):
+        for rule, rows in self._derived_rows("<-"):
             for row in rows:
                 if row in tables[rule.head]:
                     tables[rule.head].remove_key(row)
                     self._deleted.append((rule.head, row))
         replacing: dict[str, Relation] = {}
-        for rule, rows in self._derived("<+-"):
+        for rule, rows in self._derived_rows("<+-"):
             head = rule.head
             relation = replacing.setdefault(head, Relation(schemas[head]))
             self._insert(relation, rows, rule.name, rule.span)
@@ -676,7 +690,7 @@ class TickRun:
         for name, relation in replacing.items():
             for row in relation:
                 tables[name].remove_key(row)
-        for rule, rows in self._derived("<+"):
+        for rule, rows in self._derived_rows("<+"):
             if rule.head in tables:
                 self._insert(tables[rule.head], rows, rule.name, rule.span)
         for name, relation in replacing.items():
@@ -685,29 +699,31 @@ class TickRun:
                 self._insert(tables[name], [row], by.name, by.span)
         return tables
 
-    def _staged(self) -> dict[str, Staged]:
+    def _staged_rows(self) -> dict[str, StagedRows]:
         """Return the `<+` rows of collections that are not tables."""
         staged: dict[str, Relation] = {}
-        parts: dict[str, Staged] = {}
-        for rule, rows in self._derived("<+"):
+        parts: dict[str, StagedRows] = {}
+        for rule, rows in self._derived_rows("<+"):
             head = rule.head
             if head in self._before.tables:
                 continue
             relation = staged.setdefault(head, Relation(self._node._schemas[head]))
             self._insert(relation, rows, rule.name, rule.span)
-            part = parts.get(head, Staged())
+            part = parts.get(head, StagedRows())
             if rule.name in self._node._ephemeral:
-                part = replace(part, events=self._distinct(head, part.events, rows))
+                part = replace(part, events=self._distinct_rows(head, part.events, rows))
             else:
-                part = replace(part, view=self._distinct(head, part.view, rows))
+                part = replace(part, view=self._distinct_rows(head, part.view, rows))
             parts[head] = part
         return {name: part for name, part in parts.items() if part.events or part.view}
 
-    def _distinct(self, name: str, *rows: Iterable[Row]) -> tuple[Row, ...]:
+    def _distinct_rows(self, name: str, *rows: Iterable[Row]) -> tuple[Row, ...]:
         identity = self._node._schemas[name].identity
         return tuple({identity(row): row for group in rows for row in group}.values())
 
-    def _again(self, tables: dict[str, Relation], staged: dict[str, Staged]) -> bool:
+    def _needs_another_tick(
+        self, tables: dict[str, Relation], staged: dict[str, StagedRows]
+    ) -> bool:
         """Return whether the next tick would start with different rows than this tick did."""
         if any(self._db[name].rows for name in self._node._waking):
             return True
@@ -719,8 +735,8 @@ class TickRun:
             return True
         for name in staged.keys() | self._before.staged.keys():
             identity = self._node._schemas[name].identity
-            before = self._before.staged.get(name, Staged())
-            part = staged.get(name, Staged())
+            before = self._before.staged.get(name, StagedRows())
+            part = staged.get(name, StagedRows())
             had = set(map(identity, before.events + before.view))
             will = set(map(identity, part.events + part.view))
             # A new row or a row lost from a view is a change.  The end of an event is not.
@@ -728,7 +744,7 @@ class TickRun:
                 return True
         return False
 
-    def _sends(self) -> tuple[dict[str, Relation], list[tuple[str, Row]]]:
+    def _compute_sends(self) -> tuple[dict[str, Relation], list[tuple[str, Row]]]:
         """Return the sends that are still derived, and the rows to send now.
 
         Events are sent at each tick.  Other rows are sent only when they are new.
@@ -736,7 +752,7 @@ class TickRun:
         schemas = self._node._schemas
         standing: dict[str, Relation] = {}
         leaving: dict[str, Relation] = {}
-        for rule, rows in self._derived("<~"):
+        for rule, rows in self._derived_rows("<~"):
             ephemeral = rule.name in self._node._ephemeral
             part = leaving if ephemeral else standing
             relation = part.setdefault(rule.head, Relation(SentSchema(schemas[rule.head])))
@@ -748,27 +764,27 @@ class TickRun:
         sends = [(name, row) for name, relation in leaving.items() for row in relation]
         return standing, sends
 
-    def _shown(self) -> tuple[dict[str, Relation], dict[str, Relation]]:
+    def _output_rows(self) -> tuple[dict[str, Relation], dict[str, Relation]]:
         """Return the events and the views of outputs and invariants."""
         events: dict[str, Relation] = {}
         views: dict[str, Relation] = {}
-        for collection in self._node._of_kind(*SHOWN):
+        for collection in self._node._collections_of_kind(*SHOWN):
             name = collection.name
             schema = self._node._schemas[name]
-            staged = self._before.staged.get(name, Staged())
+            staged = self._before.staged.get(name, StagedRows())
             events[name] = Relation(schema, staged.events)
             views[name] = Relation(schema, staged.view)
             for facts, rows in self._node._facts:
-                if facts.collection == name and self._holds(facts):
+                if facts.collection == name and self._facts_apply(facts):
                     self._insert(views[name], rows, "a fact")
-        for rule, rows in self._derived("<="):
+        for rule, rows in self._derived_rows("<="):
             head = rule.head
             if head in views:
                 part = events if rule.name in self._node._ephemeral else views
                 self._insert(part[head], rows, rule.name, rule.span)
         return events, views
 
-    def _changes(
+    def _view_changes(
         self, views: dict[str, Relation], before: dict[str, Relation]
     ) -> dict[str, tuple[list[Row], list[Row]]]:
         return {
@@ -787,9 +803,9 @@ class SentSchema(CollectionSchema):
             self.plain_places = ()
 
 
-def _keys(rows: Iterable[Any]) -> list[Any]:
+def _sorted_order_keys(rows: Iterable[Any]) -> list[Any]:
     return sorted(map(order_key, rows))
 
 
-def _digestible(relations: Mapping[str, Relation]) -> list[tuple[str, list[Any]]]:
-    return [(name, _keys(relation)) for name, relation in sorted(relations.items())]
+def _canonical_contents(relations: Mapping[str, Relation]) -> list[tuple[str, list[Any]]]:
+    return [(name, _sorted_order_keys(relation)) for name, relation in sorted(relations.items())]

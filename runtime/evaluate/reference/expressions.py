@@ -31,13 +31,13 @@ from bloomish.lattices.methods import method_of
 from bloomish.lattices.plain_methods import PlainMethod, plain_methods
 from bloomish.lattices.records import with_records
 from bloomish.lattices.values import INT_MAX, INT_MIN, Values, ValueTypeError, truncated_repr
-from bloomish.runtime.evaluate.machine_faults import ERRORS, WATCH, Cause, Unfinished
+from bloomish.runtime.evaluate.machine_faults import ERRORS, WATCH, CallUnfinished, FaultCause
 
 Match = tuple[Any, ...]
 Compiled = Callable[[Match], Any]
 
 
-class Failure(Exception):
+class EvaluationFailure(Exception):
     """The reason why a tick fails, as text.  The evaluator adds the rule and the rows.
 
     `cause` becomes that of the `TickFailed`.
@@ -51,25 +51,25 @@ class Failure(Exception):
         self.cause = cause
 
 
-class MachineFailure(Failure):
+class MachineFailure(EvaluationFailure):
     """A function was interrupted, or has met an error of this machine."""
 
     is_fault = True
 
 
-class TooLarge(Failure):
+class ValueTooLarge(EvaluationFailure):
     """A value exceeds the limit of a tick."""
 
 
-class Unknown:
+class FailedValue:
     """Stands in a match for a value that could not be computed."""
 
-    def __init__(self, failure: Failure) -> None:
+    def __init__(self, failure: EvaluationFailure) -> None:
         self.failure = failure
 
 
 @dataclass(slots=True)
-class Moment:
+class TickEnvironment:
     """Everything that expressions can read besides the rows."""
 
     node: str
@@ -79,11 +79,11 @@ class Moment:
     tick: int = 0
 
 
-class Expressions:
+class ExpressionCompiler:
     """Compiles the expressions of one program."""
 
     def __init__(
-        self, program: ir.Program, externals: Externals, values: Values, moment: Moment
+        self, program: ir.Program, externals: Externals, values: Values, moment: TickEnvironment
     ) -> None:
         self.values = values
         self.moment = moment
@@ -115,38 +115,38 @@ class Expressions:
                 constant = self.values.conform(ir.Plain("Any"))(value)
                 return lambda match: constant
             case ir.Unary("-", operand):
-                return _apply(_negative, sub(operand))
+                return _apply(_negate, sub(operand))
             case ir.Unary(_, operand):
-                return _apply(lambda value: not truth(value), sub(operand))
+                return _apply(lambda value: not truth_value(value), sub(operand))
             case ir.Binary("and", left, right):
                 first, second = sub(left), sub(right)
-                return lambda match: truth(first(match)) and truth(second(match))
+                return lambda match: truth_value(first(match)) and truth_value(second(match))
             case ir.Binary("or", left, right):
                 first, second = sub(left), sub(right)
-                return lambda match: truth(first(match)) or truth(second(match))
+                return lambda match: truth_value(first(match)) or truth_value(second(match))
             case ir.Binary("|", left, right):
-                return self._merge(expr, sub(left), sub(right), types)
+                return self._compile_merge(expr, sub(left), sub(right), types)
             case ir.Binary(op, left, right):
                 return _apply(_BINARY[op], sub(left), sub(right))
             case ir.When(test, then, otherwise):
                 holds = sub(test)
                 yes = sub(then)
                 no = sub(otherwise)
-                if (common := self.widened(expr, types)) is not None:
-                    widen = partial(_call, "when", self.values.conform(common))
+                if (common := self.widened_type(expr, types)) is not None:
+                    widen = partial(_call_user_function, "when", self.values.conform(common))
                     yes, no = _apply(widen, yes), _apply(widen, no)
-                return lambda match: yes(match) if truth(holds(match)) else no(match)
+                return lambda match: yes(match) if truth_value(holds(match)) else no(match)
             case ir.Call(function, args):
-                return _apply(self._function(function, rule), *map(sub, args))
-            case ir.Method() if (spelled := self.spelled_out(expr, types)) is not None:
+                return _apply(self._compile_function(function, rule), *map(sub, args))
+            case ir.Method() if (spelled := self.expand_to_datetime(expr, types)) is not None:
                 return sub(spelled)
             case ir.Method(_, receiver, args):
-                return _apply(self.method(expr, types), sub(receiver), *map(sub, args))
+                return _apply(self.compile_method(expr, types), sub(receiver), *map(sub, args))
             case ir.Size(of):
                 if isinstance(of, str):
                     roster = of
                     return lambda match: self.moment.rosters[roster]
-                return self._size(of, sub(of), types)
+                return self._compile_size(of, sub(of), types)
             case ir.Here():
                 return lambda match: self.moment.node
             case ir.Now():
@@ -155,7 +155,7 @@ class Expressions:
                 return lambda match: self.moment.tick
             case ir.Random():
                 places = tuple(trail)
-                return lambda match: self._random(rule, [match[place] for place in places])
+                return lambda match: self._compile_random(rule, [match[place] for place in places])
             case ir.TupleExpr(items):
                 return _apply(lambda *parts: parts, *map(sub, items))
             case ir.SetExpr(items):
@@ -175,7 +175,7 @@ class Expressions:
 
     # ------------------------------------------------------------- lattices
 
-    def lattice(self, expr: ir.Expr, types: Mapping[str, ir.Type]) -> ir.Lattice | None:
+    def lattice_of(self, expr: ir.Expr, types: Mapping[str, ir.Type]) -> ir.Lattice | None:
         """Return the lattice of an expression's value, or None if it is plain or unknown."""
         type_ = self.type(expr, types)
         return type_ if isinstance(type_, ir.Lattice) else None
@@ -187,25 +187,27 @@ class Expressions:
         except TypeMismatch:
             return ir.Plain("Any")
 
-    def widened(self, expr: ir.When, types: Mapping[str, ir.Type]) -> ir.Type | None:
+    def widened_type(self, expr: ir.When, types: Mapping[str, ir.Type]) -> ir.Type | None:
         """Return the type to which `when` converts its value, as from 0 to 0.0; or None."""
         common = self.type(expr, types)
         sides = {plain_type(self.type(side, types)) for side in (expr.then, expr.otherwise)}
         return None if common == ANY or sides == {plain_type(common)} else common
 
-    def _merge(
+    def _compile_merge(
         self, expr: ir.Expr, left: Compiled, right: Compiled, types: Mapping[str, ir.Type]
     ) -> Compiled:
-        lattice = self.lattice(expr, types)
+        lattice = self.lattice_of(expr, types)
         if lattice is None:
             return _apply(_union, left, right)
         operations = self.values.operations(lattice)
         conform = self.values.conform(lattice)
         return _apply(
-            lambda a, b: _call("merge", operations.merge, conform(a), conform(b)), left, right
+            lambda a, b: _call_user_function("merge", operations.merge, conform(a), conform(b)),
+            left,
+            right,
         )
 
-    def method(
+    def compile_method(
         self, expr: ir.Method, types: Mapping[str, ir.Type], is_normal: bool = False
     ) -> Callable[..., Any]:
         """Return a method as a function of its receiver and its arguments.
@@ -213,7 +215,7 @@ class Expressions:
         `is_normal` says that the receiver has the normal form of its lattice already.
         """
         name = expr.name
-        lattice = self.lattice(expr.receiver, types)
+        lattice = self.lattice_of(expr.receiver, types)
         if lattice is None:
             found = plain_methods(plain_type(self.type(expr.receiver, types))).get(name)
             if found is None:
@@ -229,7 +231,9 @@ class Expressions:
 
         def method(value: Any, *arguments: Any) -> Any:
             receiver = value if is_normal else receive(value)
-            return _revealed(name, result, _call(name, function, receiver, *arguments))
+            return _conform_result(
+                name, result, _call_user_function(name, function, receiver, *arguments)
+            )
 
         return method
 
@@ -241,13 +245,15 @@ class Expressions:
         def method(value: Any, *arguments: Any) -> Any:
             if value is None:
                 return of_none
-            return _revealed(name, conform, _call(name, found.run, value, *arguments))
+            return _conform_result(
+                name, conform, _call_user_function(name, found.run, value, *arguments)
+            )
 
         return method
 
-    def spelled_out(self, expr: ir.Method, types: Mapping[str, ir.Type]) -> ir.Expr | None:
+    def expand_to_datetime(self, expr: ir.Method, types: Mapping[str, ir.Type]) -> ir.Expr | None:
         """Return `x.to_datetime()` as arithmetic, which the engine computes once for equal `x`."""
-        if expr.name != "to_datetime" or self.lattice(expr.receiver, types) is not None:
+        if expr.name != "to_datetime" or self.lattice_of(expr.receiver, types) is not None:
             return None
         since = ir.Binary("*", ir.Const(scalars.SECOND), expr.receiver)
         return ir.Binary("+", ir.Const(scalars.EPOCH), since)
@@ -257,7 +263,7 @@ class Expressions:
 
         The items of such a tuple are then None, too.
         """
-        return self.lattice(expr, types) is not None or self.is_optional(expr, types)
+        return self.lattice_of(expr, types) is not None or self.is_optional(expr, types)
 
     def is_optional(self, expr: ir.Expr, types: Mapping[str, ir.Type]) -> bool:
         """Return whether an expression is a `T | None`, or an item of one."""
@@ -276,18 +282,18 @@ class Expressions:
                 return None
             call = f"field({truncated_repr(value)}, {place}, {type_text(type_)})"
             if not isinstance(value, tuple):
-                raise Failure(f"{call}: it is not a tuple")
+                raise EvaluationFailure(f"{call}: it is not a tuple")
             if place >= len(value):
-                raise Failure(f"{call}: its length is {len(value)}")
+                raise EvaluationFailure(f"{call}: its length is {len(value)}")
             try:
                 return conform(value[place])
             except ValueTypeError as misfit:
-                raise Failure(f"{call}: {misfit}") from None
+                raise EvaluationFailure(f"{call}: {misfit}") from None
 
         return field
 
-    def _size(self, of: ir.Expr, inner: Compiled, types: Mapping[str, ir.Type]) -> Compiled:
-        lattice = self.lattice(of, types)
+    def _compile_size(self, of: ir.Expr, inner: Compiled, types: Mapping[str, ir.Type]) -> Compiled:
+        lattice = self.lattice_of(of, types)
         if self.is_optional(of, types):
             return _apply(lambda value: None if value is None else _length(value), inner)
         if lattice is None:
@@ -297,7 +303,7 @@ class Expressions:
 
     # ------------------------------------------------------ functions, chance
 
-    def _function(self, name: str, rule: str) -> Callable[..., Any]:
+    def _compile_function(self, name: str, rule: str) -> Callable[..., Any]:
         params = self._functions[name].params
         function = with_records(self.externals.functions[name], params, self.values.declared)
         result = self.values.conform(self._functions[name].result)
@@ -306,22 +312,24 @@ class Expressions:
 
         def call(*args: Any) -> Any:
             watch = WATCH.get() if is_watched else None
-            value = _call(name, partial(watch.run, name, function) if watch else function, *args)
+            value = _call_user_function(
+                name, partial(watch.run, name, function) if watch else function, *args
+            )
             try:
                 return result(value)
             except ValueTypeError as misfit:
-                raise Failure(f"{name} returned {misfit}") from None
+                raise EvaluationFailure(f"{name} returned {misfit}") from None
 
         return call
 
-    def _random(self, rule: str, body: list[Any]) -> float:
+    def _compile_random(self, rule: str, body: list[Any]) -> float:
         """Return a number that depends on seed, node, tick, rule and rows: 53 bits of a hash."""
         moment = self.moment
-        digest = keyed(moment.seed, [moment.node, moment.tick, rule, *body])
+        digest = keyed_hash(moment.seed, [moment.node, moment.tick, rule, *body])
         return (int.from_bytes(digest, "big") >> 11) / (1 << 53)
 
 
-def keyed(seed: int, values: list[Any]) -> bytes:
+def keyed_hash(seed: int, values: list[Any]) -> bytes:
     """Return 8 bytes that depend only on the seed and the values."""
     text = (seed & ((1 << 64) - 1)).to_bytes(8, "little") + pack(values)
     return blake2b(text, digest_size=8).digest()
@@ -342,20 +350,20 @@ def _packable(value: Any) -> Any:
     return msgpack.ExtType(*scalars.to_extension(value))
 
 
-def truth(value: Any) -> bool:
+def truth_value(value: Any) -> bool:
     """Return the value of a condition; raise Failure if it is not a bool."""
     if value is True or value is False:
         return bool(value)
-    raise Failure(f"{value!r} is used as a condition and is not a bool")
+    raise EvaluationFailure(f"{value!r} is used as a condition and is not a bool")
 
 
 def _variable(place: int) -> Compiled:
-    return lambda match: computed(match[place])
+    return lambda match: value_or_raise(match[place])
 
 
-def computed(value: Any) -> Any:
+def value_or_raise(value: Any) -> Any:
     """Return a value of a match, or raise the failure of its computation."""
-    if type(value) is Unknown:
+    if type(value) is FailedValue:
         raise value.failure
     return value
 
@@ -367,20 +375,20 @@ def _apply(function: Callable[..., Any], *args: Compiled) -> Compiled:
     return lambda match: function(*[arg(match) for arg in args])
 
 
-def _call(name: str, function: Callable[..., Any], *args: Any) -> Any:
+def _call_user_function(name: str, function: Callable[..., Any], *args: Any) -> Any:
     """Call a user's function; turn any exception into a Failure with the arguments."""
     try:
         return function(*args)
-    except Failure:
+    except EvaluationFailure:
         raise
-    except Unfinished as fault:
+    except CallUnfinished as fault:
         raise MachineFailure(str(fault)) from None
     except Exception as error:
         how = f"raised {type(error).__name__}: {error}"
         if isinstance(error, ERRORS) and (watch := WATCH.get()):
-            watch.note(name, args, Cause.ERROR, how)
+            watch.note(name, args, FaultCause.ERROR, how)
         shown = ", ".join(map(repr, args))
-        failure = MachineFailure if isinstance(error, ERRORS) else Failure
+        failure = MachineFailure if isinstance(error, ERRORS) else EvaluationFailure
         raise failure(f"{name}({shown}) {how}", _cause_of(error)) from error
 
 
@@ -395,13 +403,13 @@ def _cause_of(error: Exception) -> str:
     return ""
 
 
-def _revealed(name: str, conform: Callable[[object], Any], value: Any) -> Any:
+def _conform_result(name: str, conform: Callable[[object], Any], value: Any) -> Any:
     if value is None:  # a bottom
         return None
     try:
         return conform(value)
     except ValueTypeError as misfit:
-        raise Failure(f"{name} returned {misfit}") from None
+        raise EvaluationFailure(f"{name} returned {misfit}") from None
 
 
 # ------------------------------------------------------------------ arithmetic
@@ -411,44 +419,48 @@ def is_number(value: Any) -> bool:
     return type(value) is int or type(value) is float
 
 
-def whole(value: int) -> int:
+def checked_int(value: int) -> int:
     """Return the int if it fits into 64 bits.  Otherwise raise Failure."""
     if INT_MIN <= value <= INT_MAX:
         return value
-    raise Failure(f"int overflow: {value} does not fit 64 bits", scalars.OVERFLOW)
+    raise EvaluationFailure(f"int overflow: {value} does not fit 64 bits", scalars.OVERFLOW)
 
 
-def number(value: Any) -> Any:
+def checked_number(value: Any) -> Any:
     """Return a result of arithmetic: ints have 64 bits, NaN fails, -0.0 becomes 0.0."""
     if type(value) is int:
-        return whole(value)
+        return checked_int(value)
     if value != value:
-        raise Failure("the result is not a number (NaN)")
+        raise EvaluationFailure("the result is not a number (NaN)")
     return value + 0.0
 
 
-def _of_scalars(function: Callable[[str, Sequence[Any]], Any], name: str, *values: Any) -> Any:
+def _apply_scalar_operation(
+    function: Callable[[str, Sequence[Any]], Any], name: str, *values: Any
+) -> Any:
     try:
         result = function(name, values)
     except ValueError as fault:
-        raise Failure(str(fault), _cause_of(fault)) from None
-    return number(result) if is_number(result) else result
+        raise EvaluationFailure(str(fault), _cause_of(fault)) from None
+    return checked_number(result) if is_number(result) else result
 
 
-def _arithmetic(name: str, function: Callable[[Any, Any], Any]) -> Callable[[Any, Any], Any]:
+def _arithmetic_operator(
+    name: str, function: Callable[[Any, Any], Any]
+) -> Callable[[Any, Any], Any]:
     def apply(a: Any, b: Any) -> Any:
         if a is None or b is None:
             return None
         if not (is_number(a) and is_number(b)):
-            return _of_scalars(scalars.computed, name, a, b)
+            return _apply_scalar_operation(scalars.computed, name, a, b)
         try:
-            return number(function(a, b))
+            return checked_number(function(a, b))
         except ZeroDivisionError:
-            raise Failure(
+            raise EvaluationFailure(
                 f"{a!r} {name} {b!r}: division by zero", scalars.DIVISION_BY_ZERO
             ) from None
         except OverflowError:
-            raise Failure(f"{a!r} {name} {b!r}: overflow", scalars.OVERFLOW) from None
+            raise EvaluationFailure(f"{a!r} {name} {b!r}: overflow", scalars.OVERFLOW) from None
 
     return apply
 
@@ -456,44 +468,44 @@ def _arithmetic(name: str, function: Callable[[Any, Any], Any]) -> Callable[[Any
 def _plus(a: Any, b: Any) -> Any:
     if type(a) is type(b) and isinstance(a, (str, bytes, tuple)):
         if len(a) + len(b) > 1024 and len(a) + len(b) > (most := limits.tick_values()):
-            raise TooLarge(limits.too_many_rows(most))
+            raise ValueTooLarge(limits.too_many_rows(most))
         return a + b
     return _ADD(a, b)
 
 
-def _truncate(a: Any, b: Any) -> Any:
+def _truncating_divide(a: Any, b: Any) -> Any:
     if type(a) is not int or type(b) is not int:
-        raise Failure(f"{a!r} div {b!r}: not two ints")
+        raise EvaluationFailure(f"{a!r} div {b!r}: not two ints")
     quotient = abs(a) // abs(b)
     return quotient if (a < 0) == (b < 0) else -quotient
 
 
-def _negative(value: Any) -> Any:
+def _negate(value: Any) -> Any:
     if value is None:
         return None
     if not is_number(value):
-        return _of_scalars(scalars.computed, "-", value)
-    return number(-value)
+        return _apply_scalar_operation(scalars.computed, "-", value)
+    return checked_number(-value)
 
 
 def _union(a: Any, b: Any) -> Any:
     if isinstance(a, frozenset) and isinstance(b, frozenset):
         return union(a, b)
-    raise Failure(f"{a!r} | {b!r}: not two values of one lattice")
+    raise EvaluationFailure(f"{a!r} | {b!r}: not two values of one lattice")
 
 
 def _length(value: Any) -> Any:
     if isinstance(value, (frozenset, tuple, str, bytes)):
         return len(value)
-    raise Failure(f"size({value!r}): it has no size")
+    raise EvaluationFailure(f"size({value!r}): it has no size")
 
 
-_ADD = _arithmetic("+", operator.add)
+_ADD = _arithmetic_operator("+", operator.add)
 
 # ----------------------------------------------------------------- comparison
 
 
-def _by_value(a: Any, b: Any) -> bool:
+def _compare_as_numbers(a: Any, b: Any) -> bool:
     """Return whether two values compare as numbers.  A Decimal and a float do not."""
     if is_number(a) and is_number(b):
         return True
@@ -502,16 +514,16 @@ def _by_value(a: Any, b: Any) -> bool:
 
 def equal(a: Any, b: Any) -> bool:
     """Return whether `a == b` in rules: 1 == 1.0, but other kinds are different."""
-    if _by_value(a, b):
+    if _compare_as_numbers(a, b):
         return bool(a == b)
     return order_key(a) == order_key(b)
 
 
-def _comparison(holds: Callable[[Any, Any], bool]) -> Callable[[Any, Any], bool]:
+def _comparison_operator(holds: Callable[[Any, Any], bool]) -> Callable[[Any, Any], bool]:
     def compare(a: Any, b: Any) -> bool:
         if a is None or b is None:
             return False
-        if _by_value(a, b):
+        if _compare_as_numbers(a, b):
             return holds(a, b)
         return holds(order_key(a), order_key(b))
 
@@ -519,19 +531,19 @@ def _comparison(holds: Callable[[Any, Any], bool]) -> Callable[[Any, Any], bool]
 
 
 COMPARISONS = {
-    "<": _comparison(operator.lt),
-    "<=": _comparison(operator.le),
-    ">": _comparison(operator.gt),
-    ">=": _comparison(operator.ge),
+    "<": _comparison_operator(operator.lt),
+    "<=": _comparison_operator(operator.le),
+    ">": _comparison_operator(operator.gt),
+    ">=": _comparison_operator(operator.ge),
 }
 _BINARY: dict[str, Callable[[Any, Any], Any]] = {
     "+": _plus,
-    "-": _arithmetic("-", operator.sub),
-    "*": _arithmetic("*", operator.mul),
-    "/": _arithmetic("/", operator.truediv),
-    "//": _arithmetic("//", operator.floordiv),
-    "%": _arithmetic("%", operator.mod),
-    "div": _arithmetic("div", _truncate),
+    "-": _arithmetic_operator("-", operator.sub),
+    "*": _arithmetic_operator("*", operator.mul),
+    "/": _arithmetic_operator("/", operator.truediv),
+    "//": _arithmetic_operator("//", operator.floordiv),
+    "%": _arithmetic_operator("%", operator.mod),
+    "div": _arithmetic_operator("div", _truncating_divide),
     "==": equal,
     "!=": lambda a, b: not equal(a, b),
     **COMPARISONS,
@@ -560,11 +572,11 @@ def aggregate(
         case "argmin":
             return min(pairs, key=lambda pair: (order_key(pair[1]), order_key(pair[0])))[0]
         case "sum" | "avg" if any(type(value) in scalars.BY_CLASS for value in known):
-            return _of_scalars(scalars.total, name, *known)
+            return _apply_scalar_operation(scalars.total, name, *known)
         case "sum":
             return _sum(known) if known else None
         case "avg":
-            return number(_sum(known, exact=True) / len(known)) if known else None
+            return checked_number(_sum(known, exact=True) / len(known)) if known else None
         case "min":
             return min(known, key=order_key, default=None)
         case "max":
@@ -585,10 +597,10 @@ def _sum(values: list[Any], exact: bool = False) -> Any:
     """Add up values; the order never changes the result, because floats are rounded once."""
     for value in values:
         if not is_number(value):
-            raise Failure(f"sum of {value!r}, which is not a number")
+            raise EvaluationFailure(f"sum of {value!r}, which is not a number")
     if all(type(value) is int for value in values):
-        return sum(values) if exact else whole(sum(values))
+        return sum(values) if exact else checked_int(sum(values))
     try:
-        return number(math.fsum(sorted(values)))
+        return checked_number(math.fsum(sorted(values)))
     except (OverflowError, ValueError) as error:
-        raise Failure(f"sum: {error}", _cause_of(error)) from None
+        raise EvaluationFailure(f"sum: {error}", _cause_of(error)) from None

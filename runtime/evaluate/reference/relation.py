@@ -17,7 +17,7 @@ EMPTY = 0
 _versions = count(1)
 
 
-class Conflict(Exception):
+class KeyConflict(Exception):
     """Two rows of equal key with different plain values."""
 
     def __init__(self, there: Row, new: Row) -> None:
@@ -83,7 +83,7 @@ class CollectionSchema:
     def merge(self, there: Row, new: Row) -> Row:
         """Merge two rows with the same key; raise Conflict if a plain column differs."""
         if any(order_key(there[place]) != order_key(new[place]) for place in self.plain_places):
-            raise Conflict(there, new)
+            raise KeyConflict(there, new)
         if not self.merged:
             return there
         row = list(there)
@@ -132,7 +132,7 @@ class Relation:
             self._indexes["ordered"] = sorted(self.rows.values(), key=order_key)
         return list(self._indexes["ordered"])
 
-    def identities(self) -> dict[Any, Row]:
+    def rows_by_identity(self) -> dict[Any, Row]:
         return {self.schema.identity(row): row for row in self.rows.values()}
 
     def insert(self, row: Row) -> bool:
@@ -144,7 +144,7 @@ class Relation:
             if self.schema.identity(merged) == self.schema.identity(there):
                 return False
             row = merged
-        self._change()
+        self._prepare_for_write()
         self.rows[key] = row
         return True
 
@@ -156,10 +156,10 @@ class Relation:
         """Remove the row that has the key of this one."""
         key = self.schema.key(row)
         if key in self.rows:
-            self._change()
+            self._prepare_for_write()
             del self.rows[key]
 
-    def _change(self) -> None:
+    def _prepare_for_write(self) -> None:
         if self._shared:
             self.rows = dict(self.rows)
             self._indexes = {}
@@ -186,7 +186,7 @@ def difference(new: Relation, old: Relation) -> tuple[list[Row], list[Row]]:
     """Return the rows that were removed and added between `old` and `new`, sorted."""
     if new.version == old.version:
         return [], []
-    before, after = old.identities(), new.identities()
+    before, after = old.rows_by_identity(), new.rows_by_identity()
     removed = [row for identity, row in before.items() if identity not in after]
     added = [row for identity, row in after.items() if identity not in before]
     return sorted(removed, key=order_key), sorted(added, key=order_key)

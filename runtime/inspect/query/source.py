@@ -263,7 +263,9 @@ class Source:
         if len(unlogged) > spare and any(selection.limit is not None for selection in asked):
             return await self._held_rows(wanted, 2 * len(unlogged))
         return [
-            selection.of(with_pending(service, selection.collection, rows, unlogged, self.values))
+            selection.apply(
+                with_pending(service, selection.collection, rows, unlogged, self.values)
+            )
             if selection.collection in pending
             else rows
             for selection, rows in zip(asked, found, strict=True)
@@ -289,7 +291,7 @@ async def _selected(node: RemoteNode, selections: Sequence[Selection]) -> list[l
         for name, tests, _ in selections
     ]
     return [
-        selection.of(rows)
+        selection.apply(rows)
         for selection, rows in zip(selections, await node.selected(wider), strict=True)
     ]
 

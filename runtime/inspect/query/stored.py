@@ -39,7 +39,7 @@ def stored(
     node, program, tables = read_store(path)
 
     async def read(selections: Sequence[Selection]) -> list[list[Row]]:
-        return [selection.of(tables[selection.collection]) for selection in selections]
+        return [selection.apply(tables[selection.collection]) for selection in selections]
 
     whole = Source(replace(program, service=None), node, read, tables, given, rosters(node))
     if program.service is None:

@@ -163,7 +163,8 @@ class Views:
             except TickFailed as failure:
                 return BloomishError(f"the query fails: {failure}")
             return [
-                selection.of(evaluator.contents(selection.collection)) for selection in self._wanted
+                selection.apply(evaluator.contents(selection.collection))
+                for selection in self._wanted
             ]
 
         found = compute() if seconds is None else _within(seconds, compute)

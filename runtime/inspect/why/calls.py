@@ -16,8 +16,13 @@ from bloomish.ir.text import row_text
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.evaluate.reference.calls import NOT_DUE, REPEATED, KeyWrites, answer_of
-from bloomish.runtime.evaluate.reference.relation import Conflict, Relation
+from bloomish.runtime.evaluate.reference.call_effects import (
+    NOT_DUE,
+    REPEATED,
+    KeyWrites,
+    sorted_answer,
+)
+from bloomish.runtime.evaluate.reference.relation import KeyConflict, Relation
 from bloomish.runtime.inspect.why.attempts import EFFORT
 from bloomish.runtime.inspect.why.matching import Matcher
 from bloomish.runtime.inspect.why.patterns import OPEN, Pattern, fits, key_of, only, same
@@ -97,7 +102,7 @@ class Call(State):
             if table_facts.collection == name
             for row in table_facts.rows
         )
-        return answer_of(self.operation, self.rules.schemas[name], (*facts, *derived))
+        return sorted_answer(self.operation, self.rules.schemas[name], (*facts, *derived))
 
     @property
     def is_due(self) -> bool:
@@ -164,7 +169,7 @@ class Call(State):
                 try:
                     for row, _ in matcher.derive(self, matcher.matches(self, matcher.unbound())):
                         held.insert(row)
-                except Conflict as conflict:
+                except KeyConflict as conflict:
                     rows = " and ".join(row_text(name, row) for row in conflict.args)
                     self.failures.setdefault(matcher.rule.name, f"{rows} have the same key")
 
@@ -256,7 +261,7 @@ class After(State):
         old = self._call.first(table, only(writes[0].row, self.rules.key_places(table)))
         wanted = KeyWrites()
         for way in writes:
-            wanted.note(way.matcher.rule, table, way.row)
+            wanted.add_write(way.matcher.rule, table, way.row)
         try:
             rows = wanted.next_rows(self.rules.schemas[table], old)
         except ValueTypeError as misfit:

@@ -29,19 +29,19 @@ from bloomish.ir.walk import atoms_of, group_by_columns, mentions, variables_of
 from bloomish.lattices.composed_types import has_any
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.reference.body_matching import elements
 from bloomish.runtime.evaluate.reference.expressions import (
     Compiled,
-    Expressions,
-    Failure,
-    Moment,
-    Unknown,
+    EvaluationFailure,
+    ExpressionCompiler,
+    FailedValue,
+    TickEnvironment,
     aggregate,
     distinct,
     equal,
-    keyed,
-    truth,
+    keyed_hash,
+    truth_value,
 )
-from bloomish.runtime.evaluate.reference.matches import elements
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
 from bloomish.runtime.inspect.why.patterns import OPEN, Pattern, cell_text, key_of, only, same
 
@@ -110,8 +110,10 @@ class Rules:
             for collection in program.collections
             if collection.kind == "roster"
         }
-        self.moment = Moment("", seed, {name: len(rows) for name, rows in self.rosters.items()})
-        self.expressions = Expressions(program, externals, self.values, self.moment)
+        self.moment = TickEnvironment(
+            "", seed, {name: len(rows) for name, rows in self.rosters.items()}
+        )
+        self.expressions = ExpressionCompiler(program, externals, self.values, self.moment)
         self.checker = RuleChecker(program, self.values)
         service = program.service if program.service and not program.service.source else None
         self.operations = (
@@ -286,7 +288,7 @@ class Matcher:
                 try:
                     value = self.value(state, arg, match)
                     value = self.rules.values.conform(type_)(value)
-                except (Failure, ValueTypeError):
+                except (EvaluationFailure, ValueTypeError):
                     pass
             pattern.append(value)
         return tuple(pattern)
@@ -432,11 +434,11 @@ class Matcher:
                     yield more
             if not ranges(literal):
                 yield match
-        except Failure as failure:
+        except EvaluationFailure as failure:
             failed = [match[0] or failure, *match[1:]]
             for name in variables_of(literal):
                 if failed[self.slots[name]] is OPEN:
-                    failed[self.slots[name]] = Unknown(failure)
+                    failed[self.slots[name]] = FailedValue(failure)
             yield failed
 
     def _condition(self, state: Reader, literal: ir.Condition, match: Match) -> Iterator[Match]:
@@ -445,7 +447,7 @@ class Matcher:
             more = list(match)
             more[self.slots[pair[0]]] = self.value(state, pair[1], match)
             yield more
-        elif truth(self.value(state, literal.test, match)):
+        elif truth_value(self.value(state, literal.test, match)):
             yield match
 
     def _joined(
@@ -479,7 +481,7 @@ class Matcher:
         for match in matches:
             try:
                 values = [self._argument(state, arg, match) for arg in self.rule.args]
-            except Failure as failure:
+            except EvaluationFailure as failure:
                 state.failures.setdefault(self.rule.name, str(failure))
                 continue
             if self.aggregates:
@@ -490,7 +492,7 @@ class Matcher:
         for group in groups.values():
             try:
                 totals = self._totals([values for _, values in group])
-            except Failure as failure:
+            except EvaluationFailure as failure:
                 state.failures.setdefault(self.rule.name, str(failure))
                 continue
             representatives = group if ranks else group[:1]
@@ -517,7 +519,7 @@ class Matcher:
             else aggregate(
                 arg.name,
                 [values[place] for values in group],
-                lambda value: keyed(self.rules.moment.seed, [*named, value]),
+                lambda value: keyed_hash(self.rules.moment.seed, [*named, value]),
             )
             for place, arg in self.aggregates.items()
             if arg.name != "index"

@@ -8,7 +8,7 @@ from contextlib import suppress
 from bloomish import ir
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.ir.text import TextWriter, expr_text, literal_text, rule_text
-from bloomish.runtime.evaluate.reference.expressions import Failure, Unknown
+from bloomish.runtime.evaluate.reference.expressions import EvaluationFailure, FailedValue
 from bloomish.runtime.inspect.why.matching import Match, Matcher, Reader
 from bloomish.runtime.inspect.why.patterns import OPEN, cell_text
 
@@ -50,7 +50,7 @@ class _WithValues(TextWriter):
     def variable(self, name: str) -> str:
         value = self._match[self._matcher.slots[name]]
         type_ = self._matcher.types.get(name)
-        return name if value is OPEN or isinstance(value, Unknown) else cell_text(value, type_)
+        return name if value is OPEN or isinstance(value, FailedValue) else cell_text(value, type_)
 
     def test(self, test: ir.Expr) -> str:
         match test:
@@ -64,6 +64,6 @@ class _WithValues(TextWriter):
 
     def _side(self, side: ir.Expr) -> str:
         if not isinstance(side, ir.Var) and self._matcher.known(side, self._match):
-            with suppress(Failure):
+            with suppress(EvaluationFailure):
                 return cell_text(self._matcher.value(self._state, side, self._match))
         return self.expr(side)

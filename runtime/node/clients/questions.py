@@ -17,7 +17,7 @@ from itertools import repeat
 from bloomish import ir
 from bloomish.ir.service import REPLY
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, Tick
-from bloomish.runtime.evaluate.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.network.context import Span
 from bloomish.runtime.network.framing import REQUEST, Kind, pack
 from bloomish.runtime.node.clients.client_session import LONGEST, ClientSession
@@ -43,7 +43,7 @@ def answered_in_python(rows: Sequence[Row], asked: Asked) -> Answered:
     return found
 
 
-if engine_built():
+if is_engine_built():
     from bloomish._engine import answered as _answered
 else:
     _answered = answered_in_python

@@ -34,7 +34,7 @@ from bloomish.runtime.evaluate.evaluator import (
     Series,
     Tick,
 )
-from bloomish.runtime.evaluate.selection import TooBig
+from bloomish.runtime.evaluate.selection import SelectionTooBig
 from bloomish.runtime.network.context import ClientConnection, NodeTransport, Span
 from bloomish.runtime.network.framing import EFFECTS, REQUEST, Kind, Malformed, pack
 from bloomish.runtime.node.clients.client_session import ClientSession
@@ -562,7 +562,7 @@ class ClientRequests:
                 raise RequestError("the node has stopped")
             try:
                 found = self._core.evaluator.select(selections)
-            except TooBig as big:
+            except SelectionTooBig as big:
                 raise TooBigToAnswer(f"reading so much of {big} would hold up the node") from None
             for selected in found:
                 for rows in selected:

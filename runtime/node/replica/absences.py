@@ -16,7 +16,7 @@ from functools import reduce
 
 from bloomish import ir
 from bloomish.programs.log.interface import MEMBERS, SUSPECT, TRUNCATING
-from bloomish.runtime.evaluate.changes import size_of
+from bloomish.runtime.evaluate.changes import packed_size
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.node.replica.membership import log_prefixes
 
@@ -88,7 +88,7 @@ class Absences:
     def follow(self, packed: Mapping[str, bytes]) -> None:
         """Count the bytes of a commit."""
         if self._away:
-            self._written += size_of(packed)
+            self._written += packed_size(packed)
 
     def look(self, now: float, tables: Sequence[str]) -> None:
         """Tell the next tick which members to await.  `tables` are the tables of a snapshot."""

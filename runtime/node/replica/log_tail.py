@@ -19,7 +19,7 @@ from bloomish.runtime.evaluate.changes import (
     added_rows,
     join_changes,
     pack_changes,
-    size_of,
+    packed_size,
     unpack_changes,
 )
 from bloomish.runtime.evaluate.evaluator import Evaluator
@@ -174,4 +174,4 @@ class LogTail:
 
 
 def _weight(entry: bytes) -> int:
-    return OVERHEAD + size_of({"": entry})
+    return OVERHEAD + packed_size({"": entry})

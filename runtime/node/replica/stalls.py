@@ -21,7 +21,7 @@ from bloomish.ir.errors import location_text
 from bloomish.ir.limits import TOO_MANY_ROWS
 from bloomish.programs.log.interface import APPLIED, BEAT_SECONDS, SKIP, STALL, STALLED
 from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator, TickFailed
-from bloomish.runtime.evaluate.machine_faults import NOTE_BYTES, Cause, FunctionWatch
+from bloomish.runtime.evaluate.machine_faults import NOTE_BYTES, FaultCause, FunctionMonitor
 from bloomish.runtime.node.replica.membership import present_in_logs
 
 FIRST_TRY = 10.0
@@ -60,7 +60,7 @@ class Stalls:
         self._inputs = {log.removesuffix("log.") + SKIP: log + STALL for log in self._logs}
         self._limit = program.service.seconds if program.service else None
         self._first_try = max(2 * self._limit, SHORTEST_TRY) if self._limit else FIRST_TRY
-        self.watch = FunctionWatch(self._first_try, note or bytearray(NOTE_BYTES))
+        self.watch = FunctionMonitor(self._first_try, note or bytearray(NOTE_BYTES))
         evaluator.stopwatch.why_to_end = self.watch.why_to_end
         evaluator.stopwatch.spare_memory = self.watch.spare_memory
         self._pause = 0.0
@@ -87,7 +87,7 @@ class Stalls:
 
     def is_interruption(self, failure: TickFailed) -> bool:
         """Return whether a tick has failed only because a function was interrupted or held back."""
-        return self.watch.cause_of(failure.message) not in (None, Cause.ERROR)
+        return self.watch.cause_of(failure.message) not in (None, FaultCause.ERROR)
 
     def rows(self, skip: str, faults: Mapping[int, TickFailed]) -> list[Arrival]:
         """Return the input rows that make a log stall.  `faults` has the failure of each rank."""
@@ -95,16 +95,16 @@ class Stalls:
         tried = {
             rank: fault
             for rank, fault in faults.items()
-            if self.watch.cause_of(fault.message) is not Cause.UNTRIED
+            if self.watch.cause_of(fault.message) is not FaultCause.UNTRIED
         }
         return [self._row(skip, rank, fault) for rank, fault in (tried or faults).items()]
 
     def _row(self, skip: str, rank: int, failure: TickFailed) -> Arrival:
         cause = self.watch.cause_of(failure.message)
         pause = 0.0
-        if cause in (Cause.RESTART, Cause.UNTRIED):
+        if cause in (FaultCause.RESTART, FaultCause.UNTRIED):
             pause = AFTER_RESTART
-        elif cause is Cause.OVERDUE and not self._limit:
+        elif cause is FaultCause.OVERDUE and not self._limit:
             pause = self._pause = max(self.watch.seconds, self.watch.longest)
         place = f"{location_text(failure.span)}: " if failure.span.file else ""
         reason = (place + failure.message)[:LONGEST_REASON]

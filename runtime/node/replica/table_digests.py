@@ -15,7 +15,7 @@ from functools import partial
 from itertools import islice
 from sys import maxsize
 
-from bloomish.runtime.evaluate.changes import size_of
+from bloomish.runtime.evaluate.changes import packed_size
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.evaluate.selection import Selection
 from bloomish.runtime.store.tables import DIGESTS, StoredTable, stored_table
@@ -128,7 +128,7 @@ class TableDigests:
 def _in_steps(commits: Sequence[Mapping[str, bytes]]) -> Iterator[Sequence[Mapping[str, bytes]]]:
     start = size = 0
     for end, commit in enumerate(commits, start=1):
-        size += size_of(commit)
+        size += packed_size(commit)
         if size >= STEP_BYTES or end == len(commits):
             yield commits[start:end]
             start = end

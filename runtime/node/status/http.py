@@ -26,7 +26,7 @@ from prometheus_client.core import (
 from prometheus_client.exposition import CONTENT_TYPE_PLAIN_0_0_4
 
 from bloomish import ir
-from bloomish.runtime.evaluate.cost.sources import source_of, written_names
+from bloomish.runtime.evaluate.cost.rule_locations import source_location, source_rule_names
 from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.network.tls import RENEW, expiry_warning
 from bloomish.runtime.node.node import Node
@@ -233,8 +233,8 @@ def _of_rules(reading: _Reading) -> Iterator[CounterMetricFamily]:
     ):
         family = CounterMetricFamily(f"bloomish_rule_{name}", text, labels=["rule", "source"])
         for rule, value in values.items():
-            span = spans.get(written_names(rule)[0], ir.Span())
-            family.add_metric([rule, source_of(span)], value)
+            span = spans.get(source_rule_names(rule)[0], ir.Span())
+            family.add_metric([rule, source_location(span)], value)
         yield family
 
 

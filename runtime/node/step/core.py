@@ -45,7 +45,11 @@ from bloomish.runtime.evaluate.evaluator import (
     TickFailed,
 )
 from bloomish.runtime.evaluate.machine_faults import WATCH
-from bloomish.runtime.evaluate.reference.series import SERIES_TICKS, alone, followed
+from bloomish.runtime.evaluate.reference.tick_series import (
+    SERIES_TICKS,
+    concatenate_series,
+    single_tick_series,
+)
 from bloomish.runtime.network.framing import channels_in_frame, frame_of_rows, pack
 from bloomish.runtime.node.replica.absences import Absences
 from bloomish.runtime.node.replica.checksums import Checksums, Sums
@@ -293,7 +297,7 @@ class Core:
                 done = self._whole_series(now) if self.commits_series else self._series(now)
         except TickFailed as failure:
             recovery = self._recover(failure, now)
-            done = alone(recovery.tick)
+            done = single_tick_series(recovery.tick)
             self._keep(done)
         finally:
             WATCH.reset(watching)
@@ -465,11 +469,11 @@ class Core:
         self._write(more)
         if self._early and self.must_sync:
             self._leave_early(first)
-        return followed(first, more)
+        return concatenate_series(first, more)
 
     def _recover(self, failure: TickFailed, now: float) -> Recovery:
         if self._skips and not self.stalls:  # the watch then only detects local faults
-            self.stalls.watch.let_run()
+            self.stalls.watch.stop_interrupting()
             WATCH.set(self.stalls.watch)
         recovery = recover(
             self.evaluator,
@@ -519,7 +523,7 @@ class Core:
             except TickFailed:
                 break  # the next series starts with this tick and reports the failure
             self._keep(more)
-            done = followed(done, more)
+            done = concatenate_series(done, more)
         return done
 
     def _may_take_more(self) -> bool:

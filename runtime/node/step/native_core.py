@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from bloomish import _engine, ir
 from bloomish.runtime.evaluate.evaluator import Series, TickFailed
 from bloomish.runtime.evaluate.machine_faults import WATCH
-from bloomish.runtime.evaluate.native import NativeEvaluator
+from bloomish.runtime.evaluate.native_evaluator import NativeEvaluator
 from bloomish.runtime.node.step.core import Core, Ready, Sync, Unsaved, Waiting, Writes
 from bloomish.runtime.node.step.durable_delivery import Frames
 from bloomish.runtime.node.step.native_delivery import NativeDelivery

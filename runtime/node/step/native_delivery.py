@@ -13,7 +13,7 @@ import msgpack
 
 from bloomish import _engine, ir
 from bloomish.runtime.evaluate.evaluator import Evaluator
-from bloomish.runtime.evaluate.native import NativeEvaluator
+from bloomish.runtime.evaluate.native_evaluator import NativeEvaluator
 from bloomish.runtime.network.framing import (
     Kind,
     Malformed,

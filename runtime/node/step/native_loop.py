@@ -24,7 +24,7 @@ from typing import Any, NamedTuple
 from bloomish import _engine
 from bloomish.runtime.evaluate.evaluator import Row, Series, TickFailed
 from bloomish.runtime.evaluate.machine_faults import WATCH
-from bloomish.runtime.evaluate.native import NativeEvaluator
+from bloomish.runtime.evaluate.native_evaluator import NativeEvaluator
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.clients.requests import Awaited
 from bloomish.runtime.node.node import Node

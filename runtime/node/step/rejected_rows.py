@@ -170,7 +170,7 @@ def recover(
     skipping = remedies.find()
     of_logs = remedies.skipped, remedies.stalled, remedies.skipped_alone, remedies.commands
     if stalls:
-        stalls.watch.let_run()  # only functions that a command calls have a time limit
+        stalls.watch.stop_interrupting()  # only functions that a command calls have a time limit
     if skipping or has_met_fault or not arrivals:  # a function may have failed only once
         evaluator.set_arrivals([*skipping, *arrivals])
         before_retry([], remedies.commands)
@@ -294,7 +294,7 @@ class _Remedies:
                 return self._next_try()
             except _NoCommand:
                 assert self._stalls is not None
-                self._stalls.watch.let_run()
+                self._stalls.watch.stop_interrupting()
 
     def _next_try(self) -> list[Arrival]:
         while (failure := self._probe([])) is not None:

@@ -25,7 +25,7 @@ from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluator import Row, Series, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.evaluate.machine_faults import WATCH
-from bloomish.runtime.evaluate.reference.series import SERIES_TICKS, alone
+from bloomish.runtime.evaluate.reference.tick_series import SERIES_TICKS, single_tick_series
 from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.node.replica.digests import digest
 from bloomish.runtime.node.replica.log_rules import INT, LogRules, compared
@@ -256,7 +256,7 @@ class _Replica:
         if recovery.stalled or recovery.rejected or recovery.skipped_alone:
             raise self._failed(recovery.stalled or failure)
         self._stalls.end_search()
-        return alone(recovery.tick)
+        return single_tick_series(recovery.tick)
 
     @staticmethod
     def _failed(why: object) -> BloomishError:

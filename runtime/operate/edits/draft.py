@@ -97,7 +97,7 @@ class Draft:
             return stored
         pairs = self._pairs[table]
         kept = (row for row in stored if self.key(table, row) not in pairs)
-        return wanted.of([*kept, *(new for _, new in pairs.values() if new is not None)])
+        return wanted.apply([*kept, *(new for _, new in pairs.values() if new is not None)])
 
     async def under_keys(self, table: str, rows: Sequence[Sequence[object]]) -> dict[object, Row]:
         """Return, by key, the current rows that have the same keys as `rows`."""

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from bloomish.notation.claims import ObservedCollection
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, Tick
-from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator, Staged
+from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator, StagedRows
 from bloomish.runtime.evaluate.reference.relation import Relation
 
 Rows = frozenset[Row]
@@ -74,7 +74,7 @@ class ObservingEvaluator(ReferenceEvaluator):
         if observed.view == "lost":
             return ()
         if observed.view == "staged":
-            staged = self._state.staged.get(name, Staged())
+            staged = self._state.staged.get(name, StagedRows())
             return Relation(self._schemas[name], (*staged.events, *staged.view))
         if observed.kind == "table":  # a simulated node syncs after each tick
             return self.next_rows(name)
@@ -85,7 +85,7 @@ class ObservingEvaluator(ReferenceEvaluator):
 
     def stage(self, scratches: Mapping[str, Iterable[Row]]) -> None:
         """Set the rows with which scratches begin the next tick, as a `<+` rule would."""
-        staged = {name: Staged(tuple(rows)) for name, rows in scratches.items()}
+        staged = {name: StagedRows(tuple(rows)) for name, rows in scratches.items()}
         self._state = replace(self._state, staged=staged)
 
     def next_rows(self, table: str) -> Iterable[Row]:

@@ -26,7 +26,7 @@ from bloomish.ir.inserted_waits import ORDER, PREFIX, flatten_name, inserted_pat
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
-from bloomish.runtime.evaluate.lenient import LENIENT
+from bloomish.runtime.evaluate.lenient_rules import LENIENT
 from bloomish.runtime.simulation.coordinated.original import Promises, has_lattice, wire_of
 from bloomish.runtime.simulation.coordinated.sorted_run import SortedRun
 

@@ -29,7 +29,7 @@ from bloomish.ir.diagnostics import not_ignored
 from bloomish.ir.service import REFUSE, Written, part_name
 from bloomish.ir.walk import mentions
 from bloomish.notation.elaborate import Compiled
-from bloomish.runtime.evaluate.cost.notes import notes_on
+from bloomish.runtime.evaluate.cost.cost_warnings import notes_on_program
 from bloomish.runtime.simulation.explain.replay import Replay
 from bloomish.runtime.simulation.explain.search import confirmed, repaired
 from bloomish.runtime.simulation.explain.tour import Tour
@@ -90,7 +90,7 @@ class Explainer:
     @cached_property
     def _classes(self) -> Explained:
         written = self.prover.written
-        costs = notes_on(self._service.program, self._service.externals)
+        costs = notes_on_program(self._service.program, self._service.externals)
         if self._is_split:
             split = replace(explain_operations(written), warnings=self._warnings, costs=costs)
             return _with_wrong_results(split, written)

@@ -11,7 +11,7 @@ from bloomish.analysis.services.prover import Condition
 from bloomish.ir.text import value_text
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import ValueTypeError
-from bloomish.runtime.evaluate.reference.relation import Conflict
+from bloomish.runtime.evaluate.reference.relation import KeyConflict
 from bloomish.runtime.simulation.services.machine import Call, Machine, Outcome, State
 
 
@@ -31,7 +31,7 @@ class Replay:
             start = machine.state(example.state)
             f = self._call(example.f)
             g = self._call(example.g)
-        except (ValueTypeError, Conflict):
+        except (ValueTypeError, KeyConflict):
             return ""
         other = machine.run(start, g)
         if other.kind != "ok" or f.id == g.id:

@@ -18,7 +18,7 @@ from bloomish.analysis.services.counterexamples import ROWS, ConflictExample, In
 from bloomish.ir.walk import walk
 from bloomish.lattices.composed_types import item_of
 from bloomish.lattices.values import ValueTypeError
-from bloomish.runtime.evaluate.reference.relation import Conflict
+from bloomish.runtime.evaluate.reference.relation import KeyConflict
 from bloomish.runtime.simulation.explain.tour import rows_of
 from bloomish.runtime.simulation.services.invent import Inventor
 from bloomish.runtime.simulation.services.machine import Call, Machine, State
@@ -109,7 +109,7 @@ def _saturated(machine: Machine, state: State, call: Call) -> Iterator[ConflictE
             )
             try:
                 outcome = machine.run(machine.state(rows), replace(call, args=args, id=this.id))
-            except (Conflict, ValueTypeError):
+            except (KeyConflict, ValueTypeError):
                 break
             if outcome.kind != "ok":
                 yield from [ConflictExample(before, this, last)] if last else ()

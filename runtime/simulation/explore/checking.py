@@ -35,7 +35,7 @@ from bloomish.ir.limits import tick_limit
 from bloomish.ir.text import row_text
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.notation.elaborate import Compiled
-from bloomish.runtime.evaluate.cost.notes import cost_notes
+from bloomish.runtime.evaluate.cost.cost_warnings import cost_notes
 from bloomish.runtime.simulation.explain.targets import parts_of
 from bloomish.runtime.simulation.explore.explorer import explore as explored
 from bloomish.runtime.simulation.explore.failures import Failures

@@ -10,7 +10,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.checks.infinite_recursion import endless_rules
 from bloomish.ir import limits
-from bloomish.runtime.evaluate.reference.evaluator import NAIVE_ROUNDS, computes
+from bloomish.runtime.evaluate.reference.evaluator import NAIVE_ROUNDS, computes_new_values
 from bloomish.runtime.simulation.ldfi.compiled_program import Stratum
 from bloomish.runtime.simulation.ldfi.content import Mark, TickContent
 from bloomish.runtime.simulation.ldfi.joins import (
@@ -71,7 +71,9 @@ def finish_recursion(
             for row in derive(rule, _News(tick, last, heads) if atoms == 1 else tick):
                 if row in tick.content[head] or row in news.content[head]:
                     continue
-                if rule.rule.name in endless or (rounds >= limits.ROUNDS and computes(rule.rule)):
+                if rule.rule.name in endless or (
+                    rounds >= limits.ROUNDS and computes_new_values(rule.rule)
+                ):
                     raise beyond_limit(rule.rule, limits.too_many_rounds())
                 if (room := room - 1) < 0:
                     raise too_many_matches(rule.rule)

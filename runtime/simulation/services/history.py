@@ -8,7 +8,7 @@ from typing import Literal, NamedTuple
 
 from bloomish.ir.order import order_key
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.evaluate.reference.calls import as_sent
+from bloomish.runtime.evaluate.reference.call_effects import wire_form
 from bloomish.runtime.simulation.services.machine import Call, Outcome
 
 Tables = Mapping[str, list[Row]]
@@ -30,7 +30,7 @@ def same_rows(first: tuple[Row, ...], second: tuple[Row, ...]) -> bool:
 
     In a column of `Any`, a client cannot tell a set from a sorted tuple.
     """
-    return len(first) == len(second) and order_key(as_sent(first)) == order_key(as_sent(second))
+    return len(first) == len(second) and order_key(wire_form(first)) == order_key(wire_form(second))
 
 
 @dataclass(frozen=True)

@@ -20,7 +20,7 @@ from itertools import chain, pairwise, zip_longest
 from typing import NamedTuple
 
 from bloomish.ir.order import order_key
-from bloomish.runtime.evaluate.reference.relation import Conflict
+from bloomish.runtime.evaluate.reference.relation import KeyConflict
 from bloomish.runtime.simulation.linearizability.history import ClientOperation, OperationOutcome
 from bloomish.runtime.simulation.linearizability.linearizable import OrderSearch, SearchBudget
 from bloomish.runtime.simulation.linearizability.models import Effect, ObjectModel
@@ -227,7 +227,7 @@ class _Replay:
         for node, position, rows in self.history.bases:
             try:
                 found: object = self.machine.state(rows)
-            except Conflict as conflict:
+            except KeyConflict as conflict:
                 found = f"both {conflict.there} and {conflict.new}"
             if found != (wanted := self._state(position)):
                 text = f"after position {position}, {node} has {found}; one machine has {wanted}"

@@ -27,17 +27,17 @@ from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.programs.serving.functions import edited_rows
 from bloomish.programs.serving.records import CHANGED, EDIT, DatedEdit, Edit
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
-from bloomish.runtime.evaluate.reference.calls import (
+from bloomish.runtime.evaluate.reference.call_effects import (
     COUNTER_LIMIT,
     NOT_DUE,
     REPEATED,
     KeyWrites,
-    amount_of,
-    answer_of,
+    counter_amount,
+    sorted_answer,
 )
-from bloomish.runtime.evaluate.reference.expressions import Expressions, Moment
-from bloomish.runtime.evaluate.reference.relation import CollectionSchema, Conflict, Relation
-from bloomish.runtime.evaluate.reference.rules import LenientRule, RuleEvaluator
+from bloomish.runtime.evaluate.reference.expressions import ExpressionCompiler, TickEnvironment
+from bloomish.runtime.evaluate.reference.relation import CollectionSchema, KeyConflict, Relation
+from bloomish.runtime.evaluate.reference.rule_evaluator import LenientRule, RuleEvaluator
 from bloomish.runtime.trace.keys import TEST_KEY
 
 
@@ -53,7 +53,7 @@ class Call:
     id: str = ""
     time: float = 0.0
     after: tuple[Row, bool] | None = None
-    """For a query with `first`: where its page begins.  See `answer_of`."""
+    """For a query with `first`: where its page begins.  See `sorted_answer`."""
     limit: int | None = None
     """How many rows of that page the caller wants."""
 
@@ -70,7 +70,9 @@ class State:
     @cached_property
     def _rows(self) -> frozenset[tuple[str, Any]]:
         return frozenset(
-            (name, row) for name, relation in self.tables.items() for row in relation.identities()
+            (name, row)
+            for name, relation in self.tables.items()
+            for row in relation.rows_by_identity()
         )
 
     def __eq__(self, other: object) -> bool:
@@ -143,8 +145,8 @@ class Machine:
         self.escrow = {counter.name for counter in program.service.counters if counter.escrow}
         self.feed = program.service.feed
         self.partition = program.service.partition
-        self.moment = Moment("", 0, {})
-        expressions = Expressions(program, externals, self.values, self.moment)
+        self.moment = TickEnvironment("", 0, {})
+        expressions = ExpressionCompiler(program, externals, self.values, self.moment)
         types = RuleChecker(program, self.values)
         self.owned = {name for operation in self.operations.values() for name in operation.rules}
         self._blind = {
@@ -202,7 +204,7 @@ class Machine:
     def lowers(self, before: State, after: State) -> bool:
         """Return whether a counter with escrow is lower in the second state, for some key."""
         return any(
-            amount_of(after.tables[name].rows.get(key, (0,))) < amount_of(row)
+            counter_amount(after.tables[name].rows.get(key, (0,))) < counter_amount(row)
             for name in self.escrow
             for key, row in before.tables[name].rows.items()
         )
@@ -320,7 +322,7 @@ class Machine:
         try:
             is_edit = call.operation == EDIT
             outcome = self._edit(state, call) if is_edit else self._run(state, call, reading)
-        except (TickFailed, Conflict, ValueTypeError) as failure:
+        except (TickFailed, KeyConflict, ValueTypeError) as failure:
             return Outcome("failed", state, reason=str(failure))
         return replace(outcome, may_fail=outcome.may_fail or reading.may_fail)
 
@@ -359,7 +361,7 @@ class Machine:
         outcome = self._checked(state, after, writes, call.time)
         if outcome.kind != "ok" or not answer:
             return outcome
-        rows = answer_of(operation, self.schemas[f"{name}.answer"], answer, call.after)
+        rows = sorted_answer(operation, self.schemas[f"{name}.answer"], answer, call.after)
         return replace(outcome, rows=tuple(rows[: call.limit]))
 
     def _edit(self, state: State, call: Call) -> Outcome:
@@ -376,7 +378,7 @@ class Machine:
                 else:
                     reasons.append(CHANGED + name)
             for row in new:
-                if name in self._counters and abs(amount_of(row)) > COUNTER_LIMIT:
+                if name in self._counters and abs(counter_amount(row)) > COUNTER_LIMIT:
                     raise ValueTypeError(f"the counter {name} would go beyond 2**62")
                 if order_key(table.rows.get(schema.key(row), row)) == order_key(row):
                     table.insert(row)
@@ -418,7 +420,7 @@ class Machine:
                 continue
             where = (table.schema.name, table.schema.key(row))
             _, wanted = writes.setdefault(where, (row, KeyWrites()))
-            wanted.note(rule, table.schema.name, row)
+            wanted.add_write(rule, table.schema.name, row)
 
     def written(self, state: State, writes: Writes) -> tuple[State, tuple[str, ...]]:
         """Return the state after the writes, and the tables in which they conflict."""
@@ -602,7 +604,7 @@ class _Reading:
         for row in self.derive(rule):
             try:
                 changed |= relation.insert(row)
-            except Conflict:
+            except KeyConflict:
                 if not isinstance(rule, LenientRule):
                     raise
                 self.may_fail = True

@@ -15,7 +15,7 @@ from dataclasses import replace
 from functools import cache, partial
 from operator import eq
 
-from bloomish.runtime.evaluate.reference.relation import Conflict
+from bloomish.runtime.evaluate.reference.relation import KeyConflict
 from bloomish.runtime.simulation.linearizability.history import ClientOperation, OperationOutcome
 from bloomish.runtime.simulation.linearizability.linearizable import OrderSearch, SearchBudget
 from bloomish.runtime.simulation.linearizability.models import Effect, ObjectModel
@@ -140,7 +140,7 @@ class _Steps:
         for node, _, rows in self._history.bases:
             try:
                 found: object = self._machine.state(rows)
-            except Conflict as conflict:
+            except KeyConflict as conflict:
                 found = f"both {conflict.there} and {conflict.new}"
             text = f"that {node} and the other groups end with {found}"
             yield _step(_reading(partial(eq, found)), text, self._history.rested, end)

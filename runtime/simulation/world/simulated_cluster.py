@@ -17,7 +17,7 @@ from bloomish.ir.memoization import once_per_program
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.evaluate.plan.shared import SharedPlans
+from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
 from bloomish.runtime.node.group.keeper import require_replicable
 from bloomish.runtime.node.replica.sessions import with_sessions
 from bloomish.runtime.node.step.added_rules import rules_of_node
@@ -158,9 +158,9 @@ class SimulatedCluster:
         return ResultWatcher()
 
     @cached_property
-    def plans(self) -> SharedPlans:
+    def plans(self) -> PlanCache:
         """The plans of the engine, which all runs share."""
-        return SharedPlans(self.rosters)
+        return PlanCache(self.rosters)
 
     def collections(self, *kinds: str) -> Iterator[tuple[ClusterMember, ir.Collection]]:
         """Yield all collections of these kinds, each with its member."""

@@ -30,7 +30,7 @@ from bloomish.ir.errors import Message
 from bloomish.ir.text import row_text
 from bloomish.programs.log.interface import NEW_DISK, NEWEST, OFFERS, RUNS, SWITCH, session_of
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, RejectedRow, Row, Tick
-from bloomish.runtime.evaluate.reference.series import SERIES_TICKS
+from bloomish.runtime.evaluate.reference.tick_series import SERIES_TICKS
 from bloomish.runtime.network.framing import START_OF_DURABLE
 from bloomish.runtime.node.replica.checksums import differences_text
 from bloomish.runtime.node.replica.logs import demanded_version

@@ -13,7 +13,7 @@ from bloomish.analysis.coordinate import as_deployment, coordinate
 from bloomish.analysis.coordination.program_editing import role_of, row_label
 from bloomish.ir.externals import Externals
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
-from bloomish.runtime.evaluate.native import NativeEvaluator
+from bloomish.runtime.evaluate.native_evaluator import NativeEvaluator
 from bloomish.runtime.node.step.rejected_rows import RejectedRows, recover, skip_inputs
 from tests.analysis.mutants import some_value
 

@@ -36,7 +36,7 @@ from bloomish.ir.service import Written
 from bloomish.ir.walk import mentions
 from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.evaluator import TickFailed
-from bloomish.runtime.evaluate.reference.relation import Conflict
+from bloomish.runtime.evaluate.reference.relation import KeyConflict
 from bloomish.runtime.simulation.services.invent import Inventor
 from tests.analysis.nearmiss.shape import NAMES
 from tests.services import composed_services, random_services
@@ -134,7 +134,7 @@ def totalled(machine, model, state, real):
     for name, rules in machine.written.views.items():
         below = [*machine.written.transitive_view_rules([name])]
         if any(mentions(r, Aggregate) for r in rules) and not any(mentions(r, Now) for r in below):
-            with suppress(TickFailed, Conflict, ValueTypeError):
+            with suppress(TickFailed, KeyConflict, ValueTypeError):
                 yield exactly(machine, name, machine.relation(name, state), model.view(real, name))
 
 

@@ -9,7 +9,7 @@ from bloomish import Program, check, compile, function, input, output, variables
 from bloomish.analysis.report.text_formatting import screen_height
 from bloomish.analysis.target_loading import load_for_analysis
 from bloomish.cli.main import run
-from bloomish.runtime.evaluate.cost.notes import cost_notes, notes_on
+from bloomish.runtime.evaluate.cost.cost_warnings import cost_notes, notes_on_program
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.node.status import http
 from tests.runtime.evaluate.randomprograms import Features, case
@@ -266,4 +266,4 @@ def test_rules_of_the_library_get_no_note():
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_any_program_can_be_judged():
     programs = [case(seed, Features(views=seed % 2 > 0)) for seed in range(60)]
-    assert sum(len(notes_on(one.program, one.externals)) for one in programs) > 0
+    assert sum(len(notes_on_program(one.program, one.externals)) for one in programs) > 0

@@ -13,11 +13,11 @@ from bloomish import Address, Program, input, table, use, variables
 from bloomish.notation.program import compile
 from bloomish.programs.log.ordering import WINDOW, Windowed
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
-from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 from bloomish.runtime.node.clients.requests import ClientRequests
 from bloomish.runtime.node.replica.logs import Logs
 
-pytestmark = pytest.mark.skipif(not engine_built(), reason="the engine was not built here")
+pytestmark = pytest.mark.skipif(not is_engine_built(), reason="the engine was not built here")
 replica, word = variables("replica word")
 
 

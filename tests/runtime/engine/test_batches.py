@@ -32,8 +32,8 @@ from bloomish import (
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluator import Evaluator, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.evaluate.plan.planner import plan
-from bloomish.runtime.evaluate.reference.frames import encode
+from bloomish.runtime.evaluate.plan.planner import plan_program
+from bloomish.runtime.evaluate.reference.frame_codec import encode_frames
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.runtime.evaluate.test_agreement_cases import differs
 
@@ -122,7 +122,7 @@ class Aliases(Program):
 
 def test_a_long_recursive_join_keeps_its_partial_results_once() -> None:
     made = compile(Aliases)
-    planned, _callbacks = plan(made.program, made.externals, {})
+    planned, _callbacks = plan_program(made.program, made.externals, {})
     assert [one.arity for one in planned.relations if one.name.startswith("part of")] == [2]
 
 
@@ -193,6 +193,6 @@ def test_many_tuples_and_sets_agree_with_the_reference(size: int) -> None:
 def test_a_frame_carries_many_tuples_between_other_values(size: int) -> None:
     items = tuple(n if n == 20 else tuple((n, (m,)) for m in range(n % 18)) for n in range(size))
     node, wire = engine(Tuples), compile(Tuples).program.collections[1].wire
-    (frame,) = encode("other-0", [(wire, ("node-0", (items, items[:3], "end")))], 1 << 20)
+    (frame,) = encode_frames("other-0", [(wire, ("node-0", (items, items[:3], "end")))], 1 << 20)
     assert node.receive(frame).rows == 1
     assert node.arrivals() == [("carried", ("node-0", (items, items[:3], "end")))]

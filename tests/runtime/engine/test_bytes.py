@@ -11,9 +11,9 @@ from bloomish import Address, MapUnion, Max, Program, SetUnion, channel, output
 from bloomish import _ as any_
 from bloomish.ir.order import order_key
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 
-pytestmark = pytest.mark.skipif(not engine_built(), reason="the engine was not built here")
+pytestmark = pytest.mark.skipif(not is_engine_built(), reason="the engine was not built here")
 
 
 class Door(Program):

@@ -7,7 +7,7 @@ import pytest
 
 from bloomish.ir import limits
 from bloomish.runtime.evaluate.evaluator import TickFailed
-from bloomish.runtime.evaluate.plan import chains
+from bloomish.runtime.evaluate.plan import join_splitting
 from tests.runtime.engine.test_work import evaluator, work
 from tests.runtime.evaluate.test_agreement import needs_engine
 
@@ -34,7 +34,7 @@ def node_for(folder, rule, which="engine"):
 
 
 def parts(node):
-    return [one for one in node.plan.rules if one.name.startswith(chains.PART_OF)]
+    return [one for one in node.plan.rules if one.name.startswith(join_splitting.PART_OF)]
 
 
 def cost(node):
@@ -50,7 +50,7 @@ def cost(node):
 def test_the_split_saves_work_in_each_order_of_literals(tmp_path, monkeypatch):
     rules = (f"out(x, w) <= {' & '.join(body)}" for body in permutations(LOAD))
     costs = [cost(node_for(tmp_path, rule)) for rule in rules]
-    monkeypatch.setattr(chains, "LONG", 99)
+    monkeypatch.setattr(join_splitting, "LONG", 99)
     assert max(costs) < 2 * min(costs) and 4 * max(costs) < cost(node_for(tmp_path, SPLIT["load"]))
 
 

@@ -5,7 +5,7 @@ import random
 import pytest
 
 from bloomish.runtime.evaluate.evaluator import TickFailed
-from bloomish.runtime.evaluate.plan import cuts, data
+from bloomish.runtime.evaluate.plan import plan_types, top_k
 from bloomish.runtime.evaluate.selection import Comparison, Selection
 from tests.runtime.engine.test_work import assert_flat, evaluator, work
 from tests.runtime.evaluate.test_agreement import needs_engine
@@ -146,7 +146,7 @@ def test_a_call_does_not_rank_a_large_group_again(tmp_path, name):
 @pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("name", CALLS | OTHER_CALLS)
 def test_calls_get_the_ranks_of_the_reference(tmp_path, monkeypatch, name):
-    monkeypatch.setattr(data, "FEW", 1)
+    monkeypatch.setattr(plan_types, "FEW", 1)
     rules, chance = (CALLS | OTHER_CALLS)[name], random.Random(name)
     nodes = [evaluator(tmp_path, rules, which=one) for one in ("engine", "reference")]
     rows = [(key, key % 2, chance.randrange(60)) for key in range(140)]
@@ -163,15 +163,15 @@ def test_calls_get_the_ranks_of_the_reference(tmp_path, monkeypatch, name):
 
 
 def test_cuts_can_be_switched_off(tmp_path, monkeypatch):
-    monkeypatch.setattr(cuts, "LARGEST_CUT", 0)
+    monkeypatch.setattr(top_k, "LARGEST_CUT", 0)
     assert not cuts_in(evaluator(tmp_path, ranking(PLAIN)))
 
 
 @pytest.mark.slow(quick=1)
-@pytest.mark.parametrize("few", [0, data.FEW])
+@pytest.mark.parametrize("few", [0, plan_types.FEW])
 @pytest.mark.parametrize("name", [*CUT, "the last ranks"])
 def test_results_are_those_of_the_reference(tmp_path, monkeypatch, name, few):
-    monkeypatch.setattr(data, "FEW", few)
+    monkeypatch.setattr(plan_types, "FEW", few)
     rules = CUT[name][1] if name in CUT else WHOLE[name]
     nodes = [evaluator(tmp_path, rules, which=one) for one in ("engine", "reference")]
     chance, stored = random.Random(f"{name} {few}"), {}

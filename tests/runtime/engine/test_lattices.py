@@ -25,10 +25,10 @@ from bloomish import (
 from bloomish.checks.lattice_elements import ElementGenerator
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 from tests.language.test_lattice_laws import SHIPPED
 
-pytestmark = pytest.mark.skipif(not engine_built(), reason="the engine is not built")
+pytestmark = pytest.mark.skipif(not is_engine_built(), reason="the engine is not built")
 VALUES = Values()
 key, one, other = variables("key one other")
 

@@ -29,9 +29,9 @@ from bloomish import (
 )
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluator import Evaluator
-from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 
-pytestmark = pytest.mark.skipif(not engine_built(), reason="the engine was not built here")
+pytestmark = pytest.mark.skipif(not is_engine_built(), reason="the engine was not built here")
 
 a, b, c, d, n, x, y, z = variables("a b c d n x y z")
 Edge = tuple[int, int]

@@ -28,11 +28,11 @@ from bloomish.ir.order import order_key
 from bloomish.notation.elaborate import Compiled
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluator import RowRefused, TickFailed
-from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
-from bloomish.runtime.evaluate.native import Hooks
+from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
+from bloomish.runtime.evaluate.native_evaluator import EngineCallbacks
 from tests.runtime.evaluate.randomprograms import Highest
 
-pytestmark = pytest.mark.skipif(not engine_built(), reason="the engine was not built here")
+pytestmark = pytest.mark.skipif(not is_engine_built(), reason="the engine was not built here")
 
 
 place, value = variables("place value")
@@ -161,7 +161,7 @@ PLAIN: list[tuple[Any, Any]] = [
 def test_rows_of_plain_form_cost_no_call_into_python(
     type_: Any, value: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(Hooks, "conform", pytest.fail)
+    monkeypatch.setattr(EngineCallbacks, "conform", pytest.fail)
     made = keeping(type_)
     node = make_evaluator(made.program, made.externals, which="engine")
     node.insert("given", [(1, value)])

@@ -26,7 +26,7 @@ from bloomish import (
     variables,
 )
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluate.plan.planner import plan
+from bloomish.runtime.evaluate.plan.planner import plan_program
 from tests.runtime.evaluate.randomprograms import Case, Step
 from tests.runtime.evaluate.test_agreement import disagreement, needs_engine
 from tests.runtime.evaluate.test_agreement_cases import differs
@@ -200,6 +200,6 @@ class Picked(Two):
 
 def test_elements_that_complete_a_key_come_before_its_table() -> None:
     made = compile(Picked)
-    rules = plan(made.program, made.externals, {})[0].rules
+    rules = plan_program(made.program, made.externals, {})[0].rules
     (rule,) = (one for one in rules if "picked" in one.name)
     assert [step.kind for step in rule.full] == ["rows", "each", "each", "rows"]

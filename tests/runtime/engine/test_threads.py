@@ -11,9 +11,9 @@ import pytest
 
 from bloomish import Program, compile, function, input, output, variables
 from bloomish.runtime.evaluate.evaluator import TickFailed
-from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 
-pytestmark = pytest.mark.skipif(not engine_built(), reason="the engine was not built here")
+pytestmark = pytest.mark.skipif(not is_engine_built(), reason="the engine was not built here")
 a, b = variables("a b")
 
 
@@ -66,7 +66,7 @@ IN_THREADS = """
 import threading
 def call():
     from bloomish import ir
-    from bloomish.runtime.client.service import wire
+    from bloomish.runtime.client.service import call_encoding as wire
     wire._engine.Forms([wire.type_data(wire.Values(), ir.Plain("str"))], 1000)
     print("called")
 for _ in range(4):

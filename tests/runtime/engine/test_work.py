@@ -12,7 +12,7 @@ import pytest
 
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.evaluate.plan import data, joins
+from bloomish.runtime.evaluate.plan import joins, plan_types
 from bloomish.targets.load import load
 from tests.runtime.evaluate.randomprograms import Features, case
 from tests.runtime.evaluate.test_agreement import agree, needs_engine
@@ -559,14 +559,14 @@ def test_a_tick_that_is_undone_leaves_nothing_in_the_state_of_a_group(tmp_path):
 @pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("batch", range(4))
 def test_random_programs_agree_if_every_shortcut_is_taken(batch, monkeypatch):
-    monkeypatch.setattr(data, "FEW", 0)
+    monkeypatch.setattr(plan_types, "FEW", 0)
     for seed in range(7000 + 20 * batch, 7020 + 20 * batch):
         agree(case(seed, Features(views=seed % 4 > 0)))
 
 
 @pytest.mark.slow
 def test_random_programs_agree_if_no_shortcut_is_taken(monkeypatch):
-    monkeypatch.setattr(data, "FEW", 2**60)
+    monkeypatch.setattr(plan_types, "FEW", 2**60)
     monkeypatch.setattr(joins, "BRANCHES", ())
     for seed in range(7000, 7020):
         agree(case(seed, Features(views=True)))

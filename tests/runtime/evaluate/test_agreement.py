@@ -9,14 +9,14 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 from tests.runtime.evaluate import playing
 from tests.runtime.evaluate.playing import difference, permuted, play
 from tests.runtime.evaluate.randomprograms import Case, Features, case, cases
 from tests.runtime.evaluate.shrinking import shrunk, text
 
 needs_engine = pytest.mark.skipif(
-    not engine_built(), reason="the engine (bloomish._engine) was not built here"
+    not is_engine_built(), reason="the engine (bloomish._engine) was not built here"
 )
 SEEDS = 240
 SLOW_TO_DRAW = [HealthCheck.too_slow, HealthCheck.data_too_large, HealthCheck.large_base_example]

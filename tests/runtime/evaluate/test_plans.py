@@ -15,7 +15,7 @@ from bloomish import Program, function, input, output, variables
 from bloomish.ir.externals import Externals
 from bloomish.programs.log.packing import with_set_marks
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.evaluate.plan.text import plans_text
+from bloomish.runtime.evaluate.plan.plan_printer import plans_text
 from bloomish.targets.load import load
 from bloomish.targets.roles import roles
 from tests.runtime.evaluate.test_agreement import needs_engine

@@ -27,7 +27,7 @@ from bloomish.ir.order import order_key
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.changes import Changes, join_changes, unpack_changes
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, Series, Tick, TickFailed
-from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 from tests.runtime.evaluate.playing import evaluator
 from tests.runtime.evaluate.randomprograms import Case, Features, case
 
@@ -36,7 +36,9 @@ LONG = 60.0
 
 WHICH = [
     pytest.param("reference"),
-    pytest.param("engine", marks=pytest.mark.skipif(not engine_built(), reason="no engine here")),
+    pytest.param(
+        "engine", marks=pytest.mark.skipif(not is_engine_built(), reason="no engine here")
+    ),
 ]
 
 
@@ -151,7 +153,7 @@ def test_a_series_ends_before_a_tick_that_fails(which: str) -> None:
     assert one.contents("now") == [(2, "b")]
 
 
-@pytest.mark.skipif(not engine_built(), reason="no engine here")
+@pytest.mark.skipif(not is_engine_built(), reason="no engine here")
 def test_rows_of_several_ticks_share_a_frame() -> None:
     one = node("engine", "send", "a", "send", "send")
     assert one.series(0.0, 100, LONG).rows_out == 3

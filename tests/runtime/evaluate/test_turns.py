@@ -13,7 +13,7 @@ from bloomish import Any as AnyValue
 from bloomish import Program, input, scratch, variables
 from bloomish.notation.program import compile
 from bloomish.programs.log.rounds import LARGEST, batched
-from bloomish.runtime.evaluate.native import NativeEvaluator
+from bloomish.runtime.evaluate.native_evaluator import NativeEvaluator
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
 
 Queue = tuple[tuple[Any, Any], ...]

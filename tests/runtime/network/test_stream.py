@@ -15,7 +15,7 @@ from bloomish.ir.externals import Externals
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM
-from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.framing import (
@@ -36,7 +36,7 @@ from tests.runtime.node.weather import Receiver
 
 pytestmark = pytest.mark.usefixtures("quiet_log")
 
-EVALUATORS = ["reference", *(["engine"] if engine_built() else [])]
+EVALUATORS = ["reference", *(["engine"] if is_engine_built() else [])]
 
 VALUES: st.SearchStrategy[Any] = st.recursive(
     st.none()

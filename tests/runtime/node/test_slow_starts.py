@@ -18,7 +18,7 @@ from bloomish import Key, Program, launch, table
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.changes import pack_changes
-from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 from bloomish.runtime.operate.cluster import cluster
 from bloomish.runtime.store import database
 from bloomish.runtime.store.store import Store
@@ -46,7 +46,7 @@ def filled(folder: Path) -> None:
 
 
 @pytest.mark.campaign
-@pytest.mark.skipif(not engine_built(), reason="the engine was not built here")
+@pytest.mark.skipif(not is_engine_built(), reason="the engine was not built here")
 def test_a_start_takes_no_longer_than_python_needs_for_the_digests(tmp_path: Path) -> None:
     def start() -> None:
         store = opened(tmp_path)
@@ -74,7 +74,7 @@ def test_a_start_takes_no_longer_than_python_needs_for_the_digests(tmp_path: Pat
     assert statistics.median(ratios) < 3
 
 
-@pytest.mark.skipif(not engine_built(), reason="the engine was not built here")
+@pytest.mark.skipif(not is_engine_built(), reason="the engine was not built here")
 @given(
     st.lists(st.tuples(st.integers() | st.text() | st.floats() | st.binary() | st.none())),
     st.lists(st.tuples(st.text("'\"\\\n\x7f\x80ÿĀ€\U0001f600a"), st.booleans(), st.integers())),

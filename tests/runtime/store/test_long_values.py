@@ -17,7 +17,7 @@ import pytest
 from bloomish import Any as AnyType
 from bloomish import Key, Program, _, compile, input, table, variables
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
 from bloomish.runtime.store import database, journal, moving, net, tables
 from bloomish.runtime.store.completeness import accept_gap, gap_in, missing_endings
@@ -25,7 +25,7 @@ from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.transfer import export_rows
 
 pytestmark = pytest.mark.usefixtures("quiet_log")
-with_engine = pytest.mark.skipif(not engine_built(), reason="the engine was not built here")
+with_engine = pytest.mark.skipif(not is_engine_built(), reason="the engine was not built here")
 key, old, value = variables("key old value")
 LONG = {"text": lambda start: start + "x" * 20_000, "tuple": lambda start: (start, *range(2_000))}
 """Each makes a long value that begins with a text."""

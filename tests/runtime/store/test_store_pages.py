@@ -8,12 +8,12 @@ from contextlib import closing
 import pytest
 
 from bloomish.runtime.evaluate.changes import pack_changes
-from bloomish.runtime.evaluate.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.store.database import Database
 from bloomish.runtime.store.errors import StoreError
 from tests.runtime.node.test_slow_starts import ROWS, opened
 
-pytestmark = pytest.mark.skipif(not engine_built(), reason="the engine was not built here")
+pytestmark = pytest.mark.skipif(not is_engine_built(), reason="the engine was not built here")
 SOME = ROWS[:3000]
 
 

@@ -11,7 +11,7 @@ import os
 import pytest
 
 from bloomish.runtime.evaluate.changes import pack_changes
-from bloomish.runtime.evaluate.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.store import syncer
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
@@ -35,7 +35,7 @@ def in_the_background(store):
 
 @pytest.mark.parametrize(
     ("commit", "has_engine"),
-    [(Store.commit, False), (in_the_background, False), (in_the_background, engine_built())],
+    [(Store.commit, False), (in_the_background, False), (in_the_background, is_engine_built())],
     ids=["at once", "a thread of Python", "the usual thread"],
 )
 def test_a_commit_of_python_needs_its_sync(commit, has_engine, unsyncable, tmp_path, monkeypatch):
@@ -51,7 +51,7 @@ def test_a_commit_of_python_needs_its_sync(commit, has_engine, unsyncable, tmp_p
     store.close()
 
 
-@pytest.mark.skipif(not engine_built(), reason="the engine was not built here")
+@pytest.mark.skipif(not is_engine_built(), reason="the engine was not built here")
 def test_a_commit_of_the_native_loop_needs_its_sync(unsyncable, tmp_path, monkeypatch):
     from tests.runtime.node.step.test_native_core import run_twins
 

@@ -1,5 +1,5 @@
 //! How much time each call of a service has taken in this tick: see
-//! `bloomish.runtime.evaluate.stopwatch`.
+//! `bloomish.runtime.evaluate.call_timeouts`.
 //!
 //! The calls of a tick share their joins. So a run reads the clock now and then, and charges the
 //! time since the last reading to the call whose match it is working on.

@@ -26,7 +26,7 @@ pub struct Externals {
     /// `priority(rule number, group values, value) -> bytes`: the order in which `choose` prefers
     /// values.
     pub priority: Py<PyAny>,
-    /// A `bloomish.runtime.evaluate.stopwatch.Stopwatch`.
+    /// A `bloomish.runtime.evaluate.call_timeouts.CallWatchdog`.
     pub stopwatch: Py<PyAny>,
     /// `left_out(rule number, rows, message)`: a lenient rule could not compute a match.
     pub left_out: Py<PyAny>,

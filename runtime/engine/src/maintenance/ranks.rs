@@ -1,7 +1,7 @@
 //! The rows of a group whose only aggregate is `index`.
 //!
 //! If rules read only the first ranks, the engine derives no others: see
-//! `runtime/evaluate/plan/cuts.py`. A change then costs the logarithm of its group, and the rows
+//! `runtime/evaluate/plan/top_k.py`. A change then costs the logarithm of its group, and the rows
 //! that it moves among those first ranks.
 
 use crate::plan::program::AggregatePlan;

@@ -468,7 +468,7 @@ impl Fixpoint<'_, '_> {
         Ok(())
     }
 
-    /// Fail if this many values exceed the budget: see `bloomish.runtime.evaluate.budget`.
+    /// Fail if this many values exceed the budget: see `bloomish.runtime.evaluate.call_budget`.
     pub fn check_budget(&self, rule: usize, values: usize) -> TickResult<()> {
         let budget = &self.plan.budget;
         let held =

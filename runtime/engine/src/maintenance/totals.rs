@@ -1,6 +1,6 @@
 //! Answers an aggregate over an event from totals that are kept up to date, once that pays.
 //!
-//! `runtime/evaluate/plan/totals.py` makes the two rules for this. The relation of the totals stays
+//! `runtime/evaluate/plan/maintained_totals.py` makes the two rules for this. The relation of the totals stays
 //! empty until calls have read many rows. If its rule fails, it becomes empty again: that failure
 //! may concern rows which no call asks for. So the totals never decide whether a tick fails.
 //!

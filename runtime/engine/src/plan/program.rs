@@ -138,7 +138,7 @@ pub struct AggregatePlan {
 }
 
 /// Two rules that together give the results of an aggregate that runs at each tick: see
-/// `runtime/evaluate/plan/totals.py`.
+/// `runtime/evaluate/plan/maintained_totals.py`.
 #[derive(FromPyObject)]
 pub struct Totals {
     pub keeping: usize,
@@ -148,7 +148,7 @@ pub struct Totals {
 }
 
 /// A collection whose relation has only the first ranks of an `index`: see
-/// `runtime/evaluate/plan/cuts.py`.
+/// `runtime/evaluate/plan/top_k.py`.
 #[derive(FromPyObject)]
 pub struct CutPlan {
     pub relation: usize,
@@ -185,7 +185,7 @@ pub struct RulePlan {
     /// The relation whose rows this rule copies unchanged, if it does nothing else.
     pub copies: Option<usize>,
     /// The rules whose matches count for this aggregate, too: see
-    /// `runtime/evaluate/plan/overlays.py`. Then `reads` has only what all of them read.
+    /// `runtime/evaluate/plan/aggregate_inlining.py`. Then `reads` has only what all of them read.
     pub more: Box<[usize]>,
     pub name: String,
 }

@@ -1,7 +1,7 @@
 //! Frames on the network: MessagePack `[1, sender, {channel: [row, ...], ...}]`.
 //!
 //! The encoding is the same, byte for byte, as that of
-//! `bloomish.runtime.evaluate.reference.frames`. This decoder takes only *regular* frames: frames
+//! `bloomish.runtime.evaluate.reference.frame_codec`. This decoder takes only *regular* frames: frames
 //! that are well-formed, and whose values all fit their columns. At any other frame it stops
 //! without an effect, and the reference decoder decides what to reject, and why.
 

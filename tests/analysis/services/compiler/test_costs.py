@@ -9,7 +9,7 @@ from bloomish.analysis.services.compiler.service import compile_calls, compile_s
 from bloomish.programs.services.bank import Bank
 from bloomish.programs.services.hotel import Hotel
 from bloomish.programs.services.tracker import Tracker
-from bloomish.runtime.evaluate.plan.planner import plan
+from bloomish.runtime.evaluate.plan.planner import plan_program
 from bloomish.runtime.simulation.services.machine import Call
 from tests.services.programs.box_office import Office
 from tests.services.random_services import loaded
@@ -121,7 +121,7 @@ def test_check_notes_a_search_through_one_tenant_and_no_total():
 @pytest.mark.parametrize("cls", [Hotel, Tracker, Office])
 def test_the_rules_of_calls_have_the_same_plans_without_the_protocol(cls):
     def reads(made):
-        planned, _ = plan(made.program, made.externals, {})
+        planned, _ = plan_program(made.program, made.externals, {})
         return {
             (rule.name, planned.relations[step.relation].name, *step.columns, bool(step.order))
             for rule in planned.rules

@@ -5,7 +5,7 @@ from unittest.mock import patch
 
 import pytest
 
-from bloomish.runtime.evaluate.plan import data
+from bloomish.runtime.evaluate.plan import plan_types
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.services.random_services import loaded
 from tests.services.visits import Visits, notes_of
@@ -67,7 +67,7 @@ A function computes the answer from the size of the table."""
 def test_the_work_is_the_same_in_a_larger_table(case, kind):
     type_, head, answer, argument, wanted = CASES[case]
     cls = loaded(SALES.format(type=type_, head=head, answer=answer, kind=kind), "Sales")
-    with patch.object(data, "FEW", 2):
+    with patch.object(plan_types, "FEW", 2):
         visits, costs = Visits(cls), []
         call, answers = visits.inputs([("ask", (argument,))]), f"{visits.path('ask')}answer"
         for size, which in ((40, "reference"), (40, "engine"), (400, "engine")):

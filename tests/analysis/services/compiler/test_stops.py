@@ -9,7 +9,7 @@ from bloomish import compile
 from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import from_json, to_json
-from bloomish.runtime.evaluate.plan.planner import plan
+from bloomish.runtime.evaluate.plan.planner import plan_program
 from tests.runtime.operate.edits.sites import site_of
 from tests.services.programs import box_office
 
@@ -94,7 +94,7 @@ def test_a_stop_is_an_error_in_another_rule(office, change):
         copy = replace(rule, body=tuple(body))
     program = replace(office.program, rules=(*rules, replace(copy, name="copy")))
     with pytest.raises(BloomishError, match="would stop after the first rows"):
-        plan(program, office.externals, {"office": ["office-0"]})
+        plan_program(program, office.externals, {"office": ["office-0"]})
     with pytest.raises(BloomishError, match="would stop after the first rows"):
         to_json(program)
 

@@ -33,7 +33,7 @@ from bloomish import (
 from bloomish.analysis.services.compiler.pagination_warnings import skipped_tie_warnings
 from bloomish.ir.service import Written
 from bloomish.runtime.client.python_codegen import generate_python_client
-from bloomish.runtime.evaluate.plan.planner import plan
+from bloomish.runtime.evaluate.plan.planner import plan_program
 from tests.services.programs import desk as program
 from tests.services.visits import notes_of
 
@@ -168,7 +168,7 @@ def test_first_and_due_read_an_ordered_index():
     made = compile_service(compile(program.Desk), {"note"})
     orders = {
         rule.name.split(".")[2]: step.order
-        for rule in plan(made.program, made.externals, {"desk": ["desk-0"]})[0].rules
+        for rule in plan_program(made.program, made.externals, {"desk": ["desk-0"]})[0].rules
         for step in rule.full
         if getattr(step, "order", None) and not step.order.is_lazy
     }

@@ -3,7 +3,7 @@
 import pytest
 
 from bloomish.runtime.client.errors import QueryTooBig
-from bloomish.runtime.evaluate import native
+from bloomish.runtime.evaluate import native_evaluator
 from bloomish.runtime.evaluate.selection import Selection
 from bloomish.runtime.node.clients import reading
 from tests.runtime.operate.edits.sites import site_of
@@ -26,7 +26,7 @@ def number(site, query):
 
 
 def test_a_table_that_is_too_big_to_copy_can_be_counted_and_read_by_keys(site, monkeypatch):
-    monkeypatch.setattr(native, "WORK", 150_000)
+    monkeypatch.setattr(native_evaluator, "WORK", 150_000)
     assert "too big" in site.run("query", "SELECT sum(born) FROM authors")[1]
     assert number(site, "SELECT count(*) FROM authors") == ROWS
     assert number(site, f"SELECT count(*) FROM authors WHERE author IN ({SOME}, -1)") == 300

@@ -6,8 +6,8 @@ import random
 import pytest
 
 from bloomish import Key, Max, Program, input, output, table, variables
-from bloomish.runtime.evaluate.evaluators import engine_built
-from bloomish.runtime.evaluate.selection import Comparison, Selection, TooBig
+from bloomish.runtime.evaluate.evaluators import is_engine_built
+from bloomish.runtime.evaluate.selection import Comparison, Selection, SelectionTooBig
 
 n, name, price, top = variables("n name price top")
 OPERATORS = {
@@ -95,14 +95,14 @@ def test_the_selections_of_a_request_share_their_work(make, monkeypatch):
     node.insert("put", [(number, str(number % 50), 0.0) for number in range(1000)])
     node.tick()
     whole = Selection("items")
-    monkeypatch.setattr("bloomish.runtime.evaluate.native.WORK", 15_000)
+    monkeypatch.setattr("bloomish.runtime.evaluate.native_evaluator.WORK", 15_000)
     monkeypatch.setattr("bloomish.runtime.evaluate.reference.evaluator.WORK", 16_000)
     assert len(found(*node.select([whole]))) == 1000
-    with pytest.raises(TooBig):
+    with pytest.raises(SelectionTooBig):
         node.select([whole, Selection("best")])
 
 
-@pytest.mark.skipif(not engine_built(), reason="only the engine uses indexes")
+@pytest.mark.skipif(not is_engine_built(), reason="only the engine uses indexes")
 @pytest.mark.parametrize("make", ["engine"], indirect=True)
 def test_the_key_an_index_and_a_limit_save_work(make, monkeypatch):
     node = make(Items)
@@ -110,9 +110,9 @@ def test_the_key_an_index_and_a_limit_save_work(make, monkeypatch):
     node.tick()
     node.insert("drop", [("nothing",)])
     node.tick()
-    monkeypatch.setattr("bloomish.runtime.evaluate.native.WORK", 500)
+    monkeypatch.setattr("bloomish.runtime.evaluate.native_evaluator.WORK", 500)
     assert found(*node.select([Selection("items", (Comparison(0, "==", 7),))])) == [(7, "7", 0.0)]
     assert len(found(*node.select([Selection("items", (Comparison(1, "==", "7"),))]))) == 20
     assert len(found(*node.select([Selection("items", (), 5)]))) == 5
-    with pytest.raises(TooBig):
+    with pytest.raises(SelectionTooBig):
         node.select([Selection("items", (Comparison(2, "==", 1.0),), 5)])

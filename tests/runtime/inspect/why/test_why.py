@@ -25,8 +25,8 @@ from bloomish import (
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.elaborate import compiled
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.evaluate.plan.chains import PART_OF
-from bloomish.runtime.evaluate.plan.planner import plan
+from bloomish.runtime.evaluate.plan.join_splitting import PART_OF
+from bloomish.runtime.evaluate.plan.planner import plan_program
 from bloomish.runtime.inspect.why import patterns
 from bloomish.runtime.inspect.why.explain import Explainer
 from bloomish.runtime.inspect.why.matching import Rules
@@ -101,7 +101,7 @@ def test_a_recursion_in_a_graph_with_circles_ends_at_stored_rows() -> None:
 
 def test_a_rule_that_the_engine_splits_is_explained_as_it_was_written() -> None:
     made = compiled(Roads)
-    planned = plan(made.program, made.externals, {})[0]
+    planned = plan_program(made.program, made.externals, {})[0]
     assert any(rule.name.startswith(PART_OF) for rule in planned.rules)
     found = tree("zigzag(2, 4)")
     assert "zigzag(a, d) <= open_road(a, b) & zigzag(b, c) & zigzag(c, d)" in found[1].text

@@ -14,7 +14,7 @@ import pytest
 
 from bloomish.cli.main import run
 from bloomish.ir.errors import HELP
-from bloomish.runtime.evaluate.evaluator import LeftOut
+from bloomish.runtime.evaluate.evaluator import SkippedMatchFailures
 from bloomish.runtime.node.replica.logs import LogState
 from bloomish.runtime.node.status.health import NoAnswer, believed, health
 from bloomish.runtime.node.status.service_status import service_status
@@ -60,7 +60,7 @@ def test_a_member_must_be_in_the_file_and_be_reached_by_the_others() -> None:
 def test_a_service_warns_of_work_that_gets_nowhere() -> None:
     rows = {"serving.tries": [("mail", ("x",), 2, 0, 0), ("mail", ("y",), 5, 0, 0)]}
     contents = (rows | {"serving.live": [()]}).__getitem__
-    service = service_status(SimpleNamespace(contents=contents, left_out=LeftOut()))
+    service = service_status(SimpleNamespace(contents=contents, left_out=SkippedMatchFailures()))
     leader = status(A, silent=(C,), service=service, why_not_ready="it is stuck")
     assert said(health({A: leader, B: status(B), C: "down"}).warnings) == [
         f"{A}: mail: 2 rows still due after up to 5 calls",

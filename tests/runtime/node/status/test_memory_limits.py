@@ -12,7 +12,7 @@ import pytest
 
 from benchmarks.data import PROGRAM
 from bloomish import Failed, NodeUnavailable, OutcomeUnknown
-from bloomish.runtime.evaluate.machine_faults import NOTE_BYTES, WATCH, FunctionWatch
+from bloomish.runtime.evaluate.machine_faults import NOTE_BYTES, WATCH, FunctionMonitor
 from bloomish.runtime.node.replica import trials
 from bloomish.runtime.node.status import memory, memory_watch
 from bloomish.runtime.node.status.memory import Shortage, Usage
@@ -102,7 +102,7 @@ def test_the_spare_memory_is_that_of_the_limit_with_the_least_room(monkeypatch):
 
 def test_a_large_call_is_synced_and_its_search_sees_one_amount_of_memory():
     """After a crash, a replica with less memory must not renounce a call that it has answered."""
-    watch = FunctionWatch(1.0, bytearray(NOTE_BYTES))
+    watch = FunctionMonitor(1.0, bytearray(NOTE_BYTES))
     watch.find_spare_memory = iter([5, 7]).__next__
     watching = WATCH.set(watch)
     try:

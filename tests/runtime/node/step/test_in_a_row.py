@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 
 from bloomish import launch
-from bloomish.runtime.evaluate.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.trace.trace import TickRecord, read
 from tests.runtime.node.support import HERE, async_test, counter
 
-EVALUATORS = ["reference", *(["engine"] if engine_built() else [])]
+EVALUATORS = ["reference", *(["engine"] if is_engine_built() else [])]
 APPLYING = str(HERE / "in_a_row.py")
 SLOTS = 100
 

@@ -12,7 +12,7 @@ from bloomish.runtime.node.step import durable_delivery
 from bloomish.runtime.node.step.durable_delivery import DurableDelivery
 
 NativeDelivery = pytest.importorskip("bloomish.runtime.node.step.native_delivery").NativeDelivery
-NativeEvaluator = pytest.importorskip("bloomish.runtime.evaluate.native").NativeEvaluator
+NativeEvaluator = pytest.importorskip("bloomish.runtime.evaluate.native_evaluator").NativeEvaluator
 
 NODES = ("a", "b", "c")
 

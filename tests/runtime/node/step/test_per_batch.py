@@ -22,7 +22,7 @@ from bloomish.lattices.values import Values
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service import call_encoding
 from bloomish.runtime.evaluate.changes import pack_changes
-from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 from bloomish.runtime.network.framing import Kind, framed, hello, pack
 from bloomish.runtime.node.clients import questions
 from bloomish.runtime.node.clients.requests import ClientRequests
@@ -34,7 +34,7 @@ from tests.runtime.node.support import Peer, async_test, spelt
 from tests.runtime.node.test_parts import ANY, INT, STR, durable
 
 pytestmark = [
-    pytest.mark.skipif(not engine_built(), reason="the engine was not built here"),
+    pytest.mark.skipif(not is_engine_built(), reason="the engine was not built here"),
     pytest.mark.usefixtures("quiet_log"),
 ]
 by, request, tags, value = variables("by request tags value")

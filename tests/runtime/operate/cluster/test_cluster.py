@@ -18,7 +18,7 @@ import pytest
 from bloomish import BloomishError, connect, launch
 from bloomish.programs import chat
 from bloomish.runtime.client.client import Change, NodeUnavailable
-from bloomish.runtime.evaluate.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.framing import Kind
 from bloomish.runtime.network.tls import Credentials
@@ -33,7 +33,7 @@ from tests.runtime.node.support import (
     until_started,
 )
 
-EVALUATORS = ["reference", *(["engine"] if engine_built() else [])]
+EVALUATORS = ["reference", *(["engine"] if is_engine_built() else [])]
 TIMERS = str(HERE / "timers.py")
 
 

@@ -26,7 +26,7 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.coordinate import coordinate
-from bloomish.runtime.evaluate.reference.series import SERIES_TICKS
+from bloomish.runtime.evaluate.reference.tick_series import SERIES_TICKS
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target, load_cluster
 from bloomish.runtime.simulation.world.simulated_node import EPOCH

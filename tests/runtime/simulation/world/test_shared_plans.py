@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from bloomish import Program, compile, input, output, random, variables
-from bloomish.runtime.evaluate.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluators import is_engine_built
 
-if not engine_built():
+if not is_engine_built():
     pytest.skip("the reference evaluator has no plans", allow_module_level=True)
 
-from bloomish.runtime.evaluate.native import NativeEvaluator
+from bloomish.runtime.evaluate.native_evaluator import NativeEvaluator
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
 
 x, y = variables("x y")

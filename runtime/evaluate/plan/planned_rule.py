@@ -12,17 +12,17 @@ from bloomish.ir.variable_binding import as_assignment, generated_variables, is_
 from bloomish.ir.walk import mentions, variables_of
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
-from bloomish.runtime.evaluate.plan.data import Data, RelationPlan, RelationRule
-from bloomish.runtime.evaluate.plan.expressions import ANY, Compiler
-from bloomish.runtime.evaluate.plan.limits import (
-    Column,
-    Limit,
-    Limits,
-    column_name,
+from bloomish.runtime.evaluate.plan.expressions import ANY, EngineExpressionCompiler
+from bloomish.runtime.evaluate.plan.plan_types import Data, RelationPlan, RelationRule
+from bloomish.runtime.evaluate.plan.range_predicates import (
+    ComputedArgument,
+    PredicateFinder,
+    RangePredicate,
+    column_variable,
     computed_columns,
-    head_name,
+    head_variable,
 )
-from bloomish.runtime.evaluate.plan.types import type_data
+from bloomish.runtime.evaluate.plan.type_encoding import type_data
 
 
 class PlannedRule:
@@ -75,7 +75,7 @@ class PlannedRule:
         return frozenset(found)
 
     @cached_property
-    def limits(self) -> list[list[Limit]]:
+    def limits(self) -> list[list[RangePredicate]]:
         """For each literal: what the comparisons say about its rows."""
         rule = self.rule
         expressions = self.callbacks.expressions
@@ -87,10 +87,10 @@ class PlannedRule:
         for place, literal in enumerate(self.literals):
             if isinstance(literal, ir.Atom):
                 columns += computed_columns(place, literal, types[place])
-        found = Limits(self.literals, columns, rule.types, expressions)
-        return [*map(found.of, self.literals, types)]
+        found = PredicateFinder(self.literals, columns, rule.types, expressions)
+        return [*map(found.for_atom, self.literals, types)]
 
-    def _head_columns(self) -> Iterator[Column]:
+    def _head_columns(self) -> Iterator[ComputedArgument]:
         """Yield the columns that a backward query gives, and that no row of the body has."""
         rule = self.rule
         for place, arg in enumerate(() if rule.each_tick else rule.args):
@@ -98,12 +98,12 @@ class PlannedRule:
                 continue
             if rule.raw and not (isinstance(arg, ir.Var) and arg.name in self.ranged):
                 type_ = self.callbacks.expressions.type(arg, rule.types)
-                yield Column(head_name(place), arg, type_, converts=False)
+                yield ComputedArgument(head_variable(place), arg, type_, converts=False)
             elif not rule.raw and (arg, rule.head_types[place]) not in self.forms:
-                yield Column(head_name(place), arg, rule.head_types[place])
+                yield ComputedArgument(head_variable(place), arg, rule.head_types[place])
 
     @cached_property
-    def limiting(self) -> frozenset[str]:
+    def predicate_variables(self) -> frozenset[str]:
         """The variables that some limit needs."""
         return frozenset[str]().union(
             *(limit.needs for alike_limits in self.limits for limit in alike_limits)
@@ -119,13 +119,17 @@ class PlannedRule:
             return self.literals
 
         def loosened(place: int, atom: ir.Atom) -> ir.Atom:
-            names = (column_name(place, column) for column in range(len(atom.args)))
+            names = (column_variable(place, column) for column in range(len(atom.args)))
             pairs = zip(names, atom.args, strict=True)
-            args = tuple(ir.Var(name) if name in self.limiting else arg for name, arg in pairs)
+            args = tuple(
+                ir.Var(name) if name in self.predicate_variables else arg for name, arg in pairs
+            )
             return atom if args == atom.args else replace(atom, args=args)
 
         return [
-            loosened(place, literal) if self.limiting and is_positive(literal) else literal
+            loosened(place, literal)
+            if self.predicate_variables and is_positive(literal)
+            else literal
             for place, literal in enumerate(self.literals)
         ]
 
@@ -136,19 +140,21 @@ class PlannedRule:
 
     # ------------------------------------------------------------ registers
 
-    def compiler(self, register: Callable[[str], int]) -> Compiler:
+    def compiler(self, register: Callable[[str], int]) -> EngineExpressionCompiler:
         """Return a compiler of the rule's expressions.  `register` places each variable."""
         rule = self.rule
         stored = {arg for arg, type_ in self.forms if rule.types.get(arg.name) == type_}
-        return Compiler(self.callbacks, rule.types, rule.name, register, self._all_values, stored)
+        return EngineExpressionCompiler(
+            self.callbacks, rule.types, rule.name, register, self._all_value_registers, stored
+        )
 
     def register(self, name: str) -> int:
         """Return the register of a variable."""
         if name not in self._named:
-            self._named[name] = self.fresh()
+            self._named[name] = self.allocate_registers()
         return self._named[name]
 
-    def fresh(self, count: int = 1) -> int:
+    def allocate_registers(self, count: int = 1) -> int:
         """Return the first of `count` new registers."""
         self.registers += count
         return self.registers - count
@@ -157,24 +163,26 @@ class PlannedRule:
         """Return the registers that an expression reads."""
         return [self.register(name) for name in sorted(variables_of(expr))]
 
-    def names(self) -> dict[int, str]:
+    def variables_by_register(self) -> dict[int, str]:
         """Return the variables by their registers."""
         return {register: name for name, register in self._named.items()}
 
-    def row_value(self, literal: int, column: int) -> int:
+    def row_value_register(self, literal: int, column: int) -> int:
         """Return the register of one value of a body row, for `random()`."""
         if (literal, column) not in self._row_values:
-            self._row_values[literal, column] = self.fresh()
+            self._row_values[literal, column] = self.allocate_registers()
         return self._row_values[literal, column]
 
-    def _all_values(self) -> list[int]:
+    def _all_value_registers(self) -> list[int]:
         """Return the registers of all values of the body's rows, in the order of the text."""
         registers = []
         for place, literal in enumerate(self.literals):
             if is_positive(literal):
-                registers += [self.row_value(place, at) for at in range(len(literal.args))]
+                registers += [self.row_value_register(place, at) for at in range(len(literal.args))]
             elif isinstance(literal, ir.Each):
-                registers += [self.row_value(place, at) for at in range(len(literal.items))]
+                registers += [
+                    self.row_value_register(place, at) for at in range(len(literal.items))
+                ]
         return registers
 
     # ---------------------------------------------------------------- types

@@ -6,14 +6,14 @@ from bloomish import ir
 from bloomish.ir.service import SUMS
 from bloomish.ir.walk import LEAVES
 from bloomish.lattices.composed_types import leaf_types, takes_none
-from bloomish.runtime.evaluate.plan.data import HeadValue
 from bloomish.runtime.evaluate.plan.expressions import ANY
-from bloomish.runtime.evaluate.plan.rule import PlannedRule
+from bloomish.runtime.evaluate.plan.plan_types import HeadValue
+from bloomish.runtime.evaluate.plan.planned_rule import PlannedRule
 
 
 def head_values(planned: PlannedRule) -> list[HeadValue]:
     """Return the head's values: the plain columns, then the value and `by` of each aggregate."""
-    same_form = columns_in_form(planned)
+    same_form = columns_without_conversion(planned)
     values: list[HeadValue] = []
     aggregated: list[ir.Expr | None] = []
     for place, arg in enumerate(planned.rule.args):
@@ -22,7 +22,7 @@ def head_values(planned: PlannedRule) -> list[HeadValue]:
         elif same_form[place]:
             values.append(HeadValue(planned.compile(arg), known=False))
         else:
-            values.append(_conformed(planned, place, arg))
+            values.append(_converted_value(planned, place, arg))
     source = planned.rule.source
     never_fails = source is not None and source.head.startswith(SUMS)
     for expr in aggregated:
@@ -33,7 +33,7 @@ def head_values(planned: PlannedRule) -> list[HeadValue]:
     return values
 
 
-def columns_in_form(planned: PlannedRule) -> list[bool]:
+def columns_without_conversion(planned: PlannedRule) -> list[bool]:
     """Return for each head column whether its value certainly needs no conversion."""
     rule = planned.rule
     if rule.raw:
@@ -41,20 +41,20 @@ def columns_in_form(planned: PlannedRule) -> list[bool]:
     return [pair in planned.forms for pair in zip(rule.args, rule.head_types, strict=True)]
 
 
-def _conformed(planned: PlannedRule, place: int, arg: ir.Expr) -> HeadValue:
+def _converted_value(planned: PlannedRule, place: int, arg: ir.Expr) -> HeadValue:
     """Return the value of a head column, converted to the column's type."""
     source = planned.rule.source
     type_ = planned.rule.head_types[place]
     assert source is not None
     data = planned.compile(arg)
-    if type_ == ANY or _has_form(planned, arg, type_):
+    if type_ == ANY or _certainly_has_type(planned, arg, type_):
         return HeadValue(data, known=False)
-    misfit = planned.callbacks.misfit(source.head, f"{place}", type_)
+    misfit = planned.callbacks.register_type_error(source.head, f"{place}", type_)
     conformed = ("conform", planned.type_data(type_), misfit, data)
     return HeadValue(conformed, known=not takes_none(type_))
 
 
-def _has_form(planned: PlannedRule, arg: ir.Expr, type_: ir.Type) -> bool:
+def _certainly_has_type(planned: PlannedRule, arg: ir.Expr, type_: ir.Type) -> bool:
     """Return whether an expression certainly gives a value of this type, and never a bottom."""
     match arg:
         case ir.Here():
@@ -65,7 +65,9 @@ def _has_form(planned: PlannedRule, arg: ir.Expr, type_: ir.Type) -> bool:
             return type_ == ir.Plain(type(value).__name__)
         case ir.TupleExpr(items) if isinstance(type_, ir.TupleOf):
             return len(items) == len(type_.items) and all(
-                kind == ANY or (item, kind) in planned.forms or _has_form(planned, item, kind)
+                kind == ANY
+                or (item, kind) in planned.forms
+                or _certainly_has_type(planned, item, kind)
                 for item, kind in zip(items, type_.items, strict=True)
             )
         case ir.Field(of, _, ir.Plain() | ir.TupleOf() as given) if given == type_:

@@ -27,14 +27,14 @@ from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.expressions import (
     Compiled,
-    Expressions,
-    Failure,
+    EvaluationFailure,
+    ExpressionCompiler,
+    FailedValue,
     Match,
-    Unknown,
-    computed,
     distinct,
     equal,
-    truth,
+    truth_value,
+    value_or_raise,
 )
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema, Relation
 
@@ -74,7 +74,7 @@ class BodyPlan:
         rule: ir.Rule,
         schemas: Mapping[str, CollectionSchema],
         types: Mapping[str, ir.Type],
-        expressions: Expressions,
+        expressions: ExpressionCompiler,
         *,
         quick: bool,
     ) -> None:
@@ -88,9 +88,9 @@ class BodyPlan:
         self._ranged = frozenset().union(*map(generated_variables, rule.body))
         self.layout = MatchLayout()
         self._deferred: list[Step] = []
-        self._steps = [self._step(literal) for literal in self._order()]
+        self._steps = [self._compile_step(literal) for literal in self._order()]
         self._steps += self._deferred
-        self.head = [self._head(arg) for arg in rule.args]
+        self.head = [self._compile_head(arg) for arg in rule.args]
 
     def matches(self, lookup: Lookup) -> list[Match]:
         matches: list[Match] = [(None,)]
@@ -108,12 +108,12 @@ class BodyPlan:
         The deciding order is simple: first all positive atoms, in the order of the rule's text.
         """
         if self._quick:
-            return evaluation_order(self._body, self._prefer)
+            return evaluation_order(self._body, self._rank_literal)
         atoms = [i for i, literal in enumerate(self._body) if is_positive(literal)]
         bound = frozenset().union(*(generated_variables(self._body[i]) for i in atoms))
-        return atoms + evaluation_order(self._body, self._prefer, bound, done=atoms)
+        return atoms + evaluation_order(self._body, self._rank_literal, bound, done=atoms)
 
-    def _prefer(self, i: int, bound: Names) -> tuple[int | str, ...]:
+    def _rank_literal(self, i: int, bound: Names) -> tuple[int | str, ...]:
         """Rank a literal that can run next.
 
         Assignments come first, then atoms with bound columns, `each`, and other atoms.
@@ -159,50 +159,52 @@ class BodyPlan:
             expr, self.layout.slots, self._types, self._rule.name, trail
         )
 
-    def _head(self, arg: ir.HeadArg) -> Compiled:
+    def _compile_head(self, arg: ir.HeadArg) -> Compiled:
         if not isinstance(arg, ir.Aggregate):
             return self.compile(arg)
         value = self.compile(arg.value) if arg.value is not None else None
         by = self.compile(arg.by) if arg.by is not None else None
         return lambda match: (value and value(match), by and by(match))
 
-    def _step(self, i: int) -> Step:
+    def _compile_step(self, i: int) -> Step:
         literal = self._body[i]
         if isinstance(literal, ir.Atom):
-            return self._absent(literal) if literal.negated else self._atom(i, literal)
+            return self._negation_step(literal) if literal.negated else self._atom_step(i, literal)
         if isinstance(literal, ir.Each):
-            return self._each(i, literal)
+            return self._each_step(i, literal)
         pair = as_assignment(literal, self.layout.slots.keys())
         if pair is not None:
             name, value = pair
-            return self._bind(name, self.compile(value))
-        return self._test(self.compile(literal.test))
+            return self._bind_step(name, self.compile(value))
+        return self._test_step(self.compile(literal.test))
 
-    def _test(self, test: Compiled) -> Step:
+    def _test_step(self, test: Compiled) -> Step:
         def step(matches: list[Match], lookup: Lookup) -> list[Match]:
-            return [kept for match in matches if (kept := self._tested(test, match)) is not None]
+            return [
+                kept for match in matches if (kept := self._apply_test(test, match)) is not None
+            ]
 
         return step
 
-    def _tested(self, test: Compiled, match: Match) -> Match | None:
+    def _apply_test(self, test: Compiled, match: Match) -> Match | None:
         try:
-            return match if truth(test(match)) else None
-        except Failure as failure:
+            return match if truth_value(test(match)) else None
+        except EvaluationFailure as failure:
             if self._quick:
                 raise
             return (match[0] or failure, *match[1:])
 
-    def _bind(self, name: str, compiled: Compiled) -> Step:
+    def _bind_step(self, name: str, compiled: Compiled) -> Step:
         self.layout.slots[name] = self.layout.width
         self.layout.width += 1
 
         def bind(match: Match) -> Match:
             try:
                 return (*match, compiled(match))
-            except Failure as failure:
+            except EvaluationFailure as failure:
                 if self._quick:
                     raise
-                return (match[0] or failure, *match[1:], Unknown(failure))
+                return (match[0] or failure, *match[1:], FailedValue(failure))
 
         return lambda matches, lookup: [bind(match) for match in matches]
 
@@ -210,7 +212,7 @@ class BodyPlan:
         """Return whether the matches so far determine the value of an expression."""
         return variables_of(arg) <= self.layout.slots.keys() and not mentions(arg, ir.Random)
 
-    def _columns(
+    def _split_arguments(
         self, schema: CollectionSchema, args: tuple[ir.Expr, ...], usable: Callable[[ir.Expr], bool]
     ) -> tuple[
         list[tuple[int, Compiled, Callable[[Any], Any]]], list[tuple[int, ir.Var]], list[int]
@@ -230,24 +232,26 @@ class BodyPlan:
             if isinstance(arg, ir.Var) and arg.name not in bound:
                 free.append((place, arg))
             elif isinstance(arg, ir.Var):
-                keys.append((place, self.compile(arg), self._identity(arg, type_)))
+                keys.append((place, self.compile(arg), self._identity_key(arg, type_)))
             elif isinstance(arg, ir.Const) or usable(arg):
-                keys.append((place, self._as_column(arg, type_), self._identity(arg, type_)))
+                keys.append(
+                    (place, self._compile_as_column(arg, type_), self._identity_key(arg, type_))
+                )
             else:
                 later.append(place)
         return keys, free, later
 
-    def _identity(self, arg: ir.Expr, type_: ir.Type) -> Callable[[Any], Any]:
+    def _identity_key(self, arg: ir.Expr, type_: ir.Type) -> Callable[[Any], Any]:
         """Return a function that maps values to keys, which are equal only for identical values."""
         if isinstance(type_, ir.Plain) and type_.name in ("str", "Address", "bytes"):
-            return _itself
+            return _identity
         if isinstance(arg, ir.Var):
             same = self._types.get(arg.name) == type_ and not has_any(type_)
         else:
             same = isinstance(arg, ir.Const) and _PYTHON.get(type_) is type(arg.value)
-        return _itself if same else order_key
+        return _identity if same else order_key
 
-    def _as_column(self, arg: ir.Expr, type_: ir.Type) -> Compiled:
+    def _compile_as_column(self, arg: ir.Expr, type_: ir.Type) -> Compiled:
         compiled = self.compile(arg)
         conform = self._expressions.values.conform(type_)
 
@@ -260,10 +264,10 @@ class BodyPlan:
 
         return value
 
-    def _atom(self, i: int, atom: ir.Atom) -> Step:
+    def _atom_step(self, i: int, atom: ir.Atom) -> Step:
         schema = self._schemas[atom.collection]
         usable = self._is_known if self._quick else lambda arg: False
-        keys, free, later = self._columns(schema, atom.args, usable)
+        keys, free, later = self._split_arguments(schema, atom.args, usable)
         start = self.layout.take(i, len(schema.types))
         repeated = []
         for place, variable in free:
@@ -272,11 +276,11 @@ class BodyPlan:
                 repeated.append((first, start + place))
         tests = []
         for place in later:
-            test = self._same_as(start + place, atom.args[place], schema.types[place])
+            test = self._column_equality_test(start + place, atom.args[place], schema.types[place])
             if self._quick and self._is_known(atom.args[place]):
                 tests.append(test)
             else:
-                self._deferred.append(self._test(test))
+                self._deferred.append(self._test_step(test))
         places = tuple(place for place, _, _ in keys)
         identities = tuple(identity for _, _, identity in keys)
         values = tuple((compiled, identity) for _, compiled, identity in keys)
@@ -295,13 +299,13 @@ class BodyPlan:
                 for row in rows:
                     more = match + row
                     if all(order_key(more[a]) == order_key(more[b]) for a, b in repeated):
-                        if all(self._tested(test, more) is not None for test in tests):
+                        if all(self._apply_test(test, more) is not None for test in tests):
                             joined.append(more)
             return joined
 
         return step
 
-    def _same_as(self, place: int, arg: ir.Expr, type_: ir.Type) -> Compiled:
+    def _column_equality_test(self, place: int, arg: ir.Expr, type_: ir.Type) -> Compiled:
         """Return the test that a column has the value of its argument.
 
         The argument is compiled at the first match, when all variables have their places.
@@ -310,14 +314,14 @@ class BodyPlan:
 
         def test(match: Match) -> bool:
             if not cell:
-                cell.append(self._as_column(arg, type_))
-            return bool(order_key(computed(match[place])) == order_key(cell[0](match)))
+                cell.append(self._compile_as_column(arg, type_))
+            return bool(order_key(value_or_raise(match[place])) == order_key(cell[0](match)))
 
         return test
 
-    def _absent(self, atom: ir.Atom) -> Step:
+    def _negation_step(self, atom: ir.Atom) -> Step:
         schema = self._schemas[atom.collection]
-        keys, _, _ = self._columns(schema, atom.args, lambda arg: True)
+        keys, _, _ = self._split_arguments(schema, atom.args, lambda arg: True)
         places = tuple(place for place, _, _ in keys)
         identities = tuple(identity for _, _, identity in keys)
 
@@ -330,12 +334,12 @@ class BodyPlan:
             return [
                 kept
                 for match in matches
-                if (kept := self._tested(lambda at: absent(at, index), match)) is not None
+                if (kept := self._apply_test(lambda at: absent(at, index), match)) is not None
             ]
 
         return step
 
-    def _each(self, i: int, literal: ir.Each) -> Step:
+    def _each_step(self, i: int, literal: ir.Each) -> Step:
         source = self.compile(literal.source)
         count = len(literal.items)
         start = self.layout.take(i, count)
@@ -347,19 +351,21 @@ class BodyPlan:
             if isinstance(item, ir.Var) and item.name not in self.layout.slots:
                 self.layout.slots[item.name] = slot
             elif isinstance(item, ir.Const):
-                tests.append(_equals(slot, self.compile(item)))
+                tests.append(_equality_test(slot, self.compile(item)))
             elif self._quick and self._is_known(item):
-                tests.append(_same(slot, self.compile(item)))
+                tests.append(_identity_test(slot, self.compile(item)))
             else:
-                self._deferred.append(self._test(self._same_as(slot, item, ir.Plain("Any"))))
+                self._deferred.append(
+                    self._test_step(self._column_equality_test(slot, item, ir.Plain("Any")))
+                )
 
         def ranged(match: Match) -> list[Row]:
             try:
                 return elements(source(match), count)
-            except Failure as failure:
+            except EvaluationFailure as failure:
                 if self._quick:
                     raise
-                return [(Unknown(failure),) * count]
+                return [(FailedValue(failure),) * count]
 
         def step(matches: list[Match], lookup: Lookup) -> list[Match]:
             joined: list[Match] = []
@@ -368,7 +374,7 @@ class BodyPlan:
                     raise TooManyMatches
                 for items in ranged(match):
                     first = items[0]
-                    if type(first) is Unknown:
+                    if type(first) is FailedValue:
                         joined.append((match[0] or first.failure, *match[1:], *items))
                         continue
                     more = match + items
@@ -384,26 +390,26 @@ def elements(value: Any, count: int) -> list[Row]:
     if value is None:
         return []
     if not isinstance(value, (frozenset, tuple)):
-        raise Failure(f"each: {value!r} has no elements")
+        raise EvaluationFailure(f"each: {value!r} has no elements")
     items = distinct(list(value))
     if count == 1:
         return [(item,) for item in items]
     for item in items:
         if not isinstance(item, tuple) or len(item) != count:
-            raise Failure(f"each: the element {item!r} is not a pair")
+            raise EvaluationFailure(f"each: the element {item!r} is not a pair")
     return items
 
 
 _PYTHON: dict[ir.Type, type] = {ir.Plain("int"): int, ir.Plain("bool"): bool}
 
 
-def _itself(value: Any) -> Any:
+def _identity(value: Any) -> Any:
     return value
 
 
-def _same(slot: int, compiled: Compiled) -> Compiled:
+def _identity_test(slot: int, compiled: Compiled) -> Compiled:
     return lambda match: order_key(match[slot]) == order_key(compiled(match))
 
 
-def _equals(slot: int, compiled: Compiled) -> Compiled:
+def _equality_test(slot: int, compiled: Compiled) -> Compiled:
     return lambda match: equal(match[slot], compiled(match))

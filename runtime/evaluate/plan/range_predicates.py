@@ -19,33 +19,33 @@ from bloomish.ir import transform
 from bloomish.ir.type_compatibility import without_none
 from bloomish.ir.variable_binding import Names, assignments, generated_variables, is_positive
 from bloomish.ir.walk import LEAVES, mentions, variables_of
-from bloomish.runtime.evaluate.plan.data import Source
 from bloomish.runtime.evaluate.plan.expressions import ANY, MOMENTARY
-from bloomish.runtime.evaluate.plan.offsets import (
+from bloomish.runtime.evaluate.plan.linear_comparisons import (
     FLOAT,
     INT,
     REVERSED,
     SORTED,
-    Comparison,
-    solutions,
+    ShiftedComparison,
+    solve_comparison,
 )
-from bloomish.runtime.evaluate.reference.expressions import Expressions
+from bloomish.runtime.evaluate.plan.plan_types import Source
+from bloomish.runtime.evaluate.reference.expressions import ExpressionCompiler
 
 
-def column_name(literal: int, column: int) -> str:
+def column_variable(literal: int, column: int) -> str:
     """Return the variable for the value in a column, if the atom has an expression there."""
     return f"${literal}.{column}"
 
 
-def head_name(column: int) -> str:
+def head_variable(column: int) -> str:
     """Return the variable for the value in a column of the head, in a backward query."""
     return f"$head.{column}"
 
 
-class Limit(NamedTuple):
+class RangePredicate(NamedTuple):
     """A comparison whose `value` depends only on one row, and whose `known` side does not."""
 
-    comparison: Comparison
+    comparison: ShiftedComparison
     source: Source
     type: ir.Type
     """The type of the value."""
@@ -63,7 +63,7 @@ class Limit(NamedTuple):
         return self.needs <= bound and not self.narrows <= bound and self.replaced.isdisjoint(bound)
 
 
-class Column(NamedTuple):
+class ComputedArgument(NamedTuple):
     """An expression that must equal a column, with the variable for that column's value."""
 
     name: str
@@ -73,14 +73,16 @@ class Column(NamedTuple):
     """Whether the value is converted to that type."""
 
 
-def computed_columns(place: int, atom: ir.Atom, types: Sequence[ir.Type]) -> Iterator[Column]:
+def computed_columns(
+    place: int, atom: ir.Atom, types: Sequence[ir.Type]
+) -> Iterator[ComputedArgument]:
     """Yield the arguments of an atom that are computed."""
     for column, arg in enumerate(atom.args):
         if not isinstance(arg, LEAVES) and variables_of(arg):
-            yield Column(column_name(place, column), arg, types[column])
+            yield ComputedArgument(column_variable(place, column), arg, types[column])
 
 
-def own_columns(atom: ir.Atom, types: Sequence[ir.Type]) -> dict[str, int]:
+def variable_columns(atom: ir.Atom, types: Sequence[ir.Type]) -> dict[str, int]:
     """Return the variables of an atom, with their columns.  A lattice value changes in place."""
     return {
         arg.name: column
@@ -89,23 +91,24 @@ def own_columns(atom: ir.Atom, types: Sequence[ir.Type]) -> dict[str, int]:
     }
 
 
-class Limits:
+class PredicateFinder:
     """Finds the limits of one rule.  `columns` has the expressions that must equal a column."""
 
     def __init__(
         self,
         body: Sequence[ir.Literal],
-        columns: Sequence[Column],
+        columns: Sequence[ComputedArgument],
         types: Mapping[str, ir.Type],
-        expressions: Expressions,
+        expressions: ExpressionCompiler,
     ) -> None:
         self._expressions = expressions
         self._types = {**types, **{column.name: column.type for column in columns}}
         self._forms: dict[Source, ir.Type] = {
             column.name: column.type for column in columns if column.converts
         }
-        self._given: list[tuple[Comparison, Source]] = [
-            (Comparison(column.value, "==", ir.Var(column.name)), column.name) for column in columns
+        self._given: list[tuple[ShiftedComparison, Source]] = [
+            (ShiftedComparison(column.value, "==", ir.Var(column.name)), column.name)
+            for column in columns
         ]
         tests = {
             index: literal.test
@@ -114,24 +117,26 @@ class Limits:
         }
         for place, test in tests.items():
             if isinstance(test, ir.Binary) and test.op in REVERSED:
-                self._given.append((Comparison(test.left, test.op, test.right), place))
-                self._given.append((Comparison(test.right, REVERSED[test.op], test.left), place))
+                self._given.append((ShiftedComparison(test.left, test.op, test.right), place))
+                self._given.append(
+                    (ShiftedComparison(test.right, REVERSED[test.op], test.left), place)
+                )
         pairs = [pair for test in tests.values() for pair in assignments(test)]
         sources = Counter(name for name, _ in pairs)
         sources.update(name for literal in body for name in generated_variables(literal))
         self._assigned = {name: value for name, value in pairs if sources[name] == 1}
 
-    def of(self, atom: ir.Literal, types: Sequence[ir.Type]) -> list[Limit]:
+    def for_atom(self, atom: ir.Literal, types: Sequence[ir.Type]) -> list[RangePredicate]:
         """Return the limits on the rows of an atom, whatever the order of the literals is."""
         if not self._given or not is_positive(atom):
             return []
-        own = {name: types[column] for name, column in own_columns(atom, types).items()}
-        found = (limit for given in self._given for limit in self._limits(*given, own))
+        own = {name: types[column] for name, column in variable_columns(atom, types).items()}
+        found = (limit for given in self._given for limit in self._predicates_from(*given, own))
         return sorted(found, key=lambda limit: repr(limit.comparison))
 
-    def _limits(
-        self, given: Comparison, source: Source, own: Mapping[str, ir.Type]
-    ) -> Iterator[Limit]:
+    def _predicates_from(
+        self, given: ShiftedComparison, source: Source, own: Mapping[str, ir.Type]
+    ) -> Iterator[RangePredicate]:
         assigned = {
             name: self._assigned[name]
             for name in variables_of(given.value) & self._assigned.keys()
@@ -150,25 +155,27 @@ class Limits:
         def type_of(expr: ir.Expr) -> ir.Type:
             return self._expressions.type(expr, types)
 
-        def is_of_row(comparison: Comparison) -> bool:
+        def is_of_row(comparison: ShiftedComparison) -> bool:
             names = variables_of(comparison.value)
             is_own = names <= own.keys() and not names <= variables_of(comparison.known)
             return is_own and not mentions(comparison.value, *MOMENTARY)
 
-        found = [*filter(is_of_row, solutions(given, type_of))]
+        found = [*filter(is_of_row, solve_comparison(given, type_of))]
         # The whole value needs an index of its own, unless a term needs no further variable.
         if all(variables_of(comparison.known) - variables_of(given.known) for comparison in found):
             found += filter(is_of_row, [given])
         for comparison in found:
             type_ = type_of(comparison.value)
             form = self._forms.get(source, ANY) if comparison is given else ANY
-            if comparison.op == "==" or _are_sorted(type_, type_of(comparison.known)):
+            if comparison.op == "==" or _can_use_ordered_index(type_, type_of(comparison.known)):
                 needs = variables_of(comparison.known)
                 narrows = variables_of(comparison.value)
-                yield Limit(comparison, source, type_, form, needs, narrows, frozenset(assigned))
+                yield RangePredicate(
+                    comparison, source, type_, form, needs, narrows, frozenset(assigned)
+                )
 
 
-def _are_sorted(type_: ir.Type, other: ir.Type) -> bool:
+def _can_use_ordered_index(type_: ir.Type, other: ir.Type) -> bool:
     """Return whether an ordered index serves a comparison of values of two types."""
     types = {without_none(type_), without_none(other)}
     return types == {INT, FLOAT} or (len(types) == 1 and types <= SORTED.keys())

@@ -14,7 +14,7 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions, variables_of
-from bloomish.runtime.evaluate.plan.data import (
+from bloomish.runtime.evaluate.plan.plan_types import (
     AtomStep,
     Data,
     EachStep,
@@ -32,7 +32,7 @@ _INT = ir.Plain("int")
 _GIVEN: Data = ("const", None)
 
 
-class Tables(NamedTuple):
+class TableFacts(NamedTuple):
     """What the whole program says about its collections, by their names."""
 
     columns: dict[str, tuple[ir.Column, ...]]
@@ -48,13 +48,13 @@ class Tables(NamedTuple):
     """Two tables, and pairs of their columns.  Each row of the first has a partner in the other."""
 
 
-def tables_of(program: ir.Program) -> Tables:
+def table_facts(program: ir.Program) -> TableFacts:
     """Return what the declarations and the rules of a program say about its collections."""
     writing: dict[str, list[ir.Rule]] = {collection.name: [] for collection in program.collections}
     for rule in program.rules:
         writing[rule.head].append(rule)
     columns = {collection.name: collection.columns for collection in program.collections}
-    found = Tables(columns, set(), set(), set(), set(), set())
+    found = TableFacts(columns, set(), set(), set(), set(), set())
     for collection in program.collections:
         # An operator can load rows into any table of a service.
         is_open = collection.kind == "table" and program.service is not None
@@ -64,9 +64,9 @@ def tables_of(program: ir.Program) -> Tables:
             found.fixed.add(collection.name)
         if is_open or any(rule.op in ("<-", "<+-") for rule in writing[collection.name]):
             found.shrinking.add(collection.name)
-        drops = (_causes(rule) for rule in writing[collection.name] if rule.op == "<-")
+        drops = (_joined_collections(rule) for rule in writing[collection.name] if rule.op == "<-")
         dropping = set[str]().union(*drops)
-        if any(rule.op == "<+-" or _causes(rule) & dropping for rule in puts):
+        if any(rule.op == "<+-" or _joined_collections(rule) & dropping for rule in puts):
             found.updated.add(collection.name)
         is_register = collection.kind == "table" and _is_register(writing[collection.name])
         for place, column in enumerate(collection.columns):
@@ -77,7 +77,7 @@ def tables_of(program: ir.Program) -> Tables:
             if is_constant or is_register or _has_few_values(column.type):
                 found.narrow.add((collection.name, place))
         if collection.kind == "invariant" and program.service is not None:
-            found.references.update(filter(None, map(_reference, writing[collection.name])))
+            found.references.update(filter(None, map(_foreign_key, writing[collection.name])))
     return found
 
 
@@ -89,7 +89,7 @@ def _has_few_values(type_: ir.Type) -> bool:
     return type_.name in ("bool", "Address") or bool(type_.choices)
 
 
-def _causes(rule: ir.Rule) -> set[str]:
+def _joined_collections(rule: ir.Rule) -> set[str]:
     """Return the collections that a rule joins, apart from its own head."""
     return {atom.collection for atom in filter(is_positive, rule.body)} - {rule.head}
 
@@ -103,19 +103,21 @@ def _is_register(rules: Sequence[ir.Rule]) -> bool:
         is_whole = bool(old) and all(isinstance(arg, ir.Var) for arg in old[0].args)
         return rule.op == "<-" and is_whole and not variables_of(old[0]) & {*()}.union(*others)
 
-    clearing = [_causes(rule) for rule in rules if clears(rule) and not _filters(rule)]
-    puts = [_causes(rule) for rule in rules if rule.op != "<-"]
+    clearing = [
+        _joined_collections(rule) for rule in rules if clears(rule) and not _has_condition(rule)
+    ]
+    puts = [_joined_collections(rule) for rule in rules if rule.op != "<-"]
     return bool(puts) and all(
         any(condition and condition <= put for condition in clearing) for put in puts
     )
 
 
-def _filters(rule: ir.Rule) -> bool:
+def _has_condition(rule: ir.Rule) -> bool:
     return any(isinstance(literal, ir.Condition) for literal in rule.body)
 
 
-def _reference(rule: ir.Rule) -> tuple[str, str, tuple[tuple[int, int], ...]] | None:
-    """Return the reference that the rule of an invariant states, as `Tables` has them; or None."""
+def _foreign_key(rule: ir.Rule) -> tuple[str, str, tuple[tuple[int, int], ...]] | None:
+    """Return the reference that an invariant's rule states, as in `TableFacts`, or None."""
     tests = [literal.test for literal in rule.body if isinstance(literal, ir.Condition)]
     if not all(isinstance(test, ir.Binary) and test.right == ir.Const(None) for test in tests):
         return None
@@ -127,7 +129,7 @@ def _reference(rule: ir.Rule) -> tuple[str, str, tuple[tuple[int, int], ...]] | 
     return None
 
 
-def registers(data: object) -> set[int]:
+def registers_read(data: object) -> set[int]:
     """Return the registers that an expression reads, or a list of expressions."""
     match data:
         case ("reg", int(register)):
@@ -135,30 +137,30 @@ def registers(data: object) -> set[int]:
         case ("const", _):
             return set()
         case [*parts]:
-            return set[int]().union(*map(registers, parts))
+            return set[int]().union(*map(registers_read, parts))
     return set()
 
 
-def cells(step: AtomStep) -> Iterator[tuple[int, Data]]:
+def step_cells(step: AtomStep) -> Iterator[tuple[int, Data]]:
     """Yield the columns that a step looks up, checks or binds, each with its value."""
     yield from zip(step.columns, step.key, strict=True)
     yield from step.checks
     yield from ((column, ("reg", register)) for column, register in step.binds)
 
 
-def revealed(value: Data, known: set[int]) -> set[int]:
+def implied_registers(value: Data, known: set[int]) -> set[int]:
     """Return the registers whose values follow from the value of an expression."""
     match value:
         case ("reg", register):
             return {register}
         case ("conform", _, _, inner) | ("neg", inner):
-            return revealed(inner, known)
+            return implied_registers(inner, known)
         case ("tuple", items):
-            return set[int]().union(*(revealed(item, known) for item in items))
+            return set[int]().union(*(implied_registers(item, known) for item in items))
         case ("binary", "+" | "-" | "*", left, right):
             for side, other_side in ((left, right), (right, left)):
-                if registers(other_side) <= known:
-                    return revealed(side, known)
+                if registers_read(other_side) <= known:
+                    return implied_registers(side, known)
     return set()
 
 
@@ -174,32 +176,32 @@ def _equations(steps: Sequence[Step]) -> Iterator[tuple[Data, Data]]:
                 yield from ((("reg", item), ("size", step.source)) for _, item in step.binds)
 
 
-def _base(value: Data, steps: Sequence[Step]) -> Data:
+def _base_value(value: Data, steps: Sequence[Step]) -> Data:
     """Return the value from which another one differs only by a constant."""
     match value:
         case ("const", _):
             return _GIVEN
         case ("binary", "+" | "-", inner, ("const", _)) | ("binary", "+", ("const", _), inner):
-            return _base(inner, steps)
+            return _base_value(inner, steps)
         case ("reg", register):
             for step in steps:
                 if isinstance(step, (ValueStep, HintStep)) and step.kind != "same":
                     if step.register == register:
-                        return _base(step.value, steps)
+                        return _base_value(step.value, steps)
     return value
 
 
-class Determined(NamedTuple):
+class BoundedValues(NamedTuple):
     """The registers of a join that have few values, and the places of its steps with few rows."""
 
     registers: set[int]
     places: set[int]
 
 
-class Sizes:
+class Cardinalities:
     """Answers questions about the relations of one plan."""
 
-    def __init__(self, plan: Plan, tables: Tables, untyped: set[int]) -> None:
+    def __init__(self, plan: Plan, tables: TableFacts, untyped: set[int]) -> None:
         self.plan = plan
         self.tables = tables
         self._untyped = untyped
@@ -213,7 +215,7 @@ class Sizes:
             index for index, relation in enumerate(plan.relations) if relation.kind == "base"
         }
         self._few: dict[tuple[int, frozenset[int]], bool] = {}
-        self._below = cache(self._all_below)
+        self._below = cache(self._dependencies)
 
     def columns(self, relation: int) -> tuple[ir.Column, ...]:
         """Return the declared columns of a relation; none if the planner has made it."""
@@ -223,7 +225,7 @@ class Sizes:
     def _is_fixed(self, relation: int) -> bool:
         return relation in self._stated or self.plan.relations[relation].name in self.tables.fixed
 
-    def _all_below(self, relation: int) -> list[int]:
+    def _dependencies(self, relation: int) -> list[int]:
         """Return a relation, and those that it follows from tick to tick."""
         found = [relation]
         for source in found:
@@ -240,7 +242,7 @@ class Sizes:
         )
         return not all(map(self._is_fixed, sources))
 
-    def loses(self, rule: RulePlan) -> bool:
+    def can_lose_match(self, rule: RulePlan) -> bool:
         """Return whether a maintained rule can lose a match."""
         below = {source for delta in rule.deltas for source in self._below(delta.relation)}
         for relation in below:
@@ -267,7 +269,7 @@ class Sizes:
         is_replaced = any(spec.merges or spec.name in self.tables.updated for spec in specs)
         return is_replaced or self.has_totals(relation)
 
-    def _narrow(self, relation: int) -> set[int]:
+    def _narrow_columns(self, relation: int) -> set[int]:
         name = self.plan.relations[relation].name
         return {
             position
@@ -275,17 +277,19 @@ class Sizes:
             if (name, position) in self.tables.narrow
         }
 
-    def is_few(self, relation: int, columns: Iterable[int]) -> bool:
+    def has_few_rows(self, relation: int, columns: Iterable[int]) -> bool:
         """Return whether few rows of a relation have given values in some columns."""
         question = relation, frozenset(columns)
         if question not in self._few:
             self._few[question] = False  # what a recursion gets for an answer
-            self._few[question] = self._is_few(*question)
+            self._few[question] = self._has_few_rows(*question)
         return self._few[question]
 
-    def _is_few(self, relation: int, columns: frozenset[int]) -> bool:
+    def _has_few_rows(self, relation: int, columns: frozenset[int]) -> bool:
         spec = self.plan.relations[relation]
-        if self._is_fixed(relation) or columns | self._narrow(relation) >= {*range(spec.key)}:
+        if self._is_fixed(relation) or columns | self._narrow_columns(relation) >= {
+            *range(spec.key)
+        }:
             return True
         if spec.kind == "base":
             return spec.ephemeral
@@ -296,11 +300,13 @@ class Sizes:
     def _derives_few(self, rule: RulePlan, columns: frozenset[int]) -> bool:
         values = self.shown(rule)[: self.plan.relations[rule.head].key]
         given = [value for column, value in enumerate(values) if column in columns]
-        known = self.determined(rule.full, given).registers
+        known = self.bounded_values(rule.full, given).registers
         if (aggregate := rule.aggregate) and aggregate.cut and not rule.each_tick:
-            if registers(values[: aggregate.group]) <= known:  # few values have the first ranks
-                known = self.determined(rule.full, (*given, values[-1])).registers
-        return registers(values) <= known
+            if (
+                registers_read(values[: aggregate.group]) <= known
+            ):  # few values have the first ranks
+                known = self.bounded_values(rule.full, (*given, values[-1])).registers
+        return registers_read(values) <= known
 
     def is_cut(self, relation: int, column: int) -> bool:
         """Return whether a column has ranks, of which the engine derives only the first."""
@@ -323,20 +329,21 @@ class Sizes:
     def short_range(self, step: AtomStep, steps: Sequence[Step]) -> Data | None:
         """If a step reads a range of few ints, return the value on which that range depends."""
         order = step.order
-        if order is None or self.ordering(step) != _INT:
+        if order is None or self.order_column_type(step) != _INT:
             return None
-        least = [_base(bound.value, steps) for bound in order.least]
+        least = [_base_value(bound.value, steps) for bound in order.least]
         return next(
-            (base for bound in order.most if (base := _base(bound.value, steps)) in least), None
+            (base for bound in order.most if (base := _base_value(bound.value, steps)) in least),
+            None,
         )
 
-    def ordering(self, step: AtomStep) -> ir.Type | None:
+    def order_column_type(self, step: AtomStep) -> ir.Type | None:
         """Return the type of the column in whose order a step reads, if that is a declared one."""
         columns = self.columns(step.relation)
         is_declared = step.order is not None and step.order.column < len(columns)
         return columns[step.order.column].type if step.order and is_declared else None
 
-    def determined(self, steps: Sequence[Step], given: Iterable[Data]) -> Determined:
+    def bounded_values(self, steps: Sequence[Step], given: Iterable[Data]) -> BoundedValues:
         """Return what has few values, among the matches of a join that agree in some values."""
         equations = [*_equations(steps), *((_GIVEN, value) for value in given)]
         atoms = {
@@ -344,24 +351,26 @@ class Sizes:
             for index, step in enumerate(steps)
             if isinstance(step, AtomStep) and step.kind == "rows"
         }
-        found = Determined(set(), set())
+        found = BoundedValues(set(), set())
         known = found.registers
         size = -1
         while size < (size := len(known) + len(found.places)):
             for pair in equations:
                 for side, other_side in (pair, pair[::-1]):
-                    if registers(side) <= known:
-                        known |= revealed(other_side, known)
+                    if registers_read(side) <= known:
+                        known |= implied_registers(other_side, known)
             for place in atoms.keys() - found.places:
                 step = atoms[place]
-                columns = {column for column, value in cells(step) if registers(value) <= known}
-                columns |= self._narrow(step.relation)
+                columns = {
+                    column for column, value in step_cells(step) if registers_read(value) <= known
+                }
+                columns |= self._narrow_columns(step.relation)
                 if step.order and (base := self.short_range(step, steps)):
-                    columns |= {step.order.column} if registers(base) <= known else set()
-                stops = bool(step.order and step.order.first) and registers(step.key) <= known
-                if is_few := stops or self.is_few(step.relation, columns):
+                    columns |= {step.order.column} if registers_read(base) <= known else set()
+                stops = bool(step.order and step.order.first) and registers_read(step.key) <= known
+                if is_few := stops or self.has_few_rows(step.relation, columns):
                     found.places.add(place)
-                known |= registers(
-                    [value for column, value in cells(step) if is_few or column in columns]
+                known |= registers_read(
+                    [value for column, value in step_cells(step) if is_few or column in columns]
                 )
         return found

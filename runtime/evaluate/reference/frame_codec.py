@@ -18,7 +18,7 @@ from bloomish.runtime.evaluate.reference.expressions import pack
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
 
 
-class _Map:
+class _RawMap:
     """A MessagePack map as pairs, so that it differs from an array and keeps repeated keys."""
 
     def __init__(self, pairs: list[tuple[Any, Any]]) -> None:
@@ -28,7 +28,7 @@ class _Map:
         return f"map {self.pairs!r}"
 
 
-class _Extension:
+class _UnknownExtension:
     """A MessagePack extension that is not a value of the language."""
 
     def __init__(self, code: int) -> None:
@@ -38,14 +38,14 @@ class _Extension:
         return f"extension {self.code}"
 
 
-def _extension(code: int, data: bytes) -> object:
+def _decode_extension(code: int, data: bytes) -> object:
     try:
         return from_extension(code, data)
     except ValueError:
-        return _Extension(code)
+        return _UnknownExtension(code)
 
 
-def encode(node: str, rows: Iterable[tuple[str, Row]], limit: int) -> list[bytes]:
+def encode_frames(node: str, rows: Iterable[tuple[str, Row]], limit: int) -> list[bytes]:
     """Return sorted pairs (wire name, row) in as few frames as possible, each within `limit` bytes.
 
     A row that is larger than the limit gets a frame of its own.
@@ -80,7 +80,7 @@ def encode(node: str, rows: Iterable[tuple[str, Row]], limit: int) -> list[bytes
     return frames
 
 
-def decode(
+def decode_frame(
     frame: bytes, node: str, channels: Mapping[str, CollectionSchema]
 ) -> tuple[str, list[tuple[str, Row]], list[Refusal]]:
     """Return the sender, the rows with their collections, and the refused rows.
@@ -95,8 +95,8 @@ def decode(
             frame,
             raw=False,
             unicode_errors="surrogateescape",
-            object_pairs_hook=_Map,
-            ext_hook=_extension,
+            object_pairs_hook=_RawMap,
+            ext_hook=_decode_extension,
             use_list=False,
             strict_map_key=False,
         )
@@ -107,17 +107,17 @@ def decode(
     version, sender, contents = body
     if type(version) is not int or version != FRAME_VERSION:
         return "", [], [Refusal(f"frame version {version!r}; this node speaks {FRAME_VERSION}")]
-    if not isinstance(sender, str) or not isinstance(contents, _Map):
+    if not isinstance(sender, str) or not isinstance(contents, _RawMap):
         return "", [], [Refusal("not an array [version, sender, {channel: rows}]")]
     sender = _printable(sender)
     taken: list[tuple[str, Row]] = []
     refused: list[Refusal] = []
     for wire, rows in contents.pairs:
-        _channel(wire, rows, node, channels, taken, refused)
+        _decode_channel_rows(wire, rows, node, channels, taken, refused)
     return sender, taken, refused
 
 
-def _channel(
+def _decode_channel_rows(
     wire: object,
     rows: object,
     node: str,

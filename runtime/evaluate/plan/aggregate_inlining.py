@@ -17,10 +17,10 @@ from itertools import takewhile
 
 from bloomish import ir
 from bloomish.ir.service import holds_matches
-from bloomish.runtime.evaluate.plan.data import RelationPlan, RelationRule
+from bloomish.runtime.evaluate.plan.plan_types import RelationPlan, RelationRule
 
 
-def with_bodies(
+def inline_match_scratches(
     rules: Sequence[RelationRule], relations: Sequence[RelationPlan]
 ) -> list[RelationRule]:
     """Return the rules, with each scratch of matches merged into the aggregate that reads it."""
@@ -32,13 +32,13 @@ def with_bodies(
     def merged(rule: RelationRule) -> RelationRule:
         if rule.grouping is None or not rule.body or rule.body[0][1] not in feeding:
             return rule
-        staying, *others = (_with_body(rule, feeder) for feeder in feeding[rule.body[0][1]])
+        staying, *others = (_inline_body(rule, feeder) for feeder in feeding[rule.body[0][1]])
         return replace(staying, name=rule.name, more=tuple(others))
 
     return [merged(rule) for rule in rules if rule.head not in feeding]
 
 
-def _with_body(rule: RelationRule, other: RelationRule) -> RelationRule:
+def _inline_body(rule: RelationRule, other: RelationRule) -> RelationRule:
     assert rule.source is not None and other.source is not None
     source = replace(other.source, head=rule.source.head, args=rule.source.args)
     return replace(rule, name=other.name, body=other.body, types=other.types, source=source)

@@ -18,7 +18,7 @@ from bloomish import ir
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import LEAVES, variables_of
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
-from bloomish.runtime.evaluate.plan.data import RelationPlan, RelationRule
+from bloomish.runtime.evaluate.plan.plan_types import RelationPlan, RelationRule
 
 PART_OF = "part of "
 """The prefix of the name of the rule, and of the view, for a part of a rule."""
@@ -26,7 +26,7 @@ LONG = 3
 """A rule with fewer atoms than this is not split."""
 
 
-class _Part(NamedTuple):
+class _AtomPair(NamedTuple):
     """Two atoms of a body, and those of their variables that the rest of the rule needs."""
 
     places: tuple[int, int]
@@ -41,12 +41,12 @@ def split_chain(
 ) -> list[RelationRule]:
     """Return the rules that replace a rule.  Add the views of its parts to `relations`."""
     recursive = {relation for _, relation in rule.body if relation in stratum}
-    if not recursive or not _only_joins(rule, stratum, relations, callbacks):
+    if not recursive or not _is_pure_join(rule, stratum, relations, callbacks):
         return [rule]
     parts = []
     while part := min(
-        _parts(rule, recursive),
-        key=lambda candidate: _rank(rule, recursive, candidate),
+        _candidate_pairs(rule, recursive),
+        key=lambda candidate: _rank_pair(rule, recursive, candidate),
         default=None,
     ):
         name = PART_OF + rule.name
@@ -64,7 +64,7 @@ def split_chain(
     return [*parts, rule]
 
 
-def _parts(rule: RelationRule, recursive: Container[int]) -> Iterator[_Part]:
+def _candidate_pairs(rule: RelationRule, recursive: Container[int]) -> Iterator[_AtomPair]:
     """Yield the pairs of atoms that are joined by a variable which nothing else needs."""
     names = [variables_of(literal) for literal, _ in rule.body]
     atoms = [place for place, (literal, _) in enumerate(rule.body) if is_positive(literal)]
@@ -84,10 +84,12 @@ def _parts(rule: RelationRule, recursive: Container[int]) -> Iterator[_Part]:
             and is_narrow
             and inner & {first, second}
         ):
-            yield _Part((first, second), tuple(map(ir.Var, sorted(needed))))
+            yield _AtomPair((first, second), tuple(map(ir.Var, sorted(needed))))
 
 
-def _rank(rule: RelationRule, recursive: Container[int], part: _Part) -> tuple[object, ...]:
+def _rank_pair(
+    rule: RelationRule, recursive: Container[int], part: _AtomPair
+) -> tuple[object, ...]:
     """Rank a part, whatever the order of the literals is; the least rank is the best.
 
     A part with an atom from outside the recursion tends to be the smaller one.
@@ -102,7 +104,7 @@ def _head_names(rule: RelationRule) -> dict[str, int]:
     return {arg.name: place for place, arg in enumerate(rule.args) if isinstance(arg, ir.Var)}
 
 
-def _only_joins(
+def _is_pure_join(
     rule: RelationRule,
     stratum: Container[int],
     relations: list[RelationPlan],

@@ -13,7 +13,7 @@ SERIES_TICKS = 256
 """Maximum number of ticks that follow each other directly and share a commit."""
 
 
-def alone(tick: Tick) -> Series:
+def single_tick_series(tick: Tick) -> Series:
     """Return one tick as a series."""
     return Series(
         tick.number,
@@ -25,7 +25,7 @@ def alone(tick: Tick) -> Series:
     )
 
 
-def followed(first: Series, then: Series) -> Series:
+def concatenate_series(first: Series, then: Series) -> Series:
     """Join two consecutive series into one.
 
     The durable changes of both have been stored already.
@@ -39,7 +39,7 @@ def followed(first: Series, then: Series) -> Series:
     return first
 
 
-def series(tick: Callable[[float], Tick], now: float, limit: int, patience: float) -> Series:
+def run_series(tick: Callable[[float], Tick], now: float, limit: int, patience: float) -> Series:
     """Run ticks until nothing changes, rows are to be sent, or a limit is reached.
 
     A tick that sends rows ends the series, so the frames are the same as without a series.
@@ -63,11 +63,11 @@ def series(tick: Callable[[float], Tick], now: float, limit: int, patience: floa
             for done_tick in done
             if done_tick.events or done_tick.added or done_tick.removed
         ],
-        packed=pack_changes(_together(done)),
+        packed=pack_changes(_net_durable_changes(done)),
     )
 
 
-def _together(ticks: list[Tick]) -> dict[str, tuple[list[Row], list[Row]]]:
+def _net_durable_changes(ticks: list[Tick]) -> dict[str, tuple[list[Row], list[Row]]]:
     """Return the changes of durable tables, without rows that were added and removed again."""
     if len(ticks) == 1:
         return ticks[0].durable

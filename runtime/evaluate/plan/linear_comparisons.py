@@ -40,7 +40,7 @@ EXACT = SORTED.keys() - {ir.Plain("Decimal")}
 TypeOf = Callable[[ir.Expr], ir.Type]
 
 
-class Comparison(NamedTuple):
+class ShiftedComparison(NamedTuple):
     """`value op known`, or with a `shift`, about `value op known + shift`.
 
     The engine rounds a shifted bound outwards.  A bound for an int is exact instead: `known` then
@@ -54,21 +54,25 @@ class Comparison(NamedTuple):
     shift: float | None = None
 
 
-def solutions(given: Comparison, type_of: TypeOf) -> Iterator[Comparison]:
+def solve_comparison(given: ShiftedComparison, type_of: TypeOf) -> Iterator[ShiftedComparison]:
     """Yield what follows for each term, if the value is a sum, a difference or the `abs` of one."""
     match given.value:
         case ir.When(test, negated, inner) if given.op in ("<", "<="):
             # `abs(x)` is compiled to `when(x < -x, -x, x)`.
             if negated == ir.Unary("-", inner) and test == ir.Binary("<", inner, negated):
-                yield from _of_terms(Comparison(inner, given.op, given.known), 1, type_of)
-                yield from _of_terms(
-                    Comparison(inner, REVERSED[given.op], given.known), -1, type_of
+                yield from _solve_for_terms(
+                    ShiftedComparison(inner, given.op, given.known), 1, type_of
+                )
+                yield from _solve_for_terms(
+                    ShiftedComparison(inner, REVERSED[given.op], given.known), -1, type_of
                 )
         case _:
-            yield from _of_terms(given, 1, type_of)
+            yield from _solve_for_terms(given, 1, type_of)
 
 
-def _of_terms(given: Comparison, sign: int, type_of: TypeOf) -> Iterator[Comparison]:
+def _solve_for_terms(
+    given: ShiftedComparison, sign: int, type_of: TypeOf
+) -> Iterator[ShiftedComparison]:
     """Solve `value op sign * known` for each term of the value."""
     whole = given.value
     known = given.known
@@ -82,17 +86,23 @@ def _of_terms(given: Comparison, sign: int, type_of: TypeOf) -> Iterator[Compari
         type_ = type_of(term)
         op = REVERSED[given.op] if flips else given.op
         if type_ == INT == type_of(other) == type_of(known):
-            total = known if sign > 0 else _negated(known)
+            total = known if sign > 0 else _negate(known)
             pair = (other, total) if flips else (total, other)
-            yield Comparison(term, op, ir.Binary("-" if adds or flips else "+", *pair), other)
-        elif (added := _amount(other, type_)) is not None:
+            yield ShiftedComparison(
+                term, op, ir.Binary("-" if adds or flips else "+", *pair), other
+            )
+        elif (added := _shift_amount(other, type_)) is not None:
             if not flips and sign > 0 and type_of(known) == type_:
-                yield Comparison(term, op, known, shift=-added if adds else added)
-        elif (limit := _amount(known, type_)) is not None and not adds and type_of(other) == type_:
-            yield Comparison(term, op, other, shift=sign * (-limit if flips else limit))
+                yield ShiftedComparison(term, op, known, shift=-added if adds else added)
+        elif (
+            (limit := _shift_amount(known, type_)) is not None
+            and not adds
+            and type_of(other) == type_
+        ):
+            yield ShiftedComparison(term, op, other, shift=sign * (-limit if flips else limit))
 
 
-def _negated(number: ir.Expr) -> ir.Expr:
+def _negate(number: ir.Expr) -> ir.Expr:
     if isinstance(number, ir.Const) and type(number.value) is int and number.value >= 0:
         return ir.Const(-number.value)
     return ir.Unary("-", number)
@@ -105,7 +115,7 @@ def safe_range(type_: ir.Type, shifts: Iterable[float]) -> tuple[float, float]:
     return lowest + margin, highest - margin
 
 
-def _amount(constant: ir.Expr, type_: ir.Type) -> float | None:
+def _shift_amount(constant: ir.Expr, type_: ir.Type) -> float | None:
     """Return a constant that can be added to a type other than int, in the units of `SORTED`.
 
     Return None if it is no such constant, or is very large.

@@ -5,15 +5,15 @@ from __future__ import annotations
 import os
 
 from bloomish import ir
-from bloomish.runtime.evaluate.plan.chains import PART_OF
-from bloomish.runtime.evaluate.plan.totals import TOTALS_OF
+from bloomish.runtime.evaluate.plan.join_splitting import PART_OF
+from bloomish.runtime.evaluate.plan.maintained_totals import TOTALS_OF
 
 
-def written_names(name: str) -> list[str]:
+def source_rule_names(name: str) -> list[str]:
     """Return the rules of the program that a rule of its plan comes from.  A copy has several."""
     return name.removeprefix(PART_OF).removeprefix(TOTALS_OF).split(", ")
 
 
-def source_of(span: ir.Span) -> str:
+def source_location(span: ir.Span) -> str:
     """Return a place such as `shop.py:24`, which is the same on each machine; or ""."""
     return f"{os.path.basename(span.file)}:{span.line}" if span.line else ""

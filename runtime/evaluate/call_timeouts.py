@@ -30,11 +30,11 @@ class Interrupted(BaseException):
     """Is raised in a function whose time is over.  `except Exception` does not catch it."""
 
 
-class Overdue(Exception):
+class CallOverdue(Exception):
     """A function was interrupted."""
 
 
-class Stopwatch:
+class CallWatchdog:
     """The time limits of one evaluator.  There are none until a node calls `enforce`."""
 
     def __init__(self) -> None:
@@ -71,29 +71,31 @@ class Stopwatch:
             return function(*args)
         try:
             try:
-                self._begin()
+                self._start_timing()
                 return function(*args)
             finally:
-                self._end()
+                self._stop_timing()
         except Interrupted:
-            self._end()  # the exception may have come in the first `_end`
-            raise Overdue(self.message("")) from None
+            self._stop_timing()  # the exception may have come in the first `_stop_timing`
+            raise CallOverdue(self.message("")) from None
 
-    def _begin(self) -> None:
+    def _start_timing(self) -> None:
         with self._lock:
             self._running = threading.get_ident(), time.monotonic()
             if self._watcher is None:
-                self._watcher = threading.Thread(None, self._watch, "time limit", daemon=True)
+                self._watcher = threading.Thread(
+                    None, self._watchdog_loop, "time limit", daemon=True
+                )
                 self._watcher.start()
 
-    def _end(self) -> None:
+    def _stop_timing(self) -> None:
         with self._lock:
             self._running = None
             if self._has_interrupted:
                 self._has_interrupted = False
-                _raise_in(threading.get_ident(), None)
+                _raise_in_thread(threading.get_ident(), None)
 
-    def _watch(self) -> None:
+    def _watchdog_loop(self) -> None:
         idle = 0
         while True:
             time.sleep(LOOK)
@@ -104,10 +106,10 @@ class Stopwatch:
                     return
                 if self._running and time.monotonic() - self._running[1] > self.limit(""):
                     self._has_interrupted = True
-                    _raise_in(self._running[0], Interrupted)
+                    _raise_in_thread(self._running[0], Interrupted)
 
 
-def _raise_in(thread: int, exception: type[BaseException] | None) -> None:
+def _raise_in_thread(thread: int, exception: type[BaseException] | None) -> None:
     """Make a thread raise an exception at its next instruction.  None cancels a pending one."""
     given = None if exception is None else ctypes.py_object(exception)
     ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), given)

@@ -27,11 +27,16 @@ from bloomish.ir.service import (
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.notation.elaborate import Compiled
-from bloomish.runtime.evaluate.cost.sizes import Sizes, Tables, cells, tables_of
-from bloomish.runtime.evaluate.cost.sources import written_names
-from bloomish.runtime.evaluate.cost.waste import Waste, wastes
-from bloomish.runtime.evaluate.plan.data import AtomStep, RulePlan
-from bloomish.runtime.evaluate.plan.planner import plan
+from bloomish.runtime.evaluate.cost.cardinality import (
+    Cardinalities,
+    TableFacts,
+    step_cells,
+    table_facts,
+)
+from bloomish.runtime.evaluate.cost.rule_locations import source_rule_names
+from bloomish.runtime.evaluate.cost.wasted_reads import WastedRead, find_wasted_reads
+from bloomish.runtime.evaluate.plan.plan_types import AtomStep, RulePlan
+from bloomish.runtime.evaluate.plan.planner import plan_program
 from bloomish.targets.external_lookup import find_externals
 
 _LOOK_UP = "store what it tests in a column, and look that column up"
@@ -144,20 +149,22 @@ def cost_notes(source: LoadedTarget) -> tuple[CostNote, ...]:
     own = [pair for pair in source.programs if not is_library_file(pair[0].span.file)]
     found: list[CostNote] = []
     for program, externals in own or source.programs:
-        found += notes_on(program, externals or find_externals(program))
+        found += notes_on_program(program, externals or find_externals(program))
     return likely_first(found)
 
 
-def notes_on(program: ir.Program, externals: Externals | None) -> tuple[CostNote, ...]:
+def notes_on_program(program: ir.Program, externals: Externals | None) -> tuple[CostNote, ...]:
     """Return the notes on a program, or on a service as it was written, the likely ones first."""
     inserted = {collection.name for collection in program.collections if collection.inserted_by}
-    own = [rule for rule in program.rules if _is_own(rule, program, inserted)]
+    own = [rule for rule in program.rules if _is_user_rule(rule, program, inserted)]
     if not own or externals is None or program.notation == "dedalus":
         return ()
     if is_source(program):
-        return _OfService(Compiled(program, externals), own).notes()
-    tables = tables_of(program)
-    return _Notes(Compiled(_alone(program, own, tables), externals), tables, own).notes()
+        return _ServiceCostNoteWriter(Compiled(program, externals), own).notes()
+    tables = table_facts(program)
+    return _CostNoteWriter(
+        Compiled(_program_with_only(program, own, tables), externals), tables, own
+    ).notes()
 
 
 def rules_that_run(source: Compiled) -> Compiled:
@@ -170,7 +177,7 @@ def rules_that_run(source: Compiled) -> Compiled:
     return compile_calls(source)
 
 
-def _is_own(rule: ir.Rule, program: ir.Program, inserted: set[str]) -> bool:
+def _is_user_rule(rule: ir.Rule, program: ir.Program, inserted: set[str]) -> bool:
     """Return whether a rule is not from the library, and not written or changed by `coordinate`."""
     names = (rule.head, *(atom.collection for atom in atoms_of(rule)))
     if rule.origin.startswith("coordination") or not inserted.isdisjoint(names):
@@ -179,7 +186,9 @@ def _is_own(rule: ir.Rule, program: ir.Program, inserted: set[str]) -> bool:
     return is_example or not is_library_file(rule.span.file)
 
 
-def _alone(program: ir.Program, rules: Sequence[ir.Rule], tables: Tables) -> ir.Program:
+def _program_with_only(
+    program: ir.Program, rules: Sequence[ir.Rule], tables: TableFacts
+) -> ir.Program:
     """Return a program with only some rules, because planning a whole protocol takes long.
 
     What the other rules derive becomes an input or a table, so that the join plans stay the same.
@@ -199,30 +208,30 @@ def _alone(program: ir.Program, rules: Sequence[ir.Rule], tables: Tables) -> ir.
     return replace(program, collections=tuple(collections), rules=tuple(rules), facts=())
 
 
-class _Notes:
+class _CostNoteWriter:
     """Words the waste of a program.  `own` has the rules that the user wrote."""
 
-    def __init__(self, made: Compiled, tables: Tables, own: Iterable[ir.Rule]) -> None:
-        self._plan, callbacks = plan(made.program, made.externals, {})
-        self._sizes = Sizes(self._plan, tables, callbacks.untyped)
+    def __init__(self, made: Compiled, tables: TableFacts, own: Iterable[ir.Rule]) -> None:
+        self._plan, callbacks = plan_program(made.program, made.externals, {})
+        self._sizes = Cardinalities(self._plan, tables, callbacks.untyped)
         self._rules = {rule.name: rule for rule in made.program.rules}
         self._kinds = {collection.name: collection.kind for collection in made.program.collections}
         self._events = ephemeral_collections(made.program)
         self._read = {atom.collection for rule in self._rules.values() for atom in atoms_of(rule)}
         self._own: dict[object, ir.Rule] = {}
         for rule in sorted(own, key=lambda rule: bool(rule.origin)):
-            self._own.setdefault(_place(rule), rule)
+            self._own.setdefault(_statement_key(rule), rule)
 
     def notes(self) -> tuple[CostNote, ...]:
         """Return at most one note for each statement of the source."""
-        found = [*wastes(self._sizes, self)]
-        needed = {self._identity(waste) for waste in found if waste.is_needed}
+        found = [*find_wasted_reads(self._sizes, self)]
+        needed = {self._read_identity(waste) for waste in found if waste.is_needed}
         notes: dict[object, list[CostNote]] = {}
         usual = (waste for waste in found if not self._is_for_a_failure(waste))
-        wasted = (waste for waste in usual if self._identity(waste) not in needed)
-        for waste in sorted(wasted, key=self._rank):
-            if (rule := self._own.get(place := _place(self._rule_of(waste)))) is not None:
-                notes.setdefault(place, []).append(self._note(waste, rule))
+        wasted = (waste for waste in usual if self._read_identity(waste) not in needed)
+        for waste in sorted(wasted, key=self._rank_waste):
+            if (rule := self._own.get(place := _statement_key(self._rule_of(waste)))) is not None:
+                notes.setdefault(place, []).append(self._make_note(waste, rule))
         best = (
             replace(
                 max(alike_notes, key=lambda note: note.is_likely),
@@ -234,24 +243,28 @@ class _Notes:
         )
         return likely_first(sorted(best, key=lambda note: (note.span.file, note.span.line)))
 
-    def _is_for_a_failure(self, waste: Waste) -> bool:
+    def _is_for_a_failure(self, waste: WastedRead) -> bool:
         """Return whether rows are read only to find out why a kept sum has failed."""
         return False
 
-    def _rank(self, waste: Waste) -> tuple[object, ...]:
+    def _rank_waste(self, waste: WastedRead) -> tuple[object, ...]:
         """Rank the wastes of a statement.  Its note is about the first likely one, or the first.
 
         A search is the clearest cause.  The names make the rank independent of the literals' order.
         """
-        return waste.why not in _SEARCHES, self._name(waste.relation), self._when(waste)
+        return (
+            waste.why not in _SEARCHES,
+            self._user_facing_name(waste.relation),
+            self._trigger_text(waste),
+        )
 
-    def _identity(self, waste: Waste) -> object:
+    def _read_identity(self, waste: WastedRead) -> object:
         """Return what is equal for reads of the same rows.  If one is needed, none is waste."""
         return waste
 
-    def _rule_of(self, waste: Waste) -> ir.Rule:
+    def _rule_of(self, waste: WastedRead) -> ir.Rule:
         """Return the rule that a plan comes from.  For a copy, that is a rule of its view."""
-        names = written_names(waste.rule.name)
+        names = source_rule_names(waste.rule.name)
         rules = [self._rules[name] for name in names if name in self._rules]
         return min(rules, key=self._reads_an_event, default=ir.Rule("", "", (), "<=", ()))
 
@@ -268,19 +281,21 @@ class _Notes:
     def is_changed_table(self, relation: int) -> bool:
         return False
 
-    def _operations(self, waste: Waste) -> tuple[str, ...]:
+    def _affected_operations(self, waste: WastedRead) -> tuple[str, ...]:
         return ()
 
-    def _head(self, rule: ir.Rule) -> str:
+    def _head_name(self, rule: ir.Rule) -> str:
         return rule.head
 
-    def _name(self, relation: int) -> str:
+    def _user_facing_name(self, relation: int) -> str:
         """Return the user's name for a relation, or for the one that it is made from."""
         name = self._plan.relations[relation].name
         if name in self._sizes.tables.columns:
             return name
         reads = (read for rule in self._sizes.filling.get(relation, ()) for read in rule.reads)
-        return next((self._name(read) for read in reads if read < relation), "a scratch")
+        return next(
+            (self._user_facing_name(read) for read in reads if read < relation), "a scratch"
+        )
 
     def _event_of(self, rule: ir.Rule) -> str:
         """Return an input, a channel or a timer that makes a rule run, or "" if there is none."""
@@ -295,41 +310,43 @@ class _Notes:
             names += [read_name for read_name in dict.fromkeys(read) if read_name not in names]
         return ""
 
-    def _when(self, waste: Waste) -> str:
+    def _trigger_text(self, waste: WastedRead) -> str:
         if waste.driver is not None:
-            return f"for each change of {self._name(waste.driver)}"
+            return f"for each change of {self._user_facing_name(waste.driver)}"
         event = self._event_of(self._rule_of(waste))
         return f"for each row of {event}" if event else "at each tick"
 
-    def _reason(self, waste: Waste) -> str:
+    def _reason(self, waste: WastedRead) -> str:
         return waste.why
 
-    def _fix(self, waste: Waste, reason: str) -> str:
+    def _suggested_fix(self, waste: WastedRead, reason: str) -> str:
         is_event = waste.rule.each_tick and self._reads_an_event(self._rule_of(waste))
         return _KEEP if is_event and waste.is_local else READS[reason][1]
 
-    def _note(self, waste: Waste, rule: ir.Rule) -> CostNote:
+    def _make_note(self, waste: WastedRead, rule: ir.Rule) -> CostNote:
         reason = self._reason(waste)
-        table = self._name(waste.relation)
+        table = self._user_facing_name(waste.relation)
         if reason in OTHERS or waste.step is None:
             text, fix = OTHERS[reason]
             is_likely = reason in ("rebuild", "ranks", "copy")
         else:
-            text = f"{{head}} reads {self._rows(waste, waste.step)} {{when}}, "
+            text = f"{{head}} reads {self._rows_read_text(waste, waste.step)} {{when}}, "
             text = text + READS[reason][0]
-            fix = self._fix(waste, reason)
+            fix = self._suggested_fix(waste, reason)
             is_likely = self._is_likely(waste, waste.step, reason)
         names = {
-            "head": (head := self._head(rule)),
+            "head": (head := self._head_name(rule)),
             "table": table,
-            "other": "" if waste.other is None else self._name(waste.other),
-            "when": self._when(waste),
+            "other": "" if waste.other is None else self._user_facing_name(waste.other),
+            "when": self._trigger_text(waste),
         }
         text = text.format(**names)
         fix = fix.format(**names)
-        return CostNote(head, table, rule.span, text, fix, is_likely, self._operations(waste))
+        return CostNote(
+            head, table, rule.span, text, fix, is_likely, self._affected_operations(waste)
+        )
 
-    def _rows(self, waste: Waste, step: AtomStep) -> str:
+    def _rows_read_text(self, waste: WastedRead, step: AtomStep) -> str:
         """Return which rows a step reads."""
         columns = self._sizes.columns(waste.relation)
         if self._plan.relations[waste.relation].name not in self._sizes.tables.columns:
@@ -338,7 +355,7 @@ class _Notes:
             return "all rows of {table} with one computed value"
         if step.order is not None:
             by = "".join(f" by {column.name}" for column in columns[step.order.column :][:1])
-            return f"{{table}} in order{by}" if waste.stops else f"a range of {{table}}{by}"
+            return f"{{table}} in order{by}" if waste.stops_early else f"a range of {{table}}{by}"
         if not step.columns:
             return "all rows of {table}"
         if not columns:
@@ -346,7 +363,7 @@ class _Notes:
         *others, last = (columns[column].name for column in step.columns)
         return f"all rows of {{table}} with one {', '.join(others)}{' and ' * bool(others)}{last}"
 
-    def _is_likely(self, waste: Waste, step: AtomStep, reason: str) -> bool:
+    def _is_likely(self, waste: WastedRead, step: AtomStep, reason: str) -> bool:
         """Return whether a read is a scan of a whole table, or a search that an event starts."""
         if waste.has_fork:
             return False
@@ -359,16 +376,16 @@ class _Notes:
         return waste.rule.each_tick and reason in _SEARCHES
 
 
-def _place(rule: ir.Rule) -> object:
+def _statement_key(rule: ir.Rule) -> object:
     """Return what the rules of one statement have in common."""
     return rule.span if rule.span.line else rule.name
 
 
-def _seeks_an_end(rule: RulePlan, step: AtomStep) -> bool:
+def _takes_only_extremes(rule: RulePlan, step: AtomStep) -> bool:
     """Return whether a rule only takes extremes by the column in whose order a step reads."""
     if rule.aggregate is None or step.order is None:
         return False
-    ordered = [value for column, value in cells(step) if column == step.order.column]
+    ordered = [value for column, value in step_cells(step) if column == step.order.column]
     return all(
         column.name in ("min", "max", "argmin", "argmax")
         and rule.args[column.by if column.name.startswith("arg") else column.value].value in ordered
@@ -376,7 +393,7 @@ def _seeks_an_end(rule: RulePlan, step: AtomStep) -> bool:
     )
 
 
-class _OfService(_Notes):
+class _ServiceCostNoteWriter(_CostNoteWriter):
     """Words the waste of the rules that a replica runs for a service."""
 
     def __init__(self, source: Compiled, own: Sequence[ir.Rule]) -> None:
@@ -385,10 +402,10 @@ class _OfService(_Notes):
         # The rules of a `reference` are in its declaration, so the user cannot change them.
         references = {self._service.collections[name].span for name in self._service.invariants}
         own = [rule for rule in own if not (rule.span.line and rule.span in references)]
-        super().__init__(made, tables_of(source.program), own)
+        super().__init__(made, table_facts(source.program), own)
         self._stopping = {rule.span for rule in self._rules.values() if rule.stop_after}
 
-    def _split(self, name: str) -> tuple[str, str]:
+    def _split_name(self, name: str) -> tuple[str, str]:
         """Return the operation that a compiled collection belongs to, and the rest of its name."""
         for path in filter(name.startswith, (*METERED, TIMED, SCANNING)):
             owners = (
@@ -403,16 +420,16 @@ class _OfService(_Notes):
         return "", name
 
     def is_result(self, relation: int) -> bool:
-        owner, rest = self._split(self._plan.relations[relation].name)
+        owner, rest = self._split_name(self._plan.relations[relation].name)
         if rest == ANSWER and owner:
             return not self._service.operations[owner].first
         table, _, write = rest.partition(".")
         is_write = bool(write) and table in self._service.tables
         return is_write or rest in ("violation", DUE_ROWS)
 
-    def _identity(self, waste: Waste) -> object:
+    def _read_identity(self, waste: WastedRead) -> object:
         """Match the reads that the compiler repeats.  Each copy of a view has reads of its own."""
-        rule = self._own.get(_place(self._rule_of(waste)))
+        rule = self._own.get(_statement_key(self._rule_of(waste)))
         if (
             rule is None
             or rule.head in self._service.views
@@ -421,27 +438,27 @@ class _OfService(_Notes):
         ):
             return waste
         variables = (waste.rule.names.get(register) for _, register in waste.step.binds)
-        lookup = (waste.relation, *waste.step.columns, *variables, waste.stops)
-        return rule.span, self._operations(waste), lookup
+        lookup = (waste.relation, *waste.step.columns, *variables, waste.stops_early)
+        return rule.span, self._affected_operations(waste), lookup
 
     def is_demanded(self, relation: int) -> bool:
-        return self._copied(relation) in (*self._service.views, *self._service.tables)
+        return self._source_name(relation) in (*self._service.views, *self._service.tables)
 
     def is_changed_table(self, relation: int) -> bool:
-        return self._copied(relation) in self._service.tables
+        return self._source_name(relation) in self._service.tables
 
-    def _copied(self, relation: int) -> str:
+    def _source_name(self, relation: int) -> str:
         """Return the name of a relation without the path of its operation."""
-        return self._split(self._plan.relations[relation].name)[1].removeprefix(f"{AFTER}.")
+        return self._split_name(self._plan.relations[relation].name)[1].removeprefix(f"{AFTER}.")
 
-    def _operations(self, waste: Waste) -> tuple[str, ...]:
+    def _affected_operations(self, waste: WastedRead) -> tuple[str, ...]:
         service = self._service
         if waste.rule.each_tick:
-            return (*filter(None, self._split(self._rule_of(waste).head)[:1]),)
-        if owner := self._split(self._rule_of(waste).head)[0]:  # the rule keeps totals
+            return (*filter(None, self._split_name(self._rule_of(waste).head)[:1]),)
+        if owner := self._split_name(self._rule_of(waste).head)[0]:  # the rule keeps totals
             return (owner,)
         cause = waste.relation if waste.driver is None else waste.driver
-        changed = service.base_tables(self._name(cause))
+        changed = service.base_tables(self._user_facing_name(cause))
         writes = {
             name: map(service.write_of, service.rules_of(name)) for name in service.operations
         }
@@ -451,33 +468,37 @@ class _OfService(_Notes):
             if any(write and write[0] in changed for write in rule_writes)
         )
 
-    def _head(self, rule: ir.Rule) -> str:
+    def _head_name(self, rule: ir.Rule) -> str:
         """Return the name of a head.  Each operation has a copy of a scratch that several share."""
         name, _, owner = rule.head.rpartition("_of_")
         is_copy = owner in self._service.operations and rule.head not in rule.span.text
         return name if is_copy else rule.head
 
-    def _name(self, relation: int) -> str:
-        owner, rest = self._split(self._plan.relations[relation].name)
+    def _user_facing_name(self, relation: int) -> str:
+        owner, rest = self._split_name(self._plan.relations[relation].name)
         name = rest.removeprefix(f"{AFTER}.").removeprefix(f"{BEFORE}.").partition(".")[0]
-        return name if owner and name in self._service.collections else super()._name(relation)
+        return (
+            name
+            if owner and name in self._service.collections
+            else super()._user_facing_name(relation)
+        )
 
-    def _when(self, waste: Waste) -> str:
+    def _trigger_text(self, waste: WastedRead) -> str:
         head = self._rule_of(waste).head
         if not waste.rule.each_tick:
-            return super()._when(waste)
+            return super()._trigger_text(waste)
         if head.startswith(SCANNING):
             return "ten times a second"
-        return "when it refuses a call" if self._reads(head, BEFORE) else "in each call"
+        return "when it refuses a call" if self._reads_state(head, BEFORE) else "in each call"
 
-    def _is_for_a_failure(self, waste: Waste) -> bool:
+    def _is_for_a_failure(self, waste: WastedRead) -> bool:
         return f".{FAILING}." in self._rule_of(waste).head
 
-    def _reads(self, head: str, state: str) -> bool:
+    def _reads_state(self, head: str, state: str) -> bool:
         """Return whether an invariant derives a collection from the state `AFTER` or `BEFORE`."""
-        return self._split(head)[1].startswith(f"{state}.")
+        return self._split_name(head)[1].startswith(f"{state}.")
 
-    def _reason(self, waste: Waste) -> str:
+    def _reason(self, waste: WastedRead) -> str:
         rule = self._rule_of(waste)
         if waste.why == "comparison" and waste.rule.each_tick:
             return "range"
@@ -485,14 +506,14 @@ class _OfService(_Notes):
             return waste.why
         if self._is_for_a_total(waste):
             return "invariant"
-        if waste.why == "aggregate" and _seeks_an_end(waste.rule, waste.step):
+        if waste.why == "aggregate" and _takes_only_extremes(waste.rule, waste.step):
             return "nearest"
         literal = rule.body[waste.step.literal] if waste.step.literal < len(rule.body) else None
         is_ordered = isinstance(literal, ir.Atom) and literal.order is not None
         if is_ordered and rule.span in self._stopping and rule.stop_after is None:
             return "unstopped"
         for relation in (waste.rule.head, *waste.reached):
-            owner, rest = self._split(self._plan.relations[relation].name)
+            owner, rest = self._split_name(self._plan.relations[relation].name)
             if (
                 owner
                 and self._service.operations[owner].first
@@ -503,10 +524,10 @@ class _OfService(_Notes):
                     return "first"
         return waste.why
 
-    def _is_for_a_total(self, waste: Waste) -> bool:
+    def _is_for_a_total(self, waste: WastedRead) -> bool:
         """Return whether rows are read to aggregate them as they will be after a call's writes."""
-        rule = self._own.get(_place(self._rule_of(waste)))
-        is_after = self._reads(self._rule_of(waste).head, AFTER)
+        rule = self._own.get(_statement_key(self._rule_of(waste)))
+        is_after = self._reads_state(self._rule_of(waste).head, AFTER)
         if not is_after or rule is None:
             return False
         rules = (
@@ -515,17 +536,17 @@ class _OfService(_Notes):
         totals = [view_rule.head for view_rule in rules if mentions(view_rule, ir.Aggregate)]
         return any(other.head == rule.head for other in self._service.transitive_view_rules(totals))
 
-    def _fix(self, waste: Waste, reason: str) -> str:
+    def _suggested_fix(self, waste: WastedRead, reason: str) -> str:
         if reason == "aggregate" and waste.rule.each_tick:
             return "keep the result in a `counter` or a table, which the writes update"
         if reason == "first" and self._rule_of(waste).span in self._stopping:
             return "store the rows of the answer in one table, and sort by a column of that table"
         return READS[reason][1]
 
-    def _is_likely(self, waste: Waste, step: AtomStep, reason: str) -> bool:
+    def _is_likely(self, waste: WastedRead, step: AtomStep, reason: str) -> bool:
         rule = self._rule_of(waste)
         if reason == "first" and rule.span not in self._stopping:
             return True
         if reason in ("unstopped", "invariant", "nearest"):
             return True
-        return not self._reads(rule.head, BEFORE) and super()._is_likely(waste, step, reason)
+        return not self._reads_state(rule.head, BEFORE) and super()._is_likely(waste, step, reason)

@@ -14,8 +14,13 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, Protocol
 
-from bloomish.runtime.evaluate.cost.sizes import Sizes, cells, registers, revealed
-from bloomish.runtime.evaluate.plan.data import (
+from bloomish.runtime.evaluate.cost.cardinality import (
+    Cardinalities,
+    implied_registers,
+    registers_read,
+    step_cells,
+)
+from bloomish.runtime.evaluate.plan.plan_types import (
     DELTA,
     AtomStep,
     Data,
@@ -40,7 +45,7 @@ _ORDERING = ("<", "<=", ">", ">=")
 
 
 @dataclass(eq=False)
-class Waste:
+class WastedRead:
     """Rows of a stored relation that a rule reads, and why they may not reach the result."""
 
     rule: RulePlan
@@ -63,21 +68,21 @@ class Waste:
     """Whether the rows have turned out to reach the result, so that they are no waste after all."""
 
     @property
-    def stops(self) -> bool:
+    def stops_early(self) -> bool:
         """Whether the step reads in order, and only until the rule has enough rows."""
         return bool(self.step and self.step.order and self.step.order.first)
 
 
 @dataclass
-class _Many:
+class _WideStep:
     """A step with many rows, while no later step has dropped any of them."""
 
     place: int
-    wastes: list[Waste]
+    wastes: list[WastedRead]
     varying: set[int]
     """The registers that differ between its rows."""
 
-    def drop(self, why: Why, other: int | None = None, is_local: bool = False) -> None:
+    def record_drop(self, why: Why, other: int | None = None, is_local: bool = False) -> None:
         """Note why the rows may not reach the result, unless there is a reason already."""
         for waste in self.wastes:
             if waste.why in ("unused", "ties", "bound"):
@@ -86,7 +91,7 @@ class _Many:
                 waste.is_local = is_local
 
 
-class Roles(Protocol):
+class EventRoles(Protocol):
     """Says what the events of a plan are for."""
 
     def is_result(self, relation: int) -> bool:
@@ -99,86 +104,88 @@ class Roles(Protocol):
         """Return whether it has the requested rows of a table, as they are after a call."""
 
 
-def wastes(sizes: Sizes, roles: Roles) -> Iterator[Waste]:
+def find_wasted_reads(sizes: Cardinalities, roles: EventRoles) -> Iterator[WastedRead]:
     """Yield all waste of a plan, and the reads of events that are needed."""
     plan = sizes.plan
-    events = _Events(sizes, roles)
+    events = _EventFlow(sizes, roles)
     for stratum in plan.strata:
         for number in stratum.rules:
             rule = plan.rules[number]
             if any(delta.same for delta in rule.deltas):
-                yield from _of_recursion(sizes, rule)
+                yield from _recursion_waste(sizes, rule)
             if not rule.each_tick:
-                yield from _of_view(sizes, rule, stratum.recursive)
+                yield from _view_waste(sizes, rule, stratum.recursive)
             elif rule.copies is None or plan.relations[rule.copies].ephemeral:
-                events.follow(rule)
-            elif not sizes.is_few(rule.copies, ()):
-                yield Waste(rule, rule.copies, why="copy")
+                events.trace_rule(rule)
+            elif not sizes.has_few_rows(rule.copies, ()):
+                yield WastedRead(rule, rule.copies, why="copy")
     for waste in events.wastes:
         is_result_row = waste.why != "bound" and any(map(roles.is_result, waste.reached))
-        waste.is_needed = is_result_row or (waste.stops and waste.why == "unused")
+        waste.is_needed = is_result_row or (waste.stops_early and waste.why == "unused")
         yield waste
 
 
-def _of_recursion(sizes: Sizes, rule: RulePlan) -> Iterator[Waste]:
+def _recursion_waste(sizes: Cardinalities, rule: RulePlan) -> Iterator[WastedRead]:
     head = sizes.plan.relations[rule.head]
     stored = [relation for relation in rule.reads if not sizes.plan.relations[relation].ephemeral]
     large = [
         relation
         for relation in stored
-        if not sizes.is_few(relation, ()) and sizes.changes(relation)
+        if not sizes.has_few_rows(relation, ()) and sizes.changes(relation)
     ]
-    loses = head.kind == "view" and sizes.loses(rule)
+    loses = head.kind == "view" and sizes.can_lose_match(rule)
     if large and (loses or rule.each_tick):
         of_view: Why = "rebuild" if head.merges or rule.aggregate else "recursion"
         read = min(large, key=lambda relation: relation == rule.head)
-        yield Waste(rule, read, why="traversal" if rule.each_tick else of_view)
+        yield WastedRead(rule, read, why="traversal" if rule.each_tick else of_view)
 
 
-def _of_view(sizes: Sizes, rule: RulePlan, is_recursive: bool) -> Iterator[Waste]:
+def _view_waste(sizes: Cardinalities, rule: RulePlan, is_recursive: bool) -> Iterator[WastedRead]:
     """Yield the waste of a rule that follows the changes of its body."""
     deltas = [delta for delta in rule.deltas if sizes.changes(delta.relation)]
     names = {column.name for column in rule.aggregate.columns} if rule.aggregate else set()
-    joins = [_of_change(sizes, rule, delta, names) for delta in deltas]
+    joins = [_delta_waste(sizes, rule, delta, names) for delta in deltas]
     yield from (waste for join in joins for waste in join.wastes if waste.why != "unused")
     if rule.bound is None or not deltas:
         return
     head = sizes.plan.relations[rule.head]
     width = rule.bound.width
-    group = sizes.determined(rule.full, sizes.shown(rule)[:width])
+    group = sizes.bounded_values(rule.full, sizes.shown(rule)[:width])
     large = [
         step.relation
         for place, step in enumerate(rule.full)
         if isinstance(step, AtomStep) and step.kind == "rows" and place not in group.places
     ]
     if large and rule.aggregate and "index" in names and not rule.aggregate.cut:
-        yield Waste(rule, large[0], why="ranks")
+        yield WastedRead(rule, large[0], why="ranks")
     elif large and "collect" in names:
-        yield Waste(rule, large[0], why="collect")
-    elif head.kind != "view" or not sizes.loses(rule):
+        yield WastedRead(rule, large[0], why="collect")
+    elif head.kind != "view" or not sizes.can_lose_match(rule):
         return
     elif large and head.merges:
-        yield Waste(rule, large[0], why="lattice")
+        yield WastedRead(rule, large[0], why="lattice")
     elif not names or not names <= {"count", "sum"}:
         # To keep the matches of a rule is cheap only if they can be counted, and if they are few.
         positive = (join for delta, join in zip(deltas, joins, strict=True) if not delta.negated)
         are_many = all(join.wastes for join in positive) or any(join.skips for join in joins)
         if are_many or is_recursive or not rule.counts_changes:
-            for waste in _Join(sizes, rule, rule.bound.steps, None).wastes:
+            for waste in _JoinAnalysis(sizes, rule, rule.bound.steps, None).wastes:
                 if waste.why != "unused" or (names and not rule.counts_changes):
-                    yield Waste(rule, waste.relation, waste.step, why="search")
+                    yield WastedRead(rule, waste.relation, waste.step, why="search")
 
 
-def _of_change(sizes: Sizes, rule: RulePlan, delta: DeltaPlan, aggregates: set[str]) -> _Join:
+def _delta_waste(
+    sizes: Cardinalities, rule: RulePlan, delta: DeltaPlan, aggregates: set[str]
+) -> _JoinAnalysis:
     """Return the join for a change of one literal, with the reasons for its waste."""
-    join = _Join(sizes, rule, delta.steps, delta.relation)
+    join = _JoinAnalysis(sizes, rule, delta.steps, delta.relation)
     given = sizes.shown(rule)
     start, change = next(
         (index, step) for index, step in enumerate(delta.steps) if isinstance(step, AtomStep)
     )
     if aggregates:
-        given += (value for _, value in cells(change))
-    places = sizes.determined(delta.steps, given).places
+        given += (value for _, value in step_cells(change))
+    places = sizes.bounded_values(delta.steps, given).places
     # A match may derive a row that the view has already, or leave an extreme as it was.
     counts = aggregates & {"count", "sum", "avg", "index"}
     changes_results = rule.aggregate is None or (bool(counts) and not rule.aggregate.cut)
@@ -186,14 +193,14 @@ def _of_change(sizes: Sizes, rule: RulePlan, delta: DeltaPlan, aggregates: set[s
     is_covered = rule.aggregate is None and start not in places and not delta.negated
     for many in join.open:
         if not changes_results or many.place not in places:
-            many.drop("aggregate" if aggregates else "repeats")
+            many.record_drop("aggregate" if aggregates else "repeats")
         elif is_covered or _may_cancel(sizes, rule, delta, change, delta.steps[many.place]):
-            many.drop("unchanged", delta.relation)
+            many.record_drop("unchanged", delta.relation)
     return join
 
 
 def _may_cancel(
-    sizes: Sizes, rule: RulePlan, delta: DeltaPlan, change: AtomStep, step: Step
+    sizes: Cardinalities, rule: RulePlan, delta: DeltaPlan, change: AtomStep, step: Step
 ) -> bool:
     """Return whether a row may be replaced by one that differs neither for a step nor the head.
 
@@ -202,44 +209,44 @@ def _may_cancel(
     assert isinstance(step, AtomStep)
     hashed = step.order.equal if step.order else ()
     values = [*(arg.value for arg in rule.args), *step.key, *hashed]
-    shown = set[int]().union(*(revealed(value, set()) for value in values))
-    seen = {column for column, value in cells(change) if registers(value) <= shown}
+    shown = set[int]().union(*(implied_registers(value, set()) for value in values))
+    seen = {column for column, value in step_cells(change) if registers_read(value) <= shown}
     needed = {*range(sizes.plan.relations[change.relation].arity)}
     if delta.negated:
-        needed = {column for column, _ in cells(change)}
+        needed = {column for column, _ in step_cells(change)}
     elif delta.twins:
         needed = {*delta.twins.columns}
     return not needed <= seen and sizes.is_updated(change.relation)
 
 
-class _Events:
+class _EventFlow:
     """Follows the rows that events read, from rule to rule."""
 
-    def __init__(self, sizes: Sizes, roles: Roles) -> None:
+    def __init__(self, sizes: Cardinalities, roles: EventRoles) -> None:
         self._sizes = sizes
         self.roles = roles
-        self.wastes: list[Waste] = []
-        self.carried: dict[int, list[Waste]] = {}
+        self.wastes: list[WastedRead] = []
+        self.carried: dict[int, list[WastedRead]] = {}
         """For each event: the reads for whose rows it has a row."""
         self.varying: dict[int, set[int]] = {}
         """For each event: the columns that have many values."""
         self._copied: dict[tuple[int, int], set[tuple[int, int]]] = {}
         """For each column of an event: the columns of earlier events from which it is copied."""
 
-    def sources(self, relation: int, column: int) -> set[tuple[int, int]]:
+    def column_sources(self, relation: int, column: int) -> set[tuple[int, int]]:
         """Return a column of an event, and those from which it is copied."""
         return {(relation, column), *self._copied.get((relation, column), ())}
 
-    def sources_of(self, value: Data, steps: Sequence[Step]) -> set[tuple[int, int]]:
+    def value_sources(self, value: Data, steps: Sequence[Step]) -> set[tuple[int, int]]:
         """Return the columns of events from which some steps take a value as it is."""
         relations = self._sizes.plan.relations
         atoms = (step for step in steps if isinstance(step, AtomStep) and step.kind == "rows")
         return {
             source
             for step in atoms
-            for column, cell in cells(step)
+            for column, cell in step_cells(step)
             if cell == value and relations[step.relation].ephemeral
-            for source in self.sources(step.relation, column)
+            for source in self.column_sources(step.relation, column)
         }
 
     def is_narrowed(self, relation: int) -> bool:
@@ -247,54 +254,57 @@ class _Events:
         reads = (waste.step for waste in self.carried.get(relation, ()))
         return self.roles.is_changed_table(relation) and all(read and read.order for read in reads)
 
-    def follow(self, rule: RulePlan) -> None:
+    def trace_rule(self, rule: RulePlan) -> None:
         """Add the reads of a rule, and pass on to its head those that it does not drop."""
         sizes = self._sizes
         shown = self._sizes.shown(rule)
         steps = rule.full
         given = shown
         for number in (*rule.more, *(rule.totals.ended if rule.totals else ())):
-            self.follow(sizes.plan.rules[number])
+            self.trace_rule(sizes.plan.rules[number])
         if rule.totals is not None:
             reading = sizes.plan.rules[rule.totals.reading]
             plain = sizes.shown(reading)[: len(shown)]
             # The engine uses totals only while each row of the result comes from one total.
-            if _atoms(reading.full) <= sizes.determined(reading.full, plain).places:
+            if (
+                _atom_step_positions(reading.full)
+                <= sizes.bounded_values(reading.full, plain).places
+            ):
                 steps = reading.full
                 given = plain
                 keeping = sizes.plan.rules[rule.totals.keeping]
                 # The engine keeps no empty totals.
                 if any(step.kind != "let" for step in keeping.full[1:]):
-                    self.wastes.append(Waste(rule, keeping.reads[0], why="nothing"))
+                    self.wastes.append(WastedRead(rule, keeping.reads[0], why="nothing"))
         if rule.aggregate is not None and steps is rule.full:
             lists = (column.value for column in rule.aggregate.columns if column.name == "collect")
             given = [*given, *(rule.args[place].value for place in lists)]
-        join = _Join(sizes, rule, steps, None, self)
+        join = _JoinAnalysis(sizes, rule, steps, None, self)
         self.wastes += join.wastes
         for column, value in enumerate(given):
             self._copied.setdefault((rule.head, column), set()).update(
-                self.sources_of(value, steps)
+                self.value_sources(value, steps)
             )
         if not join.open:
             return
-        places = sizes.determined(steps, given).places
-        same = sizes.determined(steps, ()).registers
-        varying = {place for place, value in enumerate(given) if not registers(value) <= same}
+        places = sizes.bounded_values(steps, given).places
+        same = sizes.bounded_values(steps, ()).registers
+        varying = {place for place, value in enumerate(given) if not registers_read(value) <= same}
         self.varying.setdefault(rule.head, set()).update(varying)
         # An event gets only its first ranks from totals.  Without these, it ranks all rows.
         ranks_all = bool(rule.aggregate and rule.aggregate.cut) and steps is rule.full
         for many in join.open:
-            if many.wastes[0].stops:
+            if many.wastes[0].stops_early:
                 continue
             if ranks_all or many.place not in places:
-                many.drop("aggregate" if rule.aggregate else "repeats")
+                many.record_drop("aggregate" if rule.aggregate else "repeats")
                 continue
             self.carried.setdefault(rule.head, []).extend(many.wastes)
             for waste in many.wastes:
                 waste.reached.add(rule.head)
 
 
-def _atoms(steps: Sequence[Step]) -> set[int]:
+def _atom_step_positions(steps: Sequence[Step]) -> set[int]:
     return {
         index
         for index, step in enumerate(steps)
@@ -302,7 +312,7 @@ def _atoms(steps: Sequence[Step]) -> set[int]:
     }
 
 
-class _Join:
+class _JoinAnalysis:
     """Goes through the steps of one join.
 
     `wastes` has its reads of many stored rows, and `open` the steps whose rows reach the head.
@@ -310,11 +320,11 @@ class _Join:
 
     def __init__(
         self,
-        sizes: Sizes,
+        sizes: Cardinalities,
         rule: RulePlan,
         steps: Sequence[Step],
         driver: int | None,
-        events: _Events | None = None,
+        events: _EventFlow | None = None,
     ) -> None:
 
         def as_it_counts(step: Step) -> Step:
@@ -332,35 +342,37 @@ class _Join:
         self._driver = driver
         self._events = events
         self._has_filtered = False
-        self.wastes: list[Waste] = []
-        self.open: list[_Many] = []
+        self.wastes: list[WastedRead] = []
+        self.open: list[_WideStep] = []
         self.skips = False
         """Whether a step matches many rows, but reads only the first."""
         for place, step in enumerate(steps):
             match step:
                 case AtomStep():
-                    self._atom(place, step)
+                    self._visit_atom(place, step)
                 case TestStep(literal=source) | ValueStep(source=source) if self._is_solved(
                     source, place
                 ):
                     self._has_filtered = True
                 case TestStep():
-                    self._test(step.test)
+                    self._visit_test(step.test)
                 case ValueStep(kind="same"):
-                    self._test(("binary", "==", ("reg", step.register), step.value))
+                    self._visit_test(("binary", "==", ("reg", step.register), step.value))
                 case ValueStep() | HintStep():
-                    self._derive({step.register}, registers(step.value))
+                    self._propagate_registers({step.register}, registers_read(step.value))
                 case EachStep():
-                    self._derive({register for _, register in step.binds}, {*step.uses})
+                    self._propagate_registers(
+                        {register for _, register in step.binds}, {*step.uses}
+                    )
                     if step.same or step.equal:
-                        self._test(("each", step.source, step.same))
+                        self._visit_test(("each", step.source, step.same))
 
     def _is_solved(self, source: Source | None, place: int) -> bool:
         """Return whether an earlier step has read only the range in which a comparison holds."""
         orders = (step.order for step in self._steps[:place] if isinstance(step, AtomStep))
         return any(order and source in order.solves for order in orders)
 
-    def _derive(self, made: set[int], used: set[int]) -> None:
+    def _propagate_registers(self, made: set[int], used: set[int]) -> None:
         for many in self.open:
             if many.varying & used:
                 many.varying |= made
@@ -368,19 +380,21 @@ class _Join:
     def _drop(self, why: Why, used: set[int], other: int | None = None) -> None:
         """Note that a step which reads the registers `used` may drop any match."""
         for many in self.open:
-            many.drop(why, other, is_local=bool(used) and used <= many.varying)
+            many.record_drop(why, other, is_local=bool(used) and used <= many.varying)
         self.open.clear()
 
-    def _test(self, test: Data) -> None:
-        used = registers(test)
+    def _visit_test(self, test: Data) -> None:
+        used = registers_read(test)
         tested = [many for many in self.open if many.varying & used]
         self._has_filtered = True
-        if not tested or all(self._spares(many, test) for many in tested):
+        if not tested or all(self._drops_few_rows(many, test) for many in tested):
             return  # a test of other values repeats what a lookup has ensured
         op = test[1] if test[0] == "binary" else ""
-        self._drop("inequality" if op == "!=" else "comparison" if _orders(test) else "test", used)
+        self._drop(
+            "inequality" if op == "!=" else "comparison" if _is_inequality(test) else "test", used
+        )
 
-    def _spares(self, many: _Many, test: Data) -> bool:
+    def _drops_few_rows(self, many: _WideStep, test: Data) -> bool:
         """Return whether a test drops only few rows of a step, or only those at a range's end."""
         step = self._steps[many.place]
         assert isinstance(step, AtomStep)
@@ -388,59 +402,69 @@ class _Join:
             return False
         _, op, left, right = test
         ranks = [
-            value for column, value in cells(step) if self._sizes.is_cut(step.relation, column)
+            value for column, value in step_cells(step) if self._sizes.is_cut(step.relation, column)
         ]
-        if registers(test) == registers(ranks):
+        if registers_read(test) == registers_read(ranks):
             return True  # the relation has only the first ranks
         if self._rule.lenient and op in _ORDERING and step.order and step.order.most:
             # The compiler has solved a test of a `due` rule, such as `now() - at > 60`, for `at`.
             own = {register for column, register in step.binds if column == step.order.column}
-            if any(registers(test) == own | self._origin(bound.value) for bound in step.order.most):
+            if any(
+                registers_read(test) == own | self._origin_registers(bound.value)
+                for bound in step.order.most
+            ):
                 return True
         for own, other, is_left in ((left, right, True), (right, left, False)):
             column = next(
-                (position for position, value in cells(step) if value == _without_constant(own)),
+                (
+                    position
+                    for position, value in step_cells(step)
+                    if value == _without_constant(own)
+                ),
                 None,
             )
-            if column is None or many.varying & registers(other):
+            if column is None or many.varying & registers_read(other):
                 continue
             if op == "!=":
-                return self._sizes.is_few(step.relation, {*step.columns, column})
+                return self._sizes.has_few_rows(step.relation, {*step.columns, column})
             order = step.order
             is_upper = ("<" in op) == is_left
             if op in _ORDERING and order and order.column == column:
                 ends = order.most if is_upper else order.least
-                if any(self._origin(end.value) == self._origin(other) for end in ends):
+                if any(
+                    self._origin_registers(end.value) == self._origin_registers(other)
+                    for end in ends
+                ):
                     return True
         return False
 
-    def _origin(self, value: Data) -> set[int]:
+    def _origin_registers(self, value: Data) -> set[int]:
         """Return the registers of rows from which a value is computed."""
-        found = registers(value)
+        found = registers_read(value)
         for step in reversed(self._steps):
             if isinstance(step, (ValueStep, HintStep)) and step.kind != "same":
                 if step.register in found:
-                    found = found - {step.register} | registers(step.value)
+                    found = found - {step.register} | registers_read(step.value)
         return found
 
-    def _atom(self, place: int, step: AtomStep) -> None:
+    def _visit_atom(self, place: int, step: AtomStep) -> None:
         if step.access == DELTA:
             return
         is_event = self._sizes.plan.relations[step.relation].ephemeral
-        used = registers([step.key, step.checks])
+        used = registers_read([step.key, step.checks])
         has_filtered = self._has_filtered
         if is_event and not any(many.varying & used for many in self.open):
             pass  # such as a lookup by the id of the call
         elif step.kind == "absent":
             if not (is_event and self._blocks_few(step)):
                 self._drop("negation", used, step.relation)
-        elif (step.columns or step.checks or step.order) and not self._has_partner(place, step):
+        elif (step.columns or step.checks or step.order) and not self._always_matches(place, step):
             self._drop("join", used, step.relation)
         self._has_filtered |= not is_event or bool(step.kind == "absent" or step.checks)
-        self._derive({register for _, register in step.binds}, used)
+        self._propagate_registers({register for _, register in step.binds}, used)
         if step.kind == "absent" or not self._matches_many(step):
             return
-        if not self._needs_each(place, step):
+        if not self._reads_all_matches(place, step):
             self.skips = True
         elif is_event:
             self._read_event(place, step, has_filtered)
@@ -449,16 +473,18 @@ class _Join:
 
     def _blocks_few(self, step: AtomStep) -> bool:
         """Return whether a negated event has few rows, each of which drops few of the rows read."""
-        used = registers([step.key, step.checks])
+        used = registers_read([step.key, step.checks])
         for many in self.open:
             read = self._steps[many.place]
             assert isinstance(read, AtomStep)
-            columns = {column for column, value in cells(read) if registers(value) <= used}
-            if not self._sizes.is_few(read.relation, {*read.columns, *columns}):
+            columns = {
+                column for column, value in step_cells(read) if registers_read(value) <= used
+            }
+            if not self._sizes.has_few_rows(read.relation, {*read.columns, *columns}):
                 return False
-        return self._sizes.is_few(step.relation, ())
+        return self._sizes.has_few_rows(step.relation, ())
 
-    def _has_partner(self, place: int, step: AtomStep) -> bool:
+    def _always_matches(self, place: int, step: AtomStep) -> bool:
         """Return whether a lookup finds a row for each match so far."""
         relations = self._sizes.plan.relations
         wanted = [*zip(step.columns, step.key, strict=True)]
@@ -466,7 +492,7 @@ class _Join:
             return False
         for earlier in self._steps[:place]:
             if isinstance(earlier, AtomStep) and earlier.kind == "rows":
-                row = [*cells(earlier)]
+                row = [*step_cells(earlier)]
                 names = (earlier.relation, step.relation)
                 if earlier.relation == step.relation and all(cell in row for cell in wanted):
                     return True
@@ -483,11 +509,11 @@ class _Join:
         columns = {*step.columns}
         if step.order and self._sizes.short_range(step, self._steps):
             columns.add(step.order.column)
-        return not self._sizes.is_few(step.relation, columns)
+        return not self._sizes.has_few_rows(step.relation, columns)
 
-    def _needs_each(self, place: int, step: AtomStep) -> bool:
+    def _reads_all_matches(self, place: int, step: AtomStep) -> bool:
         """Return whether a step reads all rows that it matches.  Otherwise the first is enough."""
-        later = registers([self._steps[place + 1 :], [arg.value for arg in self._rule.args]])
+        later = registers_read([self._steps[place + 1 :], [arg.value for arg in self._rule.args]])
         later |= {
             later_step.register
             for later_step in self._steps[place + 1 :]
@@ -496,22 +522,22 @@ class _Join:
         needs_values = any(register in later for _, register in step.binds)
         return needs_values or bool(step.equal) or self._rule.aggregate is not None
 
-    def _open(self, place: int, step: AtomStep, found: list[Waste]) -> _Many:
+    def _open_wide_step(self, place: int, step: AtomStep, found: list[WastedRead]) -> _WideStep:
         varying = {register for column, register in step.binds if column not in step.columns}
-        many = _Many(place, found, varying)
+        many = _WideStep(place, found, varying)
         self.open.append(many)
         return many
 
     def _read_stored(self, place: int, step: AtomStep) -> None:
         has_fork = place > 0 and isinstance(self._steps[place - 1], ForkStep)
-        waste = Waste(self._rule, step.relation, step, self._driver, has_fork=has_fork)
+        waste = WastedRead(self._rule, step.relation, step, self._driver, has_fork=has_fork)
         self.wastes.append(waste)
-        many = self._open(place, step, [waste])
-        if step.order and waste.stops:
-            if not self._sizes.is_few(step.relation, {*step.columns, step.order.column}):
-                many.drop("ties")
+        many = self._open_wide_step(place, step, [waste])
+        if step.order and waste.stops_early:
+            if not self._sizes.has_few_rows(step.relation, {*step.columns, step.order.column}):
+                many.record_drop("ties")
         if step.order and self._reads_its_bound(step, step.order):
-            many.drop("bound")
+            many.record_drop("bound")
         if step.equal or step.checks:
             self._drop("test", many.varying)
 
@@ -522,8 +548,8 @@ class _Join:
         """
         if (order.least and order.most) or not order.reads_ties:
             return False
-        column = {order.column} if self._sizes.ordering(step) else set()
-        return not self._sizes.is_few(step.relation, {*step.columns, *column})
+        column = {order.column} if self._sizes.order_column_type(step) else set()
+        return not self._sizes.has_few_rows(step.relation, {*step.columns, *column})
 
     def _read_event(self, place: int, step: AtomStep, has_filtered: bool) -> None:
         if self._events is None or not (found := self._events.carried.get(step.relation)):
@@ -534,11 +560,12 @@ class _Join:
             return
         # All rows of the event have been computed, but the join may end before it reads them.
         finds_them = not has_filtered and all(
-            events.sources(step.relation, column) & events.sources_of(value, self._steps[:place])
+            events.column_sources(step.relation, column)
+            & events.value_sources(value, self._steps[:place])
             for column, value in tested
         )
         if finds_them or events.roles.is_demanded(step.relation):
-            self._open(place, step, found)
+            self._open_wide_step(place, step, found)
 
 
 def _without_constant(value: Data) -> Data:
@@ -549,11 +576,11 @@ def _without_constant(value: Data) -> Data:
     return value
 
 
-def _orders(test: object) -> bool:
+def _is_inequality(test: object) -> bool:
     """Return whether a condition is a comparison such as `<`, or combines one with others."""
     match test:
         case ("binary", "and" | "or", *parts) | ("not", *parts):
-            return any(map(_orders, parts))
+            return any(map(_is_inequality, parts))
         case ("binary", op, *_):
             return op in _ORDERING
     return False

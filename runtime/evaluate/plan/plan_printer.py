@@ -17,11 +17,11 @@ from bloomish.analysis.report.text_formatting import is_line_of, on_one_line
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.text import value_text
 from bloomish.notation.elaborate import Compiled
-from bloomish.runtime.evaluate.cost.notes import notes_on, rules_that_run
-from bloomish.runtime.evaluate.cost.sizes import cells
-from bloomish.runtime.evaluate.cost.sources import source_of, written_names
-from bloomish.runtime.evaluate.plan import data
-from bloomish.runtime.evaluate.plan.data import (
+from bloomish.runtime.evaluate.cost.cardinality import step_cells
+from bloomish.runtime.evaluate.cost.cost_warnings import notes_on_program, rules_that_run
+from bloomish.runtime.evaluate.cost.rule_locations import source_location, source_rule_names
+from bloomish.runtime.evaluate.plan import plan_types
+from bloomish.runtime.evaluate.plan.plan_types import (
     AtomStep,
     Bound,
     Data,
@@ -36,7 +36,7 @@ from bloomish.runtime.evaluate.plan.data import (
     TestStep,
     ValueStep,
 )
-from bloomish.runtime.evaluate.plan.planner import plan
+from bloomish.runtime.evaluate.plan.planner import plan_program
 from bloomish.targets.roles import Roles, TargetRole
 
 Remarks = Callable[[RulePlan], Sequence[str] | None]
@@ -52,10 +52,12 @@ def plans_text(target: Roles, wanted: str = "") -> str:
     texts = []
     for role in target.roles:
         made = rules_that_run(Compiled(role.program, role.externals))
-        planned, callbacks = plan(made.program, made.externals, target.rosters, role.nodes[0])
-        remarks = _remarks(role, made.program, wanted)
+        planned, callbacks = plan_program(
+            made.program, made.externals, target.rosters, role.nodes[0]
+        )
+        remarks = _rule_remarks(role, made.program, wanted)
         if not wanted or any(remarks(rule) is not None for rule in planned.rules):
-            text = _Text(planned, callbacks.recipes.names, remarks).text(not wanted)
+            text = _PlanPrinter(planned, callbacks.recipes.names, remarks).text(not wanted)
             texts.append(f"plan of {role.name}\n{text}")
     if not texts:
         raise BloomishError(
@@ -65,15 +67,15 @@ def plans_text(target: Roles, wanted: str = "") -> str:
     return "\n".join(texts)
 
 
-def _remarks(role: TargetRole, running: ir.Program, wanted: str) -> Remarks:
+def _rule_remarks(role: TargetRole, running: ir.Program, wanted: str) -> Remarks:
     """Return what gives each rule its source, and the note of `check` on its cost."""
     rules = {rule.name: rule for rule in running.rules}
     heads = {(rule.span, rule.head) for rule in role.program.rules}
-    notes = {note.span: note for note in notes_on(role.program, role.externals)}
+    notes = {note.span: note for note in notes_on_program(role.program, role.externals)}
     file = os.path.basename(wanted.rpartition(":")[0])
 
     def remarks(planned: RulePlan) -> list[str] | None:
-        name = written_names(planned.name)[0]
+        name = source_rule_names(planned.name)[0]
         span = rules[name].span if name in rules else ir.Span()
         is_there = is_line_of(span, wanted) and file in ("", os.path.basename(span.file))
         owners = (head for place, head in heads if place == span and span.line)
@@ -82,7 +84,7 @@ def _remarks(role: TargetRole, running: ir.Program, wanted: str) -> Remarks:
         )
         if wanted and not (is_there or is_named):
             return None
-        lines = [f"from {source_of(span)}: {on_one_line(span.text)}"] * bool(span.line)
+        lines = [f"from {source_location(span)}: {on_one_line(span.text)}"] * bool(span.line)
         if note := notes.get(span) if span.line else None:
             lines += (f"note: {note.text}", f"help: {note.fix}")
         return lines
@@ -92,22 +94,22 @@ def _remarks(role: TargetRole, running: ir.Program, wanted: str) -> Remarks:
 
 def plan_text(plan: Plan, functions: Sequence[str]) -> str:
     """Return a plan as text; `functions` has the names of the Python functions that it calls."""
-    return _Text(plan, functions, lambda rule: ()).text(with_relations=True).lstrip()
+    return _PlanPrinter(plan, functions, lambda rule: ()).text(with_relations=True).lstrip()
 
 
-class _Text:
+class _PlanPrinter:
     def __init__(self, plan: Plan, functions: Sequence[str], remarks: Remarks) -> None:
         self._plan = plan
         self._functions = functions
         self._remarks = remarks
-        self._relations = _labels(plan)
+        self._relations = _relation_labels(plan)
         self._names: dict[int, str] = {}
 
     def text(self, with_relations: bool) -> str:
-        lines = (*(self._declarations() if with_relations else ()), *self._strata())
+        lines = (*(self._declaration_lines() if with_relations else ()), *self._stratum_lines())
         return "".join(f"{line}\n" for line in lines)
 
-    def _declarations(self) -> Iterator[str]:
+    def _declaration_lines(self) -> Iterator[str]:
         yield from ("", "relations")
         for label, relation in zip(self._relations, self._plan.relations, strict=True):
             yield f"  {label}: {_relation_text(relation)}"
@@ -115,23 +117,23 @@ class _Text:
             if output.shares is not None and output.view is not None:
                 yield f"  {output.name}: the rows of {self._relations[output.view]}"
 
-    def _strata(self) -> Iterator[str]:
+    def _stratum_lines(self) -> Iterator[str]:
         for stratum in self._plan.strata:
             rules = (self._plan.rules[number] for number in stratum.rules)
-            if lines := [line for rule in rules for line in self._rule(rule)]:
+            if lines := [line for rule in rules for line in self._rule_lines(rule)]:
                 heads = ", ".join(self._relations[relation] for relation in stratum.relations)
                 yield from ("", f"stratum {heads}" + " (recursive)" * stratum.recursive, *lines)
 
-    def _rule(self, rule: RulePlan) -> Iterator[str]:
+    def _rule_lines(self, rule: RulePlan) -> Iterator[str]:
         if (remarks := self._remarks(rule)) is None:
             return
         self._names = rule.names
         occasion = "at each tick" if rule.each_tick else "maintained"
         if rule.is_optional:
             occasion += " once calls have read many rows"
-        yield f"  {rule.name}: {self._relations[rule.head]}({self._head(rule)}), {occasion}"
+        yield f"  {rule.name}: {self._relations[rule.head]}({self._format_head(rule)}), {occasion}"
         yield from (f"    {remark}" for remark in remarks)
-        yield from self._steps("all matches", rule.full)
+        yield from self._step_lines("all matches", rule.full)
         helpers = []
         if rule.totals is not None:
             helpers.append(("or, while its totals are maintained", rule.totals.reading))
@@ -141,17 +143,19 @@ class _Text:
         helpers += (("and the matches that the call adds", relation) for relation in rule.more)
         for title, number in helpers:
             self._names = self._plan.rules[number].names
-            yield from self._steps(title, self._plan.rules[number].full)
+            yield from self._step_lines(title, self._plan.rules[number].full)
         self._names = rule.names
         for delta in rule.deltas:
-            yield from self._steps(f"changes of {self._relations[delta.relation]}", delta.steps)
+            yield from self._step_lines(
+                f"changes of {self._relations[delta.relation]}", delta.steps
+            )
         if rule.bound is not None:
             first = rule.bound.register
-            given = self._registers(range(first, first + rule.bound.width))
-            yield from self._steps(f"is ({given}) derived?", rule.bound.steps)
+            given = self._format_registers(range(first, first + rule.bound.width))
+            yield from self._step_lines(f"is ({given}) derived?", rule.bound.steps)
 
-    def _head(self, rule: RulePlan) -> str:
-        values = [self._expr(arg.value) for arg in rule.args]
+    def _format_head(self, rule: RulePlan) -> str:
+        values = [self._format_expr(arg.value) for arg in rule.args]
         if rule.aggregate is None:
             return ", ".join(values)
         results = []
@@ -162,139 +166,147 @@ class _Text:
             results.append(f"{column.name}({', '.join(inside)})")
         return ", ".join(values[: len(rule.aggregate.plain)] + results)
 
-    def _steps(self, occasion: str, steps: list[Step]) -> Iterator[str]:
+    def _step_lines(self, occasion: str, steps: list[Step]) -> Iterator[str]:
         yield f"    {occasion}"
-        yield from self._path(steps, "      ")
+        yield from self._branch_lines(steps, "      ")
 
-    def _path(self, steps: list[Step], margin: str) -> Iterator[str]:
+    def _branch_lines(self, steps: list[Step], margin: str) -> Iterator[str]:
         for step in steps:
             if isinstance(step, ForkStep):
                 for branch in step.branches:
                     yield f"{margin}or, if this begins with far fewer rows than the next step:"
-                    yield from self._path(branch, f"{margin}  ")
+                    yield from self._branch_lines(branch, f"{margin}  ")
             else:
-                yield f"{margin}{self._step(step)}"
+                yield f"{margin}{self._format_step(step)}"
 
-    def _step(self, step: AtomStep | EachStep | TestStep | ValueStep | HintStep) -> str:
+    def _format_step(self, step: AtomStep | EachStep | TestStep | ValueStep | HintStep) -> str:
         match step:
             case AtomStep():
-                return self._atom(step)
+                return self._format_atom(step)
             case EachStep():
                 items = ["_"] * step.width
                 for item, register in step.binds:
-                    items[item] = self._register(register)
+                    items[item] = self._format_register(register)
                 for item, value in (*step.same, *step.equal):
-                    items[item] = self._expr(value)
-                return f"each ({', '.join(items)}) of {self._expr(step.source)}"
+                    items[item] = self._format_expr(value)
+                return f"each ({', '.join(items)}) of {self._format_expr(step.source)}"
             case TestStep():
-                return f"test {self._expr(step.test)}"
+                return f"test {self._format_expr(step.test)}"
             case ValueStep("let") | HintStep():
-                return f"let {self._register(step.register)} = {self._expr(step.value)}"
+                return (
+                    f"let {self._format_register(step.register)} = {self._format_expr(step.value)}"
+                )
             case ValueStep():
-                return f"test {self._register(step.register)} is {self._expr(step.value)}"
+                return (
+                    f"test {self._format_register(step.register)} is "
+                    f"{self._format_expr(step.value)}"
+                )
             case _:
                 assert_never(step)
 
-    def _atom(self, step: AtomStep) -> str:
+    def _format_atom(self, step: AtomStep) -> str:
         columns: dict[int, list[str]] = {}
         for column, register in step.binds:
-            columns.setdefault(column, []).append(self._register(register))
+            columns.setdefault(column, []).append(self._format_register(register))
         for column, value in (*zip(step.columns, step.key, strict=True), *step.checks):
-            columns.setdefault(column, []).append(self._expr(value))
+            columns.setdefault(column, []).append(self._format_expr(value))
         for first, second in step.equal:
             columns[second] = columns[first]
         arity = self._plan.relations[step.relation].arity
         inside = ", ".join("=".join(columns.get(column, ["_"])) for column in range(arity))
         atom = f"{self._relations[step.relation]}({inside})"
         match step.access:
-            case data.SCAN:
+            case plan_types.SCAN:
                 verb = "scan"
                 by = ""
-            case data.DELTA:
+            case plan_types.DELTA:
                 verb = "follow"
                 by = ""
-            case data.PRIMARY:
+            case plan_types.PRIMARY:
                 verb = "find"
                 by = " by key"
             case _:
                 verb = "find"
-                by = f" by {_columns(step.columns)}"
+                by = f" by {_format_columns(step.columns)}"
         if step.order is not None:
-            by += self._order(step, step.order)
+            by += self._format_order(step, step.order)
         return f"{'no' if step.kind == 'absent' else verb} {atom}{by}"
 
-    def _order(self, step: AtomStep, order: Order) -> str:
+    def _format_order(self, step: AtomStep, order: Order) -> str:
         relation = self._plan.relations[step.relation]
         if order.column < relation.arity:
-            text = f", with {_columns([order.column])}"
+            text = f", with {_format_columns([order.column])}"
         else:
             computed = relation.computed[order.column - relation.arity]
             names = self._names
-            self._names = {column: self._expr(value) for column, value in cells(step)}
-            text = f", with {self._exprs([value for value, _ in computed.values])}"
+            self._names = {column: self._format_expr(value) for column, value in step_cells(step)}
+            text = f", with {self._format_exprs([value for value, _ in computed.values])}"
             self._names = names
         if order.equal:
-            text += f" equal to {self._exprs([*order.equal])}"
+            text += f" equal to {self._format_exprs([*order.equal])}"
         if order.least:
-            text += f" from {self._bounds(order.least)}"
+            text += f" from {self._format_bounds(order.least)}"
         if order.most:
-            text += f" {'to' if order.least else 'up to'} {self._bounds(order.most)}"
+            text += f" {'to' if order.least else 'up to'} {self._format_bounds(order.most)}"
         if order.first:
             direction = "descending" if order.descending else "ascending"
             text += f" {direction}, until the rule has {pluralize(order.first, 'row')}"
         return text
 
-    def _bounds(self, bounds: Sequence[Bound]) -> str:
-        values = ((self._expr(bound.value), bound.shift) for bound in bounds)
+    def _format_bounds(self, bounds: Sequence[Bound]) -> str:
+        values = ((self._format_expr(bound.value), bound.shift) for bound in bounds)
         return " and ".join(f"({text} + {by:.15g})" if by else text for text, by in values)
 
     # ---------------------------------------------------------- expressions
 
-    def _register(self, register: int) -> str:
+    def _format_register(self, register: int) -> str:
         return self._names.get(register, f"${register}")
 
-    def _registers(self, registers: range) -> str:
-        return ", ".join(map(self._register, registers))
+    def _format_registers(self, registers: range) -> str:
+        return ", ".join(map(self._format_register, registers))
 
-    def _exprs(self, exprs: list[Data]) -> str:
-        return ", ".join(map(self._expr, exprs))
+    def _format_exprs(self, exprs: list[Data]) -> str:
+        return ", ".join(map(self._format_expr, exprs))
 
-    def _expr(self, expr: Data) -> str:
+    def _format_expr(self, expr: Data) -> str:
         match expr:
             case ("reg", register):
-                return self._register(register)
+                return self._format_register(register)
             case ("const", value):
                 return value_text(value)
             case ("neg", inner):
-                return f"-{self._expr(inner)}"
+                return f"-{self._format_expr(inner)}"
             case ("binary", op, left, right):
-                return f"({self._expr(left)} {op} {self._expr(right)})"
+                return f"({self._format_expr(left)} {op} {self._format_expr(right)})"
             case ("merge", _, left, right):
-                return f"({self._expr(left)} | {self._expr(right)})"
+                return f"({self._format_expr(left)} | {self._format_expr(right)})"
             case ("tuple", items):
-                return f"({self._exprs(items)})"
+                return f"({self._format_exprs(items)})"
             case ("set", items):
-                return "{" + self._exprs(items) + "}"
+                return "{" + self._format_exprs(items) + "}"
             case ("map", pairs):
                 return (
                     "{"
-                    + ", ".join(f"{self._expr(key)}: {self._expr(item)}" for key, item in pairs)
+                    + ", ".join(
+                        f"{self._format_expr(key)}: {self._format_expr(item)}"
+                        for key, item in pairs
+                    )
                     + "}"
                 )
             case ("field", place, _, _, _, of):
-                return f"{self._expr(of)}[{place}]"
+                return f"{self._format_expr(of)}[{place}]"
             case ("conform", _, _, inner):
-                return self._expr(inner)
+                return self._format_expr(inner)
             case ("call", number, args):
-                return f"{self._functions[number]}({self._exprs(args)})"
+                return f"{self._functions[number]}({self._format_exprs(args)})"
             case ("unpacked", number, packed):
-                return self._expr(("call", number, [packed]))
+                return self._format_expr(("call", number, [packed]))
             case (kind, *parts):  # "here", "now", "tick", "not", "size"
-                return f"{kind}({self._exprs(parts)})"
+                return f"{kind}({self._format_exprs(parts)})"
         raise ValueError(f"not an expression of a plan: {expr!r}")
 
 
-def _labels(plan: Plan) -> list[str]:
+def _relation_labels(plan: Plan) -> list[str]:
     """Return a name for each relation: its collection's, with the operator that fills it.
 
     Relations that would have the same name get numbers.
@@ -323,12 +335,12 @@ def _labels(plan: Plan) -> list[str]:
 
 
 def _relation_text(relation: RelationPlan) -> str:
-    key = "" if relation.key == relation.arity else f", key {_columns(range(relation.key))}"
-    indexes = "".join(f", index on {_columns(columns)}" for columns in relation.indexes)
+    key = "" if relation.key == relation.arity else f", key {_format_columns(range(relation.key))}"
+    indexes = "".join(f", index on {_format_columns(columns)}" for columns in relation.indexes)
     return f"{relation.kind}, {pluralize(relation.arity, 'column')}{key}{indexes}"
 
 
-def _columns(columns: Sequence[int]) -> str:
+def _format_columns(columns: Sequence[int]) -> str:
     """Return the numbers of columns, counted from 1."""
     listed = ", ".join(str(column + 1) for column in columns)
     return f"column{'s' if len(columns) != 1 else ''} {listed or 'none'}"

@@ -10,17 +10,17 @@ from bloomish.analysis.result_cache import cached_object
 from bloomish.checks.empty_ticks import events_forcing_tick
 from bloomish.ir.externals import Externals
 from bloomish.ir.memoization import once_per_key
-from bloomish.runtime.evaluate.plan.callbacks import CallbackTable, Function, Recipes
-from bloomish.runtime.evaluate.plan.data import Plan
-from bloomish.runtime.evaluate.plan.expressions import whole_name
-from bloomish.runtime.evaluate.plan.planner import plan
+from bloomish.runtime.evaluate.plan.callbacks import CallbackRecipes, CallbackTable, Function
+from bloomish.runtime.evaluate.plan.expressions import qualified_name
+from bloomish.runtime.evaluate.plan.plan_types import Plan
+from bloomish.runtime.evaluate.plan.planner import plan_program
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
 
 if TYPE_CHECKING:
     from bloomish._engine import ReadPlan
 
 
-class Planned(NamedTuple):
+class EnginePlan(NamedTuple):
     """What the engine needs to run a program."""
 
     plan: Plan
@@ -31,16 +31,16 @@ class Planned(NamedTuple):
     waking: Sequence[str]
 
 
-class _Shared(NamedTuple):
-    """The parts of `Planned` that depend on no node and no seed."""
+class _CachedPlan(NamedTuple):
+    """The parts of `EnginePlan` that depend on no node and no seed."""
 
     plan: Plan
     read: ReadPlan
-    recipes: Recipes
+    recipes: CallbackRecipes
     waking: Sequence[str]
 
 
-class SharedPlans:
+class PlanCache:
     """Plans each program only once, because planning can take longer than a simulated run.
 
     A plan is the same for all nodes and seeds, unless the program uses `random()`.  All instances
@@ -51,45 +51,45 @@ class SharedPlans:
     def __init__(self, rosters: Mapping[str, Sequence[str]], version: str = "") -> None:
         self._rosters = rosters
         self._version = version
-        self._known: dict[int, tuple[ir.Program, Planned]] = {}
+        self._known: dict[int, tuple[ir.Program, EnginePlan]] = {}
         """The plans, by the `id` of their programs.  Each entry keeps its program alive, so that no
         `id` is reused."""
 
-    def plan(self, program: ir.Program, externals: Externals, node: str, seed: int) -> Planned:
+    def plan(self, program: ir.Program, externals: Externals, node: str, seed: int) -> EnginePlan:
         """Return the plan of a program, and the Python functions that it calls."""
         if id(program) in self._known:
             return self._known[id(program)][1]
 
         callbacks = CallbackTable(program, externals, self._rosters, node, seed)
-        made, read, callbacks.recipes, waking = self._shared(program, externals)
+        made, read, callbacks.recipes, waking = self._cached_plan(program, externals)
         schemas = {
             collection.name: CollectionSchema(collection, callbacks.values)
             for collection in program.collections
         }
-        planned = Planned(made, read, callbacks, callbacks.functions(), schemas, waking)
+        planned = EnginePlan(made, read, callbacks, callbacks.make_functions(), schemas, waking)
         if "random" not in callbacks.recipes.names:
             self._known[id(program)] = program, planned
         return planned
 
-    def _shared(self, program: ir.Program, externals: Externals) -> _Shared:
+    def _cached_plan(self, program: ir.Program, externals: Externals) -> _CachedPlan:
         # Skip the cache on disk: the plan holds the bottom values of the user's lattices, and the
         # cache key does not cover them.
         if program.lattices:
-            return self._read(program, externals, "")
+            return self._make_plan(program, externals, "")
         rosters = str(sorted(self._rosters.items()))
         question = self._version and f"plan {self._version} {rosters}"
         # Part of the key, because the engine implements some functions itself.
-        names = map(whole_name, externals.functions.values())
+        names = map(qualified_name, externals.functions.values())
         key = ("plan", rosters, *names)
-        return once_per_key(program, key, lambda: self._read(program, externals, question))
+        return once_per_key(program, key, lambda: self._make_plan(program, externals, question))
 
-    def _read(self, program: ir.Program, externals: Externals, question: str) -> _Shared:
+    def _make_plan(self, program: ir.Program, externals: Externals, question: str) -> _CachedPlan:
         """Plan a program for the engine.  `question`, if given, is the key for the disk cache."""
         from bloomish._engine import ReadPlan  # an installation may lack the engine
 
-        def anew() -> tuple[Plan, Recipes, Sequence[str]]:
-            made, callbacks = plan(program, externals, self._rosters)
+        def anew() -> tuple[Plan, CallbackRecipes, Sequence[str]]:
+            made, callbacks = plan_program(program, externals, self._rosters)
             return made, callbacks.recipes, events_forcing_tick(program)
 
         made, recipes, waking = cached_object(question, anew) if question else anew()
-        return _Shared(made, ReadPlan(made), recipes, waking)
+        return _CachedPlan(made, ReadPlan(made), recipes, waking)

@@ -12,7 +12,7 @@ comes from one row of the totals: see `maintenance/totals.rs`.  Otherwise it run
 The totals may cover further atoms that each row finds by their keys, such as the price of an item.
 So they never have more matches than one table has rows.
 
-The first ranks of an `index` are kept in the same way, if the ranking has a cut: see `cuts.py`.
+The first ranks of an `index` are kept in the same way, if the ranking has a cut: see `top_k.py`.
 """
 
 from __future__ import annotations
@@ -32,9 +32,9 @@ from bloomish.ir.variable_binding import (
 from bloomish.ir.walk import LEAVES, mentions, variables_of
 from bloomish.runtime.evaluate.plan.aggregates import grouping_of
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
-from bloomish.runtime.evaluate.plan.cuts import per_of
-from bloomish.runtime.evaluate.plan.data import NO_RELATION, RelationPlan, RelationRule
-from bloomish.runtime.evaluate.plan.expressions import MOMENTARY, equals_exactly
+from bloomish.runtime.evaluate.plan.expressions import MOMENTARY, has_exact_equality
+from bloomish.runtime.evaluate.plan.plan_types import NO_RELATION, RelationPlan, RelationRule
+from bloomish.runtime.evaluate.plan.top_k import group_values
 
 TOTALS_OF = "totals of "
 """The prefix of the name of the rule, and of the view, that keep the totals."""
@@ -44,7 +44,7 @@ _SMALL = ("count", "sum", "avg", "min", "max", "argmin", "argmax")
 Body = tuple[tuple[ir.Literal, int], ...]
 
 
-class _Split(NamedTuple):
+class _BodySplit(NamedTuple):
     """The literals that the totals cover, the other ones, and the variables that both need."""
 
     kept: Body
@@ -80,7 +80,7 @@ def totals_rules(
     if (split := _best_split(rule, relations, callbacks)) is None:
         return None
     if cut:
-        return _first_ranks(rule, split, relations, callbacks)
+        return _top_k_rules(rule, split, relations, callbacks)
     name = TOTALS_OF + rule.name
     view = len(relations)
     args: tuple[ir.HeadArg, ...] = (
@@ -104,13 +104,13 @@ def totals_rules(
     return replace(keeping, grouping=grouping), reading
 
 
-def _first_ranks(
-    rule: RelationRule, split: _Split, relations: list[RelationPlan], callbacks: CallbackTable
+def _top_k_rules(
+    rule: RelationRule, split: _BodySplit, relations: list[RelationPlan], callbacks: CallbackTable
 ) -> tuple[RelationRule, RelationRule] | None:
     """Return the two rules for a ranking, if each of its groups is one group of stored rows."""
     *plain, index = rule.args
     assert isinstance(index, ir.Aggregate) and rule.source and rule.grouping
-    per = per_of(index)
+    per = group_values(index)
     if not all(isinstance(arg, LEAVES) for arg in (*plain, *per)) or {*split.shared} - {*per}:
         return None
     others = (arg for arg in plain if isinstance(arg, ir.Var) and arg.name in split.own)
@@ -141,7 +141,7 @@ def _first_ranks(
 
 def _best_split(
     rule: RelationRule, relations: Sequence[RelationPlan], callbacks: CallbackTable
-) -> _Split | None:
+) -> _BodySplit | None:
     """Return the split whose totals cover the most literals.
 
     The first attempt leaves out what each group reads only once.  The second one covers only one
@@ -159,13 +159,13 @@ def _best_split(
         if is_positive(literal) and not relations[read].ephemeral
     ]
     for outside in (given, every, None):
-        covers = (_covered(rule, place, outside, relations, callbacks) for place in tables)
-        if splits := [*filter(None, (_split(rule, *cover, relations) for cover in covers))]:
+        covers = (_covered_literals(rule, place, outside, relations, callbacks) for place in tables)
+        if splits := [*filter(None, (_split_body(rule, *cover, relations) for cover in covers))]:
             return max(splits, key=lambda candidate: len(candidate.kept))
     return None
 
 
-def _covered(
+def _covered_literals(
     rule: RelationRule,
     first: int,
     outside: Names | None,
@@ -215,12 +215,12 @@ def _assigns_exactly(
     if sources == 1 and all(name not in generated_variables(literal) for literal, _ in rule.body):
         return True
     type_ = callbacks.expressions.type(value, rule.types)
-    return equals_exactly(type_) and rule.types.get(name) == type_
+    return has_exact_equality(type_) and rule.types.get(name) == type_
 
 
-def _split(
+def _split_body(
     rule: RelationRule, places: Sequence[int], own: Names, relations: Sequence[RelationPlan]
-) -> _Split | None:
+) -> _BodySplit | None:
     """Split a body, if totals over the literals at `places` would spare reading rows."""
     kept = tuple(rule.body[place] for place in places)
     rest = tuple(body_entry for place, body_entry in enumerate(rule.body) if place not in places)
@@ -235,7 +235,7 @@ def _split(
     grouped = {name for arg in plain if arg not in computed for name in variables_of(arg)}
     summed = {name for arg in rule.args if arg not in plain for name in variables_of(arg)}
     if isinstance(index := rule.args[-1], ir.Aggregate) and index.name == "index" and index.value:
-        grouped = {name for arg in per_of(index) for name in variables_of(arg)}
+        grouped = {name for arg in group_values(index) for name in variables_of(arg)}
         summed = {*variables_of(index.value)}
     tested = frozenset[str]().union(*(variables_of(literal) for literal, _ in rest))
     shared = own & (joined | grouped)
@@ -250,4 +250,4 @@ def _split(
         or any(mentions(literal, *MOMENTARY) for literal, _ in kept)
     ):
         return None
-    return _Split(kept, rest, tuple(map(ir.Var, sorted(shared))), own, tuple(computed))
+    return _BodySplit(kept, rest, tuple(map(ir.Var, sorted(shared))), own, tuple(computed))

@@ -1,4 +1,4 @@
-"""Finds the rankings of which rules read only the first ranks.
+"""Finds the rankings of which rules read only the first ranks (top-k).
 
     ranking(game, points, index(0 - points, per=game)) <= score(_, game, points)
     best(game, points) <= ranking(game, points, place) & (place < 3)
@@ -7,7 +7,7 @@ Here `ranking` has a *cut* of 3.  The engine stores only the rows before the cut
 not renumber the others.  It computes all rows when a client reads the scratch itself.  A cut must
 hide no failure, so the rows behind it must need no conversion, and cannot have conflicting keys.
 
-The budget of a call counts only the rows before a cut: see `runtime/evaluate/budget.py`.  So a
+The budget of a call counts only the rows before a cut: see `runtime/evaluate/call_budget.py`.  So a
 later release must find the same cuts in the rules that a replica has stored.
 """
 
@@ -20,7 +20,7 @@ from bloomish import ir
 from bloomish.ir.variable_binding import generated_variables, is_positive
 from bloomish.ir.walk import atoms_of, conjuncts, mentions, variables_of
 from bloomish.runtime.evaluate.plan.expressions import ANY, MOMENTARY
-from bloomish.runtime.evaluate.plan.offsets import INT, REVERSED
+from bloomish.runtime.evaluate.plan.linear_comparisons import INT, REVERSED
 
 LARGEST_CUT = 1 << 30
 """No ranking gets a larger cut than this."""
@@ -28,7 +28,7 @@ LARGEST_CUT = 1 << 30
 Collections = Mapping[str, ir.Collection]
 
 
-def cuts_of(program: ir.Program, collections: Collections) -> dict[str, int]:
+def top_k_limits(program: ir.Program, collections: Collections) -> dict[str, int]:
     """Return the scratches that may have a cut, each with the number of ranks that rules read."""
     feeders = Counter(rule.head for rule in program.rules)
     feeders.update(facts.collection for facts in program.facts)
@@ -48,7 +48,9 @@ def cuts_of(program: ir.Program, collections: Collections) -> dict[str, int]:
                 if atom.collection not in places:
                     continue
                 limits = (
-                    _limits(rule, atom.args[places[atom.collection]]) if atom.at is None else ()
+                    _rank_bounds(rule, atom.args[places[atom.collection]])
+                    if atom.at is None
+                    else ()
                 )
                 read = min(limits, default=LARGEST_CUT + 1)
                 cuts[atom.collection] = max(cuts.get(atom.collection, 1), read)
@@ -61,14 +63,14 @@ def rank_column(args: tuple[ir.HeadArg, ...]) -> int | None:
     return found[0][0] if len(found) == 1 and found[0][1] == "index" else None
 
 
-def per_of(index: ir.Aggregate) -> tuple[ir.Expr, ...]:
+def group_values(index: ir.Aggregate) -> tuple[ir.Expr, ...]:
     """Return the values that name the group of a ranking."""
     if isinstance(index.by, ir.TupleExpr):
         return index.by.items
     return () if index.by is None else (index.by,)
 
 
-def _limits(rule: ir.Rule, rank: ir.Expr) -> Iterator[int]:
+def _rank_bounds(rule: ir.Rule, rank: ir.Expr) -> Iterator[int]:
     """Yield numbers that a rank is below in each match of a rule."""
     if isinstance(rank, ir.Const) and type(rank.value) is int:
         yield rank.value + 1
@@ -105,7 +107,7 @@ def _needs_no_conversion(rule: ir.Rule, collections: Collections) -> bool:
 
 def _keeps_its_key(rule: ir.Rule, place: int, collections: Collections) -> bool:
     """Return whether the key of a ranking determines its other columns."""
-    key = _key(rule.args, collections[rule.head])
+    key = _key_arguments(rule.args, collections[rule.head])
     index = rule.args[place]
     assert isinstance(index, ir.Aggregate) and index.value is not None
     if not key:
@@ -116,12 +118,12 @@ def _keeps_its_key(rule: ir.Rule, place: int, collections: Collections) -> bool:
         known.update(item.name for item in items if isinstance(item, ir.Var))
     atoms = [*filter(is_positive, rule.body)]
     for atom in atoms * len(atoms):
-        found_by = _key(atom.args, collections[atom.collection])
+        found_by = _key_arguments(atom.args, collections[atom.collection])
         if found_by and all(arg != ir.Wild() and variables_of(arg) <= known for arg in found_by):
             known |= generated_variables(atom)
     return all(variables_of(arg) <= known for arg in rule.args if arg not in key)
 
 
-def _key(args: tuple[ir.HeadArg, ...], collection: ir.Collection) -> list[ir.HeadArg]:
+def _key_arguments(args: tuple[ir.HeadArg, ...], collection: ir.Collection) -> list[ir.HeadArg]:
     """Return the arguments in the columns that are declared as keys."""
     return [arg for arg, column in zip(args, collection.columns, strict=True) if column.key]

@@ -17,10 +17,10 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.ir.service import BUDGET, FIRST_RANKS, METERED, SERVING, holds_matches
-from bloomish.runtime.evaluate.plan.cuts import cuts_of, rank_column
+from bloomish.runtime.evaluate.plan.top_k import rank_column, top_k_limits
 
 
-class Budget(NamedTuple):
+class CallBudget(NamedTuple):
     """The `metered` collections may hold `values` values, plus the number of values in `tables`.
 
     A row counts as at least two values.  Each match of an aggregate counts as three, also if a
@@ -43,7 +43,7 @@ class Budget(NamedTuple):
         )
 
 
-def budget_of(program: ir.Program) -> Budget | None:
+def budget_of(program: ir.Program) -> CallBudget | None:
     """Return the budget of a compiled service, or None for any other program."""
     given = next((facts.rows[0][0] for facts in program.facts if facts.collection == BUDGET), None)
     if not isinstance(given, int):
@@ -60,11 +60,11 @@ def budget_of(program: ir.Program) -> Budget | None:
     rankings = {
         row[0] for facts in program.facts if facts.collection == FIRST_RANKS for row in facts.rows
     }
-    known = cuts_of(program, collections) if rankings else {}
+    known = top_k_limits(program, collections) if rankings else {}
     cuts = {
         rule.head: (place, known[rule.head])
         for rule in program.rules
         if rule.head in rankings and rule.head in known
         if (place := rank_column(rule.args)) is not None
     }
-    return Budget(given, frozenset(metered), tuple(tables), cuts)
+    return CallBudget(given, frozenset(metered), tuple(tables), cuts)

@@ -15,30 +15,30 @@ from functools import partial
 from bloomish import _engine, ir
 from bloomish.ir.externals import Externals
 from bloomish.lattices.values import ValueTypeError
+from bloomish.runtime.evaluate.call_timeouts import CallWatchdog
 from bloomish.runtime.evaluate.evaluator import (
     Arrival,
-    LeftOut,
     Received,
     Row,
     RowRefused,
     Series,
+    SkippedMatchFailures,
     Tick,
     TickFailed,
     parts_of,
 )
 from bloomish.runtime.evaluate.native_selections import NativeSelections
-from bloomish.runtime.evaluate.plan.chains import PART_OF
-from bloomish.runtime.evaluate.plan.data import Plan
+from bloomish.runtime.evaluate.plan.join_splitting import PART_OF
+from bloomish.runtime.evaluate.plan.maintained_totals import TOTALS_OF
+from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
+from bloomish.runtime.evaluate.plan.plan_types import Plan
 from bloomish.runtime.evaluate.plan.planner import ARRIVING
-from bloomish.runtime.evaluate.plan.shared import SharedPlans
-from bloomish.runtime.evaluate.plan.totals import TOTALS_OF
-from bloomish.runtime.evaluate.reference.expressions import keyed
+from bloomish.runtime.evaluate.reference.expressions import keyed_hash
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
 from bloomish.runtime.evaluate.selection import WORK, Selection
-from bloomish.runtime.evaluate.stopwatch import Stopwatch
 
 
-class Hooks:
+class EngineCallbacks:
     """The functions that the engine calls.
 
     They must not refer to the evaluator.  Otherwise the two would keep each other alive.
@@ -48,7 +48,7 @@ class Hooks:
         self, program: ir.Program, schemas: Mapping[str, CollectionSchema], node: str, seed: int
     ) -> None:
         self.schemas = schemas
-        self.left_out = LeftOut()
+        self.left_out = SkippedMatchFailures()
         self._rules = program.rules
         self._wires = {
             collection.wire or collection.name: collection.name
@@ -62,7 +62,7 @@ class Hooks:
     def priority(self, rule: int, group: tuple[object, ...], value: object) -> bytes:
         """Return the sort key of `choose()`: both evaluators choose the same value."""
         named = self._rules[rule]
-        return keyed(self._seed, [named.head, named.name, *group, value])
+        return keyed_hash(self._seed, [named.head, named.name, *group, value])
 
     def conform(self, collection: str, rows: Sequence[Row]) -> list[Row]:
         """Convert inserted rows to the types of their columns, or raise RowRefused."""
@@ -78,10 +78,10 @@ class Hooks:
     def odd_frame(self, engine: _engine.Node, frame: bytes) -> Received:
         """Insert the valid rows of a frame that the engine's fast path does not accept."""
         # Imported late, because few programs need it, and loading msgpack would delay the start.
-        from bloomish.runtime.evaluate.reference.frames import decode
+        from bloomish.runtime.evaluate.reference.frame_codec import decode_frame
 
         channels = {wire: self.schemas[name] for wire, name in self._wires.items()}
-        sender, taken, refused = decode(frame, self._node, channels)
+        sender, taken, refused = decode_frame(frame, self._node, channels)
         for collection, row in taken:
             engine.insert_conformed(collection, (row,))
         return Received(len(taken), tuple(refused), sender)
@@ -138,15 +138,15 @@ class NativeEvaluator:
         node: str = "node-0",
         rosters: Mapping[str, Sequence[str]] | None = None,
         seed: int = 0,
-        plans: SharedPlans | None = None,
+        plans: PlanCache | None = None,
     ) -> None:
         self.node = node
         self.program = program
-        plans = plans or SharedPlans(rosters or {})
+        plans = plans or PlanCache(rosters or {})
         planned = plans.plan(program, externals or Externals(), node, seed)
         self.plan, read, callbacks, functions, self._schemas, waking = planned
-        hooks = Hooks(program, self._schemas, node, seed)
-        self.stopwatch = Stopwatch()
+        hooks = EngineCallbacks(program, self._schemas, node, seed)
+        self.stopwatch = CallWatchdog()
         self.left_out = hooks.left_out
         timed = callbacks.recipes.timed
         self.engine = _engine.Node(
@@ -157,7 +157,7 @@ class NativeEvaluator:
                 for index, function in enumerate(functions)
             ],
             callbacks.merges,
-            callbacks.misfit_text,
+            callbacks.type_error_text,
             hooks.priority,
             hooks.conform,
             hooks.odd_frame,
@@ -211,17 +211,19 @@ class NativeEvaluator:
             if schema is None or not schema.collection.durable:
                 raise RowRefused(f"{name} is not a durable table of this program")
         try:
-            self.engine.load({}, self._converted)  # even without rows, no facts are inserted again
+            self.engine.load(
+                {}, self._convert_rows
+            )  # even without rows, no facts are inserted again
             for name, rows in tables.items():
                 for part, held in parts_of(rows):
                     if held and isinstance(other := held.evaluator, NativeEvaluator):
                         shape = (held.places, held.constants, held.revealing, held.hiding)
                         self.engine.take_over(name, other.engine, held.collection, *shape)
                     else:
-                        self.engine.load({name: part}, self._converted)
+                        self.engine.load({name: part}, self._convert_rows)
         except (ValueTypeError, ValueError) as error:
             raise RowRefused(str(error)) from None
 
-    def _converted(self, table: str, rows: Sequence[Row]) -> list[Row]:
+    def _convert_rows(self, table: str, rows: Sequence[Row]) -> list[Row]:
         """Return the rows of a table in the form of its columns."""
         return list(map(self._schemas[table].row, rows))

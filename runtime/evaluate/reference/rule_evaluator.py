@@ -24,17 +24,17 @@ from bloomish.ir.walk import mentions
 from bloomish.lattices.composed_types import takes_none
 from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
+from bloomish.runtime.evaluate.reference.body_matching import BodyPlan, Lookup, TooManyMatches
 from bloomish.runtime.evaluate.reference.expressions import (
     Compiled,
-    Expressions,
-    Failure,
+    EvaluationFailure,
+    ExpressionCompiler,
     Match,
-    TooLarge,
+    ValueTooLarge,
     aggregate,
     distinct,
-    keyed,
+    keyed_hash,
 )
-from bloomish.runtime.evaluate.reference.matches import BodyPlan, Lookup, TooManyMatches
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema, Relation
 
 MOMENTARY = (ir.Now, ir.TickNumber, ir.Random)
@@ -43,7 +43,7 @@ NO_NUMBER = "failed"
 """Stands for a term of a kept sum that cannot be computed, so that the whole sum fails."""
 
 
-def too_many_matches(rule: ir.Rule) -> TickFailed:
+def too_many_matches_error(rule: ir.Rule) -> TickFailed:
     """Return the failure of a rule that exceeds the limit of a tick."""
     message = limits.too_many_rows(limits.tick_matches(), "matches in the reference evaluator")
     return TickFailed(rule.name, (), message, rule.span)
@@ -58,7 +58,7 @@ class RuleEvaluator:
         head: CollectionSchema,
         schemas: Mapping[str, CollectionSchema],
         types: Mapping[str, ir.Type],
-        expressions: Expressions,
+        expressions: ExpressionCompiler,
     ) -> None:
         self.rule = rule
         self.head = head
@@ -110,15 +110,15 @@ class RuleEvaluator:
 
     def _derive(self, lookup: Lookup) -> list[Row]:
         try:
-            return self._rows(lookup)
+            return self._derive_rows(lookup)
         except TooManyMatches:
-            raise too_many_matches(self.rule) from None
+            raise too_many_matches_error(self.rule) from None
 
-    def _rows(self, lookup: Lookup) -> list[Row]:
+    def _derive_rows(self, lookup: Lookup) -> list[Row]:
         plan = self._quick
         try:
             matches = plan.matches(lookup)
-        except Failure:
+        except EvaluationFailure:
             if self._deciding is None:
                 self._deciding = self._plan(quick=False)
             plan = self._deciding
@@ -128,28 +128,30 @@ class RuleEvaluator:
                     raise self.failed(match[0], plan, match) from match[0]
         if self.aggregates:
             self.aggregated = len(matches)
-            return self._grouped(plan, matches)
+            return self._aggregate_rows(plan, matches)
         rows = []
         for match in matches:
-            row = self._row(plan, match, [arg(match) for arg in self._heads(plan, match)])
+            row = self._head_row(
+                plan, match, [arg(match) for arg in self._head_values(plan, match)]
+            )
             if row is not None:
                 rows.append(row)
         return rows
 
-    def _heads(self, plan: BodyPlan, match: Match) -> Iterator[Compiled]:
+    def _head_values(self, plan: BodyPlan, match: Match) -> Iterator[Compiled]:
         for compiled in plan.head:
 
             def guarded(at: Match, compiled: Compiled = compiled) -> Any:
                 try:
                     return compiled(at)
-                except Failure as failure:
+                except EvaluationFailure as failure:
                     if self.rule.head.startswith(SUMS):
                         return NO_NUMBER, None
                     raise self.failed(failure, plan, match) from failure
 
             yield guarded
 
-    def _row(self, plan: BodyPlan, match: Match, values: list[Any]) -> Row | None:
+    def _head_row(self, plan: BodyPlan, match: Match, values: list[Any]) -> Row | None:
         """Return the head row, or None if a plain column would be a bottom."""
         for value, type_ in zip(values, self.head.types, strict=True):
             if value is None and not takes_none(type_):
@@ -157,19 +159,21 @@ class RuleEvaluator:
         try:
             return self.head.row(values)
         except ValueTypeError as misfit:
-            raise self.failed(Failure(str(misfit)), plan, match) from None
+            raise self.failed(EvaluationFailure(str(misfit)), plan, match) from None
 
-    def _grouped(self, plan: BodyPlan, matches: list[Match]) -> list[Row]:
+    def _aggregate_rows(self, plan: BodyPlan, matches: list[Match]) -> list[Row]:
         """Return head rows with aggregates: one per group, or with `index` one per match."""
         args = self.rule.args
         plain = [place for place, arg in enumerate(args) if not isinstance(arg, ir.Aggregate)]
         groups: dict[Any, list[tuple[Match, list[Any]]]] = {}
         for match in matches:
             # A plain column has its value, an aggregate a pair (value, by).
-            values = [arg(match) for arg in self._heads(plan, match)]
+            values = [arg(match) for arg in self._head_values(plan, match)]
             group = order_key(tuple(values[place] for place in plain))
             groups.setdefault(group, []).append((match, values))
-        ranks = self._ranks([values for members in groups.values() for _, values in members])
+        ranks = self._rank_functions(
+            [values for members in groups.values() for _, values in members]
+        )
         rows = []
         for members in groups.values():
             match, first = members[0]
@@ -183,7 +187,7 @@ class RuleEvaluator:
             for match, values_of in kept:
                 for place, rank in ranks.items():
                     values[place] = rank(values_of)
-                row = self._row(plan, match, list(values))
+                row = self._head_row(plan, match, list(values))
                 if row is not None:
                     rows.append(row)
         return rows
@@ -193,18 +197,18 @@ class RuleEvaluator:
     ) -> Any:
         def priority(value: Any) -> bytes:
             named = [self.rule.head, self.rule.name, *key, value]
-            return keyed(self._seed, named)
+            return keyed_hash(self._seed, named)
 
         if arg.name == "count" and arg.value is None:
             return len(pairs)
         try:
             return aggregate(arg.name, pairs, priority)
-        except Failure as failure:
+        except EvaluationFailure as failure:
             if self.rule.head.startswith(SUMS):
                 return None
             raise self.failed(failure, plan, match) from failure
 
-    def _ranks(self, rows: Sequence[list[Any]]) -> dict[int, Callable[[list[Any]], int]]:
+    def _rank_functions(self, rows: Sequence[list[Any]]) -> dict[int, Callable[[list[Any]], int]]:
         """For each `index(v, per=g)`, return a function that maps a row to the rank of its `v`.
 
         Without `per`, all rows have the same g, None.
@@ -234,10 +238,10 @@ class RuleEvaluator:
             ranks[place] = rank
         return ranks
 
-    def failed(self, failure: Failure, plan: BodyPlan, match: Match) -> TickFailed:
+    def failed(self, failure: EvaluationFailure, plan: BodyPlan, match: Match) -> TickFailed:
         """Return the failure of the tick, with the body rows of the match."""
         message = str(failure)
-        if isinstance(failure, TooLarge):
+        if isinstance(failure, ValueTooLarge):
             return TickFailed(self.rule.name, (), message, self.rule.span)
         rows = []
         for literal, (start, end) in sorted(plan.layout.places.items()):
@@ -259,10 +263,10 @@ class LenientRule(RuleEvaluator):
             self._last = (None, [])
         return super().derive(lookup)
 
-    def _rows(self, lookup: Lookup) -> list[Row]:
+    def _derive_rows(self, lookup: Lookup) -> list[Row]:
         self.failure = None
         try:
-            return super()._rows(lookup)
+            return super()._derive_rows(lookup)
         except TickFailed as failure:
             self.failure = failure
         plan = self._plan(quick=False)
@@ -274,11 +278,11 @@ class LenientRule(RuleEvaluator):
         ]
         for match in plan.matches(lookup):
             if match[0] is None:
-                with suppress(Failure):
+                with suppress(EvaluationFailure):
                     part_key = order_key(tuple(compute(match) for compute in plain))
                     parts.setdefault(part_key, []).append(match)
         rows = []
         for matches in parts.values():
             with suppress(TickFailed):
-                rows += self._grouped(plan, matches)
+                rows += self._aggregate_rows(plan, matches)
         return rows

@@ -6,7 +6,7 @@ key, it goes before that atom, because a partial key may match many rows.  A con
 state "open", may match most of a table.  So a lookup by constants alone waits for the events.
 
 Only the data can tell which of several lookups finds the fewest rows.  So the plan has a branch for
-each of the `rivals`, and the engine chooses for each match.
+each of the `alternative_atoms`, and the engine chooses for each match.
 
 Rows are looked up by any value that is known, even a computed one.  If that computation fails, the
 failure counts only if every other literal matches.  To find that out, the engine scans instead, for
@@ -29,10 +29,10 @@ from bloomish.ir.variable_binding import (
     is_positive,
 )
 from bloomish.ir.walk import conjuncts, variables_of
-from bloomish.runtime.evaluate.plan.expressions import equals_exactly, usable
-from bloomish.runtime.evaluate.plan.offsets import REVERSED, Comparison
-from bloomish.runtime.evaluate.plan.ranges import ranges_of, solved
-from bloomish.runtime.evaluate.plan.rule import PlannedRule
+from bloomish.runtime.evaluate.plan.expressions import has_exact_equality, is_lookup_argument
+from bloomish.runtime.evaluate.plan.linear_comparisons import REVERSED, ShiftedComparison
+from bloomish.runtime.evaluate.plan.planned_rule import PlannedRule
+from bloomish.runtime.evaluate.plan.range_scans import candidate_ranges, solve_for_variable
 
 _BEFORE_PARTIAL_KEYS = (2, True)
 """This rank is worse than a lookup by the whole key, and better than any other atom."""
@@ -40,7 +40,7 @@ _ONE_ROW = 3
 """A relation that has at most one row is narrower than a range with two sides."""
 
 
-def prefer(planned: PlannedRule, place: int, bound: Names) -> tuple[int | str, ...]:
+def rank_literal(planned: PlannedRule, place: int, bound: Names) -> tuple[int | str, ...]:
     """Rank a literal that can run next; the greatest rank is the best."""
     literal, relation = planned.rule.body[place]
     if isinstance(literal, ir.Each):
@@ -54,14 +54,16 @@ def prefer(planned: PlannedRule, place: int, bound: Names) -> tuple[int | str, .
             binding_patterns(literal)[0].needs <= bound or planned.relations[relation].ephemeral
         ):
             return (-2,)  # it is a rival, but a later lookup may well be by key
-        return _worth(planned, place, literal, bound)
+        return _rank_atom(planned, place, literal, bound)
     pair = as_assignment(literal, bound)
     return (
         (3, *binding_priority(pair[1])) if pair is not None and _may_bind(planned, *pair) else (-1,)
     )
 
 
-def rivals(planned: PlannedRule, place: int, waiting: Sequence[int], bound: Names) -> list[int]:
+def alternative_atoms(
+    planned: PlannedRule, place: int, waiting: Sequence[int], bound: Names
+) -> list[int]:
     """Return the `waiting` atoms that could run in place of the one at `place`, the best first.
 
     A rival must be joined to that atom, by a variable or by a limit.  So running it first narrows
@@ -79,16 +81,22 @@ def rivals(planned: PlannedRule, place: int, waiting: Sequence[int], bound: Name
         for index, names in free.items()
         if names & joined and binding_patterns(atoms[index])[0].needs <= bound
     ]
-    return sorted(found, key=lambda index: prefer(planned, index, bound), reverse=True)
+    return sorted(found, key=lambda index: rank_literal(planned, index, bound), reverse=True)
 
 
-def sought(planned: PlannedRule, arg: ir.Expr, type_: ir.Type, bound: Names) -> ir.Expr | None:
+def equated_expression(
+    planned: PlannedRule, arg: ir.Expr, type_: ir.Type, bound: Names
+) -> ir.Expr | None:
     """For a free variable `arg`, return a known `expr` from a condition `arg == expr`; or None.
 
     Rows can be looked up by that expression if `==` on its type means identical values.  The
     condition is still tested afterwards.
     """
-    if not isinstance(arg, ir.Var) or arg.name in bound or not equals_exactly(without_none(type_)):
+    if (
+        not isinstance(arg, ir.Var)
+        or arg.name in bound
+        or not has_exact_equality(without_none(type_))
+    ):
         return None
     expressions = planned.callbacks.expressions
     types = planned.rule.types
@@ -96,13 +104,13 @@ def sought(planned: PlannedRule, arg: ir.Expr, type_: ir.Type, bound: Names) -> 
         if not isinstance(literal, ir.Condition):
             continue
         for name, value in assignments(literal.test):
-            if name == arg.name and usable(value, bound):
+            if name == arg.name and is_lookup_argument(value, bound):
                 if expressions.type(value, types) == without_none(type_):
                     return value
     return None
 
 
-def bounds(planned: PlannedRule, arg: ir.Expr, bound: Names) -> list[Comparison]:
+def known_bounds(planned: PlannedRule, arg: ir.Expr, bound: Names) -> list[ShiftedComparison]:
     """Return the known bounds that conditions put on `arg`."""
     found = []
     for literal in planned.literals:
@@ -110,12 +118,12 @@ def bounds(planned: PlannedRule, arg: ir.Expr, bound: Names) -> list[Comparison]
             continue
         for test in conjuncts(literal.test):
             if isinstance(test, ir.Binary) and test.op in ("<", "<=", ">", ">="):
-                found.append(Comparison(test.left, test.op, test.right))
-                found.append(Comparison(test.right, REVERSED[test.op], test.left))
+                found.append(ShiftedComparison(test.left, test.op, test.right))
+                found.append(ShiftedComparison(test.right, REVERSED[test.op], test.left))
     return [
         comparison
         for comparison in found
-        if comparison.value == arg and usable(comparison.known, bound)
+        if comparison.value == arg and is_lookup_argument(comparison.known, bound)
     ]
 
 
@@ -143,13 +151,13 @@ def _known_columns(planned: PlannedRule, place: int, atom: ir.Atom, bound: Names
     return frozenset(
         column
         for column, arg in enumerate(atom.args)
-        if usable(arg, bound)
-        or sought(planned, arg, types[column], bound) is not None
-        or solved(planned, place, arg, bound) is not None
+        if is_lookup_argument(arg, bound)
+        or equated_expression(planned, arg, types[column], bound) is not None
+        or solve_for_variable(planned, place, arg, bound) is not None
     )
 
 
-def _worth(planned: PlannedRule, place: int, atom: ir.Atom, bound: Names) -> tuple[int, ...]:
+def _rank_atom(planned: PlannedRule, place: int, atom: ir.Atom, bound: Names) -> tuple[int, ...]:
     """Rank an atom: prefer a lookup by key, a join, a range, many known columns, and few rows.
 
     A recursive relation tends to have more rows than the relations that it is derived from.
@@ -159,17 +167,17 @@ def _worth(planned: PlannedRule, place: int, atom: ir.Atom, bound: Names) -> tup
     known = _known_columns(planned, place, atom, bound)
     by_key = spec.key > 0 and known.issuperset(range(spec.key))
     joins = bool(known) and (
-        spec.ephemeral or any(_varies(planned, atom.args[position]) for position in known)
+        spec.ephemeral or any(_is_non_constant(planned, atom.args[position]) for position in known)
     )
     is_early = bool(known) and (by_key or joins or not _awaits_event(planned, bound))
     is_call = spec.ephemeral and not known
-    ranges = () if by_key or spec.ephemeral else ranges_of(planned, place, bound, known)
+    ranges = () if by_key or spec.ephemeral else candidate_ranges(planned, place, bound, known)
     narrowness = _ONE_ROW if spec.key == 0 else max((range_.sides for range_ in ranges), default=0)
     is_below = relation not in planned.stratum
     return 2 * is_early, by_key, joins, is_call, narrowness, len(known), spec.ephemeral, is_below
 
 
-def _varies(planned: PlannedRule, arg: ir.Expr) -> bool:
+def _is_non_constant(planned: PlannedRule, arg: ir.Expr) -> bool:
     return not variables_of(arg) <= planned.constants
 
 
@@ -193,7 +201,7 @@ def _may_bind(planned: PlannedRule, name: str, expr: ir.Expr) -> bool:
         return True
     types = planned.rule.types
     type_ = types.get(name)
-    if not isinstance(type_, ir.Plain) or not equals_exactly(type_):
+    if not isinstance(type_, ir.Plain) or not has_exact_equality(type_):
         return False
     if isinstance(expr, ir.Var):
         return types.get(expr.name) == type_

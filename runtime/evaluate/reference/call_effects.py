@@ -31,7 +31,7 @@ class KeyWrites:
     """The new values of single columns, each with its place."""
     dropped: bool = False
 
-    def note(self, rule: ir.Rule, table: str, row: Row) -> None:
+    def add_write(self, rule: ir.Rule, table: str, row: Row) -> None:
         """Add a row that a rule has derived for a table."""
         if rule.op == "<-":
             self.dropped = True
@@ -50,15 +50,19 @@ class KeyWrites:
         if a counter overflows.
         """
         if self.cells:
-            return None if self.inserted or self.replacing or self.dropped else self._set(old)
+            return (
+                None
+                if self.inserted or self.replacing or self.dropped
+                else self._apply_cell_updates(old)
+            )
         stays = [] if old is None else [old]
         merged, inserted = (self.inserted, []) if schema.merged else ([], self.inserted)
         puts = {schema.identity(row): row for row in (*inserted, *self.replacing)}
         if len(puts) + bool(merged) + bool(self.added) + (self.dropped and not puts) > 1:
             return None
         if self.added:
-            before = sum(map(amount_of, stays))
-            total = before + sum(map(amount_of, self.added))
+            before = sum(map(counter_amount, stays))
+            total = before + sum(map(counter_amount, self.added))
             if abs(total) > max(COUNTER_LIMIT, abs(before)):
                 raise ValueTypeError(f"the counter {schema.name} would go beyond 2**62")
             return [(*self.added[0][:-1], total)]
@@ -67,7 +71,7 @@ class KeyWrites:
         gives_way = old is None or self.dropped or self.replacing or schema.identity(old) in puts
         return list(puts.values()) if gives_way else None
 
-    def _set(self, old: Row | None) -> list[Row] | None:
+    def _apply_cell_updates(self, old: Row | None) -> list[Row] | None:
         """Return the old row with its new cells; None if a column gets two values."""
         new = dict(self.cells)
         if old is None or any(order_key(new[at]) != order_key(cell) for at, cell in self.cells):
@@ -75,13 +79,13 @@ class KeyWrites:
         return [tuple(new.get(place, cell) for place, cell in enumerate(old))]
 
 
-def amount_of(row: Row) -> int:
+def counter_amount(row: Row) -> int:
     """Return the number in a row of a counter."""
     assert isinstance(row[-1], int)
     return row[-1]
 
 
-def answer_of(
+def sorted_answer(
     operation: ir.Operation,
     schema: CollectionSchema,
     derived: Iterable[Row],
@@ -95,7 +99,7 @@ def answer_of(
     tuple.
     """
     if operation.kind == "query" and operation.first:
-        derived = (_as_in_a_page(row, schema) for row in derived)
+        derived = (_page_form(row, schema) for row in derived)
     merges = dict(schema.merged)
     found = dict[object, Row]()
     for row in derived:
@@ -121,7 +125,7 @@ def answer_of(
 
         def is_beyond(row: Row) -> bool:
             for place, bound in zip(places, map(order_key, values), strict=False):
-                if (key := order_key(as_sent(row[place]))) != bound:
+                if (key := order_key(wire_form(row[place]))) != bound:
                     return bool(key < bound if descends.get(place) else key > bound)
             return is_inclusive
 
@@ -129,18 +133,18 @@ def answer_of(
     return rows[: operation.first]
 
 
-def _as_in_a_page(row: Row, schema: CollectionSchema) -> Row:
+def _page_form(row: Row, schema: CollectionSchema) -> Row:
     types = (column.type for column in schema.collection.columns)
     is_untyped = [ir.Plain("Any") in leaf_types(type_) for type_ in types]
     if not any(is_untyped):
         return row
     pairs = zip(row, is_untyped, strict=True)
-    return schema.row(tuple(as_sent(value) if untyped else value for value, untyped in pairs))
+    return schema.row(tuple(wire_form(value) if untyped else value for value, untyped in pairs))
 
 
-def as_sent(value: object) -> object:
+def wire_form(value: object) -> object:
     """Return a value as a message or a cursor carries it: with a sorted tuple for each set."""
     if not isinstance(value, (tuple, frozenset)):
         return value
-    items = [*map(as_sent, value)]
+    items = [*map(wire_form, value)]
     return tuple(items if isinstance(value, tuple) else sorted(items, key=order_key))

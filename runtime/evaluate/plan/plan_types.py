@@ -36,7 +36,8 @@ recursion, and for a large change of a view, it takes branches from an eighth of
 
 
 Source = int | str
-"""A comparison: the place of its condition, or the variable of a column (see `limits.py`)."""
+"""A comparison: the place of its condition, or the variable of a column (see
+`range_predicates.py`)."""
 
 
 class Bound(NamedTuple):
@@ -44,11 +45,14 @@ class Bound(NamedTuple):
 
     value: Data  # a register or constant
     is_strict: bool  # the step may skip the rows that have exactly this value
-    shift: float = 0.0  # a constant that is added to the value: see `offsets.py`
+    shift: float = 0.0  # a constant that is added to the value: see `linear_comparisons.py`
 
 
 class Order(NamedTuple):
-    """Read an index in the order of a column: see `ranges.py`, `ir.InOrder` and `ir.StopAfter`."""
+    """Read an index in the order of a column.
+
+    See `range_scans.py`, `ir.InOrder` and `ir.StopAfter`.
+    """
 
     column: int  # from the relation's arity on: one of its computed columns
     descending: bool = False
@@ -204,17 +208,22 @@ class AggregatePlan:
     columns: list[AggregateColumn]
     rule: int
     running: bool  # results are updated from changes; a last column counts the group's matches
-    cut: int | None = None  # only rows with a lower rank are derived: see `cuts.py`
+    cut: int | None = None  # only rows with a lower rank are derived: see `top_k.py`
     never_fails: bool = False  # a result that fails is a bottom: see `ir.service.SUMS`
 
 
 @dataclass
 class TotalsPlan:
-    """The numbers of the rules of `totals.py`.  Only the `keeping` rule belongs to a stratum."""
+    """The numbers of the rules of `maintained_totals.py`.
+
+    Only the `keeping` rule belongs to a stratum.
+    """
 
     keeping: int
     reading: int
-    ended: list[int]  # they find the matches in the totals that a call ends: see `overlays.py`
+    ended: list[
+        int
+    ]  # they find the matches in the totals that a call ends: see `aggregate_inlining.py`
 
 
 @dataclass
@@ -234,7 +243,7 @@ class RulePlan:
     reads: list[int]  # the relations of its positive literals
     copies: int | None  # the relation whose rows become head rows unchanged
     calls: list[int]  # the literals that begin with the id of a call with a time limit
-    lenient: bool  # see `runtime/evaluate/lenient.py`
+    lenient: bool  # see `runtime/evaluate/lenient_rules.py`
     counts_changes: bool  # the deltas tell exactly which matches came and went
     is_optional: bool = False  # it keeps the `totals` of another rule, if the engine wants them
     totals: TotalsPlan | None = None
@@ -377,7 +386,7 @@ class CutPlan:
 
 @dataclass
 class BudgetPlan:
-    """The limit on the size of the metered relations: see `runtime/evaluate/budget.py`."""
+    """The limit on the size of the metered relations: see `runtime/evaluate/call_budget.py`."""
 
     values: int = 0
     tables: list[int] = field(default_factory=list)
@@ -436,4 +445,4 @@ class RelationRule:
     raw: bool = False  # the head's values are already in the form of their columns
     copy: bool = False  # it only copies rows
     grouping: Grouping | None = None  # set if the rule has aggregates
-    more: tuple[RelationRule, ...] | None = None  # further bodies: see `overlays.py`
+    more: tuple[RelationRule, ...] | None = None  # further bodies: see `aggregate_inlining.py`

@@ -18,23 +18,25 @@ from bloomish.ir import transform
 from bloomish.ir.service import TIMED
 from bloomish.ir.variable_binding import Names
 from bloomish.ir.walk import mentions, variables_of
-from bloomish.runtime.evaluate.plan.data import ComputedColumn, Data
 from bloomish.runtime.evaluate.plan.expressions import MOMENTARY
-from bloomish.runtime.evaluate.plan.limits import Limit, own_columns
-from bloomish.runtime.evaluate.plan.offsets import Comparison
-from bloomish.runtime.evaluate.plan.rule import PlannedRule
+from bloomish.runtime.evaluate.plan.linear_comparisons import ShiftedComparison
+from bloomish.runtime.evaluate.plan.plan_types import ComputedColumn, Data
+from bloomish.runtime.evaluate.plan.planned_rule import PlannedRule
+from bloomish.runtime.evaluate.plan.range_predicates import RangePredicate, variable_columns
 
 
-class Range(NamedTuple):
+class IndexRange(NamedTuple):
     """The limits that one ordered index serves."""
 
-    limits: Sequence[Limit]
+    limits: Sequence[RangePredicate]
     is_hashed: bool
     sides: int
     """From how many sides it is bounded by values that are not the same in all matches."""
 
 
-def solved(planned: PlannedRule, place: int, arg: ir.Expr, bound: Names) -> Comparison | None:
+def solve_for_variable(
+    planned: PlannedRule, place: int, arg: ir.Expr, bound: Names
+) -> ShiftedComparison | None:
     """Return how to compute a free int of an atom, if an equation adds to that variable."""
     for limit in planned.limits[place]:
         comparison = limit.comparison
@@ -48,7 +50,9 @@ def solved(planned: PlannedRule, place: int, arg: ir.Expr, bound: Names) -> Comp
     return None
 
 
-def ranges_of(planned: PlannedRule, place: int, bound: Names, known: Container[int]) -> list[Range]:
+def candidate_ranges(
+    planned: PlannedRule, place: int, bound: Names, known: Container[int]
+) -> list[IndexRange]:
     """Return the ranges of an atom's rows, the most promising first.
 
     The step looks up the columns `known` in any case.
@@ -59,14 +63,14 @@ def ranges_of(planned: PlannedRule, place: int, bound: Names, known: Container[i
     assert isinstance(atom, ir.Atom)
     given = (arg for column, arg in enumerate(atom.args) if column in known)
     found = {arg.name for arg in given if isinstance(arg, ir.Var)}
-    by_value: dict[str, list[Limit]] = {}  # by its text, because the constant 2 equals 2.0
+    by_value: dict[str, list[RangePredicate]] = {}  # by its text, because the constant 2 equals 2.0
     for limit in planned.limits[place]:
         if limit.applies(bound) and not limit.narrows <= bound | found:
             comparison = limit.comparison
             is_hashed = comparison.op == "==" and comparison.shift is None
             by_value.setdefault("" if is_hashed else repr(comparison.value), []).append(limit)
     ranges = (
-        Range(alike_limits, not value, _sides(planned, alike_limits))
+        IndexRange(alike_limits, not value, _bounded_sides(planned, alike_limits))
         for value, alike_limits in by_value.items()
     )
     useful = [range_ for range_ in ranges if range_.sides]
@@ -82,7 +86,7 @@ def ranges_of(planned: PlannedRule, place: int, bound: Names, known: Container[i
     )
 
 
-def _sides(planned: PlannedRule, limits: Sequence[Limit]) -> int:
+def _bounded_sides(planned: PlannedRule, limits: Sequence[RangePredicate]) -> int:
     ops = {
         limit.comparison.op[0]
         for limit in limits
@@ -91,11 +95,11 @@ def _sides(planned: PlannedRule, limits: Sequence[Limit]) -> int:
     return 2 if "=" in ops else len(ops)
 
 
-def _is_computed(found: Range) -> bool:
+def _is_computed(found: IndexRange) -> bool:
     return found.is_hashed or not isinstance(found.limits[0].comparison.value, ir.Var)
 
 
-def column_of(planned: PlannedRule, place: int, found: Range) -> tuple[int, list[int]]:
+def range_column(planned: PlannedRule, place: int, found: IndexRange) -> tuple[int, list[int]]:
     """Return the column in whose order a range is read, and the tests that its index applies.
 
     Add that column to the relation if it is computed.
@@ -106,7 +110,7 @@ def column_of(planned: PlannedRule, place: int, found: Range) -> tuple[int, list
     types = planned.column_types(atom, relation)
     if not _is_computed(found):
         return atom.args.index(found.limits[0].comparison.value), []
-    own = own_columns(atom, types)
+    own = variable_columns(atom, types)
     tests = {
         at: literal.test
         for at, literal in enumerate(planned.literals)
