@@ -15,7 +15,7 @@ from bloomish.cli.result_formatting import ChangePrinter, print_answer
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import rule_text
 from bloomish.lattices.values import Values
-from bloomish.runtime.input.cells import typed_json
+from bloomish.runtime.input.cell_parsing import json_to_typed_value
 from bloomish.runtime.inspect.query.questions import PreparedQuery
 from bloomish.runtime.inspect.query.rule_text import constant
 from bloomish.runtime.inspect.query.source import Source
@@ -113,7 +113,9 @@ class AttachedRepl:
         for column, given in match_arguments(node, name, call.args, named):
             try:
                 value = None if given is None else constant(given, self._source.program)
-                values[column.name] = Values().lift(typed_json(value, column.type), column.type)
+                values[column.name] = Values().lift(
+                    json_to_typed_value(value, column.type), column.type
+                )
             except (ValueError, TypeError) as fault:
                 raise BloomishError(f"{name}: the argument `{column.name}`: {fault}") from None
         await call_and_print(node, name, values)

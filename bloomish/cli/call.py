@@ -22,7 +22,7 @@ from bloomish.lattices.values import Values
 from bloomish.runtime.client.client import OutcomeUnknown, RemoteNode, RowsRejected
 from bloomish.runtime.client.service.answers import Failed, Refused
 from bloomish.runtime.client.service.call_encoding import OWN_COLUMNS, Signature, callable_inputs
-from bloomish.runtime.input.cells import Numbers, cell_parser
+from bloomish.runtime.input.cell_parsing import NumberParser, cell_parser
 from bloomish.runtime.input.json_values import json_value
 from bloomish.runtime.inspect.query.questions import QueryResult
 from bloomish.runtime.network.framing import REQUEST
@@ -176,7 +176,7 @@ def _parse_argument(name: str, column: ir.Column, text: str | None) -> object:
     try:
         if text is None and column.default:
             return column.default[0]
-        value = None if text is None else cell_parser(column, Numbers())(text)
+        value = None if text is None else cell_parser(column, NumberParser())(text)
         return Values().lift(value, column.type)
     except ValueError as fault:
         raise BloomishError(f"{name}: the argument `{column.name}`: {fault}") from None

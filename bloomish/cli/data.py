@@ -17,7 +17,7 @@ from bloomish.files import destination
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.readers.text_decoding import input_lines
-from bloomish.runtime.input.records import json_records
+from bloomish.runtime.input.record_splitting import json_records
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.single import is_of_a_member
 from bloomish.runtime.node.replica.versions import Version, adopt

@@ -20,7 +20,7 @@ from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.service import GROUPS
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.evaluate.garbage_collection import collector_paused
-from bloomish.runtime.input.times import Times
+from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.operate.edits.editor import Editor
 from bloomish.runtime.operate.edits.loading import Load, LoadRefused, Reading, read_files
 
@@ -88,7 +88,7 @@ def load(
         )
     if header is not None and not postgresql:
         raise click.UsageError("--header and --no-header need --postgresql.")
-    reading = Reading(Times(time_zone, time_unit), postgresql, header)
+    reading = Reading(TimeParser(time_zone, time_unit), postgresql, header)
     paths = [*zip(pairs[::2], pairs[1::2], strict=True)]
     return _run_load(
         ReadTarget(cluster_file, node, None, program), paths, skip_existing, reading, patience

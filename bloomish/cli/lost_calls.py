@@ -18,7 +18,7 @@ from bloomish.ir.errors import pluralize
 from bloomish.ir.service import LOST_CALLS, LOST_STAMPS, OVERTAKEN_CALLS, PENDING_CALLS
 from bloomish.ir.text import value_text
 from bloomish.runtime.client.client import NodeUnavailable
-from bloomish.runtime.input.row_text import row_json
+from bloomish.runtime.input.row_reader import row_json
 from bloomish.runtime.inspect.query.stored import read_store
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.status.health import former_members, service_of

@@ -11,7 +11,7 @@ from bloomish.cli.options import CLUSTER_FILE, FORMAT
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.text import row_text
 from bloomish.runtime.client.client import NodeUnavailable
-from bloomish.runtime.input.row_text import row_json
+from bloomish.runtime.input.row_reader import row_json
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.cluster.statuses import as_operator
 

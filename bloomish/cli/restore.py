@@ -21,7 +21,7 @@ from bloomish.cli.time_options import TIME_UNIT, TIME_ZONE
 from bloomish.files import destination
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.runtime.input.times import Times
+from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.backup import Replicas
 from bloomish.runtime.operate.backup_files import is_whole
@@ -42,7 +42,7 @@ LONGEST = 200
 """How many characters of an edit are shown."""
 
 
-def _parse_until(until: str, times: Times) -> float:
+def _parse_until(until: str, times: TimeParser) -> float:
     """Return the time of `--until` in seconds since 1970.  A time without a zone is local."""
     if times.unit is None:
         with suppress(ValueError, OverflowError, OSError):  # such as 20310517, which is no number
@@ -54,7 +54,7 @@ def _parse_until(until: str, times: Times) -> float:
     try:
         if (
             0
-            <= (seconds := Times(times.zone, times.unit or "s").read(until).timestamp())
+            <= (seconds := TimeParser(times.zone, times.unit or "s").read(until).timestamp())
             < LAST_TIME
         ):
             return seconds
@@ -153,7 +153,9 @@ def restore(
 
     Exit status of --list: 0 if all files are whole, 1 if one is damaged or missing.
     """
-    until = None if until_text is None else _parse_until(until_text, Times(time_zone, time_unit))
+    until = (
+        None if until_text is None else _parse_until(until_text, TimeParser(time_zone, time_unit))
+    )
     if lists + (until is not None) + (before is not None) > 1:
         raise click.UsageError("Choose one of --list, --until and --before.")
     if lists:

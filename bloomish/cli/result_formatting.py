@@ -17,8 +17,8 @@ from bloomish import ir
 from bloomish.cli.terminal_escaping import write_data
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import pluralize
-from bloomish.runtime.input.cells import holds_json, is_ambiguous, may_be_empty
-from bloomish.runtime.input.postgresql_cells import postgresql_text
+from bloomish.runtime.input.cell_parsing import holds_json, is_ambiguous, may_be_empty
+from bloomish.runtime.input.postgresql_writer import postgresql_text
 from bloomish.runtime.inspect.query.questions import QueryResult
 
 FORMS = click.option(

@@ -43,8 +43,8 @@ from bloomish.deprecated.running import directory_option
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import SWITCH
 from bloomish.runtime.client.client import Change, NodeUnavailable, RemoteNode, RequestFailed, Watch
-from bloomish.runtime.input.end_of_input import EndOfInput, is_too_great
-from bloomish.runtime.input.times import Times
+from bloomish.runtime.input.end_of_input import EndOfInput, is_beyond_any_watermark
+from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing
 from bloomish.runtime.node.replica.membership import membership_inputs
@@ -250,7 +250,7 @@ def run(
         return run_reloading(target, arguments, data, cluster_file, seconds)
     declared = roles_to_launch(target, data)
     with ProgressLine() as progress:
-        times = Times(time_zone, time_unit)
+        times = TimeParser(time_zone, time_unit)
         parsed = [parse_feed(text, declared, progress, times) for text in feeds]
     if sum(input_file.source == "-" for input_file in parsed) > 1:
         raise BadOption("standard input can feed only one collection")
@@ -528,7 +528,7 @@ class _ClusterRun:
         if len(self.output.problems) == problems:
             with suppress(RequestFailed):  # these rows are counted as late in any case
                 await insert(self.marks.rest(), nodes, self.output.print_problem)
-        for latest in filter(is_too_great, ends.latest.values()):
+        for latest in filter(is_beyond_any_watermark, ends.latest.values()):
             self.output.print_problem(
                 f"a row has the time {latest}, which is so great that its window may never close\n"
                 "  help: correct that time, or remove the row"

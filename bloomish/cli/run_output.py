@@ -13,7 +13,7 @@ from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import pluralize
 from bloomish.ir.text import row_text
 from bloomish.runtime.client.client import Change
-from bloomish.runtime.input.row_text import row_json
+from bloomish.runtime.input.row_reader import row_json
 from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.operate.feeds import Selection

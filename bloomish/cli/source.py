@@ -15,7 +15,7 @@ from bloomish.cli.options import CLUSTER_FILE, IntegerType, SecondsType
 from bloomish.cli.time_options import TIME_UNIT, TIME_ZONE
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.runtime.input.times import Times
+from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.pipes.admission import Reading
 from bloomish.runtime.operate.pipes.drops import DROPPED
@@ -132,7 +132,7 @@ def source(
         raise click.UsageError("--lateness must be finite. With --end, you can leave it out.")
     feedings = [_parse_source_argument(pair, end) for pair in pairs]
     feedings[0].source.name = name or feedings[0].source.name
-    reading = Reading(lateness, max_jump, Times(time_zone, time_unit), id_column)
+    reading = Reading(lateness, max_jump, TimeParser(time_zone, time_unit), id_column)
     stop = Stop(until_quiet or end, end, max_waiting)
     file = ClusterFile.read(cluster_file)
     with counts_printed_on_exit("row", "inserted", *NOT_INSERTED) as counts:

@@ -6,7 +6,7 @@ from datetime import tzinfo
 
 import click
 
-from bloomish.runtime.input.times import UNITS, zone_named
+from bloomish.runtime.input.time_parsing import UNITS, zone_named
 
 
 def _parse_time_zone(

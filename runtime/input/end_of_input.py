@@ -73,7 +73,7 @@ def end_inputs(program: ir.Program) -> tuple[EndInput, ...]:
     return tuple(inputs)
 
 
-def beyond(time: Any) -> Any:
+def time_after_all_windows(time: Any) -> Any:
     """Return a time after the end of every window that `time` can lie in, without overflowing."""
     if isinstance(time, date | timedelta):
         with suppress(OverflowError):
@@ -82,10 +82,10 @@ def beyond(time: Any) -> Any:
     return time + min(max(abs(time), FAR), LAST_TIME - min(time, LAST_TIME))
 
 
-def is_too_great(time: Any) -> bool:
+def is_beyond_any_watermark(time: Any) -> bool:
     """Return whether no watermark can lie far beyond a time, so that its window may never close."""
     if isinstance(time, date | timedelta):
-        return bool(beyond(time) == time)
+        return bool(time_after_all_windows(time) == time)
     return bool(time > LAST_TIME - FAR)
 
 
@@ -144,7 +144,7 @@ class EndOfInput:
                 parts: list[Row] = [known[key] for key in sorted(known)] if end.key else [()]
                 if end.watermark is not None:
                     latest = self.latest.get(end.watermark.type)
-                    parts = [] if latest is None else [(beyond(latest),)]
+                    parts = [] if latest is None else [(time_after_all_windows(latest),)]
                 rows = tuple(row for row in map(end.row, parts) if row is not None)
                 if rows:
                     result.append((node, name, rows))

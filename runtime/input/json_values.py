@@ -1,6 +1,6 @@
 """Values as the JSON that users read, and the JSON Schema of each type.
 
-`cells.typed_json` is the way back.
+`cells.json_to_typed_value` is the way back.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _SCHEMAS: dict[str, dict[str, Any]] = {
 }
 
 
-def shape(type_: ir.Type | None) -> tuple[str, tuple[ir.Type, ...]]:
+def json_shape(type_: ir.Type | None) -> tuple[str, tuple[ir.Type, ...]]:
     """Return what the JSON of a type looks like, and the types of its parts.
 
     It is an "optional" value, a "list", a "tuple", an "object" with any keys, or "plain".
@@ -68,11 +68,11 @@ def json_value(
     whose column type does not describe it gets a tag: `{"$date": "2030-01-31"}`.
     """
     value = bare(value)
-    kind, parts = shape(type_)
+    kind, parts = json_shape(type_)
     if kind == "optional":
         return json_value(value, parts[0], strict, tagged)
     if tagged and kind == "plain" and (type_ == _ANY or isinstance(type_, ir.Lattice)):
-        return _tagged(value)
+        return _tagged_json(value)
     if isinstance(value, frozenset):
         value = tuple(sorted(value, key=order_key))
     if isinstance(value, tuple):
@@ -93,19 +93,19 @@ def json_value(
     return scalar.text(value) if (scalar := scalar_of(value)) else value
 
 
-def _tagged(value: Any) -> Any:
+def _tagged_json(value: Any) -> Any:
     if isinstance(value, frozenset):
-        return {SET: [_tagged(item) for item in sorted(value, key=order_key)]}
+        return {SET: [_tagged_json(item) for item in sorted(value, key=order_key)]}
     if isinstance(value, tuple):
-        return [*map(_tagged, value)]
+        return [*map(_tagged_json, value)]
     if isinstance(value, float) and math.isinf(value):
         return {FLOAT: json_value(value)}
     return to_tagged(value) or json_value(value)
 
 
 def json_schema(type_: ir.Type) -> dict[str, Any]:
-    """Return the JSON Schema of what `json_value` writes for a type, and `typed_json` reads."""
-    kind, parts = shape(type_)
+    """Return the JSON Schema of what `json_value` writes and `json_to_typed_value` reads."""
+    kind, parts = json_shape(type_)
     inner = [*map(json_schema, parts)]
     if kind == "optional":
         return {"anyOf": [inner[0], {"type": "null"}]}

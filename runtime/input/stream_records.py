@@ -22,11 +22,17 @@ from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.lattices.values import Values, are_simple
 from bloomish.runtime.evaluate.evaluator import MIB, Row
 from bloomish.runtime.evaluate.evaluators import is_engine_built
-from bloomish.runtime.input.cells import JSON, Numbers, cell_parser, may_be_empty, parse_json
-from bloomish.runtime.input.layout import find_layout
-from bloomish.runtime.input.records import not_json
-from bloomish.runtime.input.row_text import RowReader
-from bloomish.runtime.input.times import Times
+from bloomish.runtime.input.cell_parsing import (
+    JSON,
+    NumberParser,
+    cell_parser,
+    may_be_empty,
+    parse_json,
+)
+from bloomish.runtime.input.csv_layout import find_layout
+from bloomish.runtime.input.record_splitting import json_error_text
+from bloomish.runtime.input.row_reader import RowReader
+from bloomish.runtime.input.time_parsing import TimeParser
 
 if ENGINE := is_engine_built():
     from bloomish import _engine
@@ -40,7 +46,7 @@ _NATIVE: dict[ir.Type, str] = {ir.Plain(name): name for name in ("int", "float",
 _PADDING = " \t\r\u00a0"
 
 
-class Unreadable(NamedTuple):
+class UnreadableRecord(NamedTuple):
     """Why a record is no row."""
 
     reason: str
@@ -50,7 +56,12 @@ class RecordReader:
     """Reads records as the rows of one input.  With a `header`, they are lines of CSV."""
 
     def __init__(
-        self, source: str, input: str, columns: Sequence[ir.Column], times: Times, header: str = ""
+        self,
+        source: str,
+        input: str,
+        columns: Sequence[ir.Column],
+        times: TimeParser,
+        header: str = "",
     ) -> None:
         self._reader = reader = RowReader(source, input, columns, Values(), times=times)
         self._columns = columns
@@ -68,27 +79,29 @@ class RecordReader:
                     cure=f"the first line must name the columns {', '.join(reader.names.names)}",
                 ) from None
             # A guess from earlier rows would depend on where the source has gone on.
-            numbers = Numbers(self._dialect.separator)
-            numbers.known = ".", "0.5"
+            numbers = NumberParser(self._dialect.separator)
+            numbers.known_decimal_mark = ".", "0.5"
             self._parsers = [cell_parser(column, numbers, times) for column in columns]
 
     def rows(self, records: Sequence[Any]) -> tuple[list[Any], bool]:
-        """Return for each record its row, or `Unreadable`, or None if it is a blank line.
+        """Return for each record its row, or `UnreadableRecord`, or None if it is a blank line.
 
         Also return whether all of them are rows.
         """
         with suppress(ValueError, LookupError, TypeError, RecursionError):
-            by_column = self._csv_columns if self._header else self._json_columns
-            if len(rows := [*zip(*by_column(_texts(records)), strict=True)]) == len(records):
+            by_column = self._parse_csv_columns if self._header else self._parse_json_columns
+            if len(rows := [*zip(*by_column(_decode_records(records)), strict=True)]) == len(
+                records
+            ):
                 return rows, True
         if len(records) > FEW:
             halves = records[: len(records) // 2], records[len(records) // 2 :]
             (first, is_whole), (second, is_too) = map(self.rows, halves)
             return first + second, is_whole and is_too
-        found = [*map(self._row, records)]
+        found = [*map(self._parse_record, records)]
         return found, all(type(row) is tuple for row in found)
 
-    def native(self, columns: Sequence[ir.Column], time: int | None) -> _engine.Lines | None:
+    def native_reader(self, columns: Sequence[ir.Column], time: int | None) -> _engine.Lines | None:
         """Return the engine's reader of rows with these columns, if it knows their types.
 
         A column that the records lack gets their numbers.  `time` is the place of the time column.
@@ -113,7 +126,7 @@ class RecordReader:
 
     # -- column by column
 
-    def _json_columns(self, records: Sequence[Any]) -> list[Sequence[Any]]:
+    def _parse_json_columns(self, records: Sequence[Any]) -> list[Sequence[Any]]:
         if {*map(type, records)} == {str}:
             texts = [*map(str.strip, records, repeat(" \t\r\n"))]
             records, ends = zip(*map(JSON.scan_once, texts, repeat(0)), strict=True)  # type: ignore[attr-defined]
@@ -136,7 +149,7 @@ class RecordReader:
             )
         ]
 
-    def _csv_columns(self, lines: Sequence[str]) -> list[Sequence[Any]]:
+    def _parse_csv_columns(self, lines: Sequence[str]) -> list[Sequence[Any]]:
         separator = self._dialect.separator
         width = self._width
         text = separator.join(lines)
@@ -149,52 +162,52 @@ class RecordReader:
             cells = [*map(str.strip, cells, repeat(_PADDING))]
         columns = (cells[place::width] for place in self._order)
         return [
-            self._csv_column(at, column_cells, text.isascii())
+            self._parse_csv_column(at, column_cells, text.isascii())
             for at, column_cells in enumerate(columns)
         ]
 
-    def _csv_column(self, at: int, cells: Sequence[str], is_ascii: bool) -> Sequence[Any]:
+    def _parse_csv_column(self, at: int, cells: Sequence[str], is_ascii: bool) -> Sequence[Any]:
         column = self._columns[at]
         simple = None if may_be_empty(column) else _SIMPLE.get(column.type)
         if simple is str and is_ascii:
             return cells
         if simple is int:
             with suppress(ValueError, OverflowError):
-                return _integers(cells)
+                return _parse_integers(cells)
         return [*map(self._reader.conform[at], map(self._parsers[at], cells))]
 
     # -- one by one
 
-    def _row(self, record: Any) -> Row | Unreadable | None:
+    def _parse_record(self, record: Any) -> Row | UnreadableRecord | None:
         try:
             if record is None:
                 raise ValueError("it has no value")
-            (record,) = _texts([record])
+            (record,) = _decode_records([record])
             if not isinstance(record, str):
                 return self._reader.row_of_json(0, record)
             if not record.strip():
                 return None
-            return self._csv_row(record) if self._header else self._json_row(record)
+            return self._parse_csv_row(record) if self._header else self._parse_json_row(record)
         except UnicodeDecodeError:
-            return Unreadable("it is not UTF-8")
+            return UnreadableRecord("it is not UTF-8")
         except ValueError as fault:
-            return Unreadable(" ".join(str(fault).split()))
+            return UnreadableRecord(" ".join(str(fault).split()))
 
-    def _json_row(self, text: str) -> Row:
+    def _parse_json_row(self, text: str) -> Row:
         try:
             value = parse_json(text)
         except ValueError as fault:
-            raise ValueError(not_json(fault)) from None
+            raise ValueError(json_error_text(fault)) from None
         return self._reader.row_of_json(0, value)
 
-    def _csv_row(self, line: str) -> Row:
+    def _parse_csv_row(self, line: str) -> Row:
         _, cells, fault = next(self._dialect.records([(1, line)]), (1, [""] * self._width, ""))
         if fault or len(cells) != self._width:
             raise ValueError(fault or f"{pluralize(len(cells), 'cell')} for {self._width} columns")
         return self._reader.row([cells[place] for place in self._order], self._parsers)
 
 
-def _texts(records: Sequence[Any]) -> Sequence[Any]:
+def _decode_records(records: Sequence[Any]) -> Sequence[Any]:
     """Return records with their bytes decoded.  Raise ValueError."""
     kinds = {*map(type, records)}
     if kinds <= {str, bytes} and max(map(len, records), default=0) > LONGEST:
@@ -209,7 +222,7 @@ def _has_padding(text: str, separator: str) -> bool:
     return any(padding in text for padding in _PADDING if padding not in (" ", separator))
 
 
-def _integers(cells: Sequence[str]) -> list[int]:
+def _parse_integers(cells: Sequence[str]) -> list[int]:
     """Return cells that are plain ints of 64 bits.  The JSON parser is twice as fast as `int`."""
     text = ",".join(cells)
     if text.encode().translate(None, b"-0123456789,"):

@@ -1,4 +1,7 @@
-"""Keeps a row of `--feed` whose time jumps ahead from moving the watermark: see `jumps.py`."""
+"""Keeps a row of `--feed` whose time jumps ahead from moving the watermark.
+
+See `timestamp_outliers.py`.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +9,7 @@ from collections.abc import Iterable, Sequence
 
 from bloomish.checks.watermarks import declared_watermarks
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.input.jumps import Held, Jumps
+from bloomish.runtime.input.timestamp_outliers import HeldRow, OutlierFilter
 from bloomish.targets.roles import Roles
 
 Sorted = tuple[Sequence[Row], Sequence[tuple[Row, str]]]
@@ -22,14 +25,14 @@ class FeedJumps:
         )
         place = next((covered[input] for covered in covering if input in covered), None)
         self._place = None if bound is None else place
-        self._jumps = Jumps(bound or 0)
+        self._jumps = OutlierFilter(bound or 0)
 
     def sort_out(self, rows: Sequence[Row]) -> Sorted:
         """Take the next rows, and return those that are decided now."""
         if self._place is None:
             return rows, ()
         return _sorted(
-            decision for row in rows for decision in self._jumps.take(row[self._place], row)
+            decision for row in rows for decision in self._jumps.add_row(row[self._place], row)
         )
 
     def end(self) -> Sorted:
@@ -37,9 +40,9 @@ class FeedJumps:
         return _sorted(self._jumps.end())
 
 
-def _sorted(decided: Iterable[tuple[Held, bool]]) -> Sorted:
+def _sorted(decided: Iterable[tuple[HeldRow, bool]]) -> Sorted:
     rows = [*decided]
     passing = [held_row.item for held_row, is_plausible in rows if is_plausible]
     return passing, [
-        (held_row.item, held_row.doubt) for held_row, is_plausible in rows if not is_plausible
+        (held_row.item, held_row.suspicion) for held_row, is_plausible in rows if not is_plausible
     ]

@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 from bloomish.ir.text import row_text, value_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.end_of_input import EndInput, end_inputs
-from bloomish.runtime.input.jumps import span_like
+from bloomish.runtime.input.timestamp_outliers import duration_like
 from bloomish.runtime.operate.feeds import BadOption, Feed, Inserts
 from bloomish.targets.roles import Roles
 
@@ -179,4 +179,4 @@ def _watermarks(declared: Roles, feeds: Sequence[Feed]) -> Iterator[_Watermark]:
 
 
 def _earlier(time: Any, lateness: float) -> Any:
-    return time - span_like(time, lateness)
+    return time - duration_like(time, lateness)

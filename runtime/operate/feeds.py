@@ -30,8 +30,8 @@ from bloomish.readers.text_decoding import STANDARD_INPUT, stream_lines
 from bloomish.runtime.client.client import RemoteNode, RowsRejected
 from bloomish.runtime.evaluate.evaluator import MIB, Row
 from bloomish.runtime.input.end_of_input import EndOfInput
-from bloomish.runtime.input.row_text import RowReader
-from bloomish.runtime.input.times import Times
+from bloomish.runtime.input.row_reader import RowReader
+from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.operate.feed_jumps import FeedJumps, Sorted
 from bloomish.targets.roles import Roles, TargetRole
 
@@ -147,7 +147,7 @@ def parse_feed(
     text: str,
     declared: Roles,
     progress: Callable[[str], None] = lambda text: None,
-    times: Times | None = None,
+    times: TimeParser | None = None,
 ) -> Feed:
     """Parse a --feed option, and read and check its file before anything is started."""
     left, equals, source = text.partition("=")

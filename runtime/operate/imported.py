@@ -22,7 +22,7 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import SERVING
 from bloomish.programs.log.interface import APPLIED, CONFIGURATION, DISK, OWN_TO_A_DISK, RESERVED
-from bloomish.runtime.input.records import json_records
+from bloomish.runtime.input.record_splitting import json_records
 from bloomish.runtime.node.replica.membership import log_prefixes, membership_inputs
 from bloomish.runtime.node.replica.sessions import senders
 from bloomish.runtime.node.step.durable_delivery import TABLES

@@ -34,7 +34,7 @@ from bloomish.ir.service import (
 from bloomish.ir.text import row_text
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.input.records import json_records
+from bloomish.runtime.input.record_splitting import json_records
 from bloomish.runtime.store.format2 import read_format_2
 from bloomish.runtime.store.history import misread_rows
 from bloomish.runtime.store.migrations import Tables

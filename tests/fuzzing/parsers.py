@@ -18,7 +18,7 @@ from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.readers.text_decoding import stream_lines
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.input.row_text import RowReader
+from bloomish.runtime.input.row_reader import RowReader
 from bloomish.runtime.network.framing import Malformed, rows_in_frame
 from bloomish.runtime.simulation.linearizability.history import parse_history
 from bloomish.runtime.simulation.story.story import parse_story

@@ -38,9 +38,9 @@ from bloomish.lattices.values import Values
 from bloomish.notation.columns import column_type, parse_column
 from bloomish.runtime.client.python_codegen import generate_python_client
 from bloomish.runtime.evaluate.changes import pack_changes
-from bloomish.runtime.input.cells import parse_json, typed_json
+from bloomish.runtime.input.cell_parsing import json_to_typed_value, parse_json
 from bloomish.runtime.input.json_values import json_schema, json_value
-from bloomish.runtime.input.row_text import BadRow, RowReader
+from bloomish.runtime.input.row_reader import BadRow, RowReader
 from bloomish.runtime.store.upgrade import UpgradeRefused, open_store
 from tests.values.shop import Line, Shop, Status, cluster
 
@@ -124,7 +124,7 @@ def test_json_comes_back_and_fits_its_schema(written):
     for value in examples(written):
         text = json.dumps(json_value(value, type_), allow_nan=False)
         schema.validate(json.loads(text))
-        assert Values().lift(typed_json(parse_json(text), type_), type_) == value
+        assert Values().lift(json_to_typed_value(parse_json(text), type_), type_) == value
 
 
 @pytest.mark.parametrize(
@@ -155,7 +155,7 @@ def test_json_comes_back_and_fits_its_schema(written):
 def test_json_is_read_exactly_or_refused(written, text, value):
     type_ = column_type(written)
     try:
-        found = Values().lift(typed_json(parse_json(text), type_), type_)
+        found = Values().lift(json_to_typed_value(parse_json(text), type_), type_)
     except ValueError:
         found = None
     assert repr(found) == repr(value)

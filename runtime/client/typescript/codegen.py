@@ -17,7 +17,7 @@ from bloomish.ir.service import ANSWER, REFUSE, Written, part_name
 from bloomish.lattices.composed_types import is_optional
 from bloomish.runtime.client.service.call_encoding import cursor_option
 from bloomish.runtime.evaluate.reference.call_effects import REPEATED
-from bloomish.runtime.input.json_values import shape
+from bloomish.runtime.input.json_values import json_shape
 
 _PLAIN = {
     "int": "bigint",
@@ -190,7 +190,7 @@ def _typescript_type(type_: ir.Type, is_given: bool) -> str:
 
     With `is_given`, return the type that a caller may pass.
     """
-    kind, parts = shape(type_)
+    kind, parts = json_shape(type_)
     inner = [_typescript_type(part_type, is_given) for part_type in parts]
     readonly = "readonly " * is_given
     if kind == "optional":
@@ -222,7 +222,7 @@ def _has_literals(type_: ir.Plain) -> bool:
 
 def _value_shape(type_: ir.Type) -> Any:
     """Return a `ValueShape` of `connection.ts`."""
-    kind, parts = shape(type_)
+    kind, parts = json_shape(type_)
     if isinstance(type_, ir.TupleOf) and type_.fields:
         return _record_shape(map(ir.Column, type_.fields, type_.items))
     if kind == "tuple":

@@ -19,9 +19,9 @@ from typing import Any, NamedTuple
 from bloomish import ir
 from bloomish.ir.scalars import BY_NAME, TABLE, Scalar, computed, total
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.input.cells import Numbers, cell_parser
-from bloomish.runtime.input.json_values import json_value, shape
-from bloomish.runtime.input.postgresql import interval
+from bloomish.runtime.input.cell_parsing import NumberParser, cell_parser
+from bloomish.runtime.input.json_values import json_shape, json_value
+from bloomish.runtime.input.postgresql_reader import parse_interval
 from bloomish.runtime.inspect.query import decimals
 from bloomish.runtime.store.tables import quoted
 
@@ -69,14 +69,14 @@ sqlite3.register_converter(
 
 def unless_none(type_: ir.Type) -> ir.Type:
     """Return the type of a column's values other than None."""
-    kind, parts = shape(type_)
+    kind, parts = json_shape(type_)
     return unless_none(parts[0]) if kind == "optional" else type_
 
 
 def sql_type(type_: ir.Type) -> str:
     """Return the name of the type that SQL sees, or "" for a value that it sees as JSON."""
     type_ = unless_none(type_)
-    name = "" if shape(type_)[0] != "plain" else getattr(type_, "name", "")
+    name = "" if json_shape(type_)[0] != "plain" else getattr(type_, "name", "")
     return "bool" if name == "Bool" else name if name in _DECLARED else ""
 
 
@@ -172,9 +172,9 @@ def _cast(type_: str, cell: Any) -> Any:
     if type_ == "date" and (moment := value_of("datetime", cell)):
         return _cell(moment.date())
     if type_ == "timedelta":
-        return _cell(value_of(type_, cell) or interval(cell))
+        return _cell(value_of(type_, cell) or parse_interval(cell))
     value = value_of(type_, cell) if type_ in BY_NAME else None
-    return _cell(value or cell_parser(ir.Column("", ir.Plain(type_)), Numbers())(cell))
+    return _cell(value or cell_parser(ir.Column("", ir.Plain(type_)), NumberParser())(cell))
 
 
 def _time_bound(type_: str, cell: Any) -> Any:

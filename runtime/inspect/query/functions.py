@@ -13,7 +13,7 @@ from typing import Any
 from sqlglot import exp
 
 from bloomish import ir
-from bloomish.runtime.input.json_values import shape
+from bloomish.runtime.input.json_values import json_shape
 from bloomish.runtime.inspect.query.column_types import Typed, sql_type, unless_none
 
 OF_TEXT = {
@@ -119,7 +119,7 @@ def inside_json(whole: Typed | None, path: exp.Expr | None) -> Typed | None:
     type_ = whole.type
     steps: list[Any] = [step.this for step in path.expressions[1:]] if path else [None]
     for step in steps:
-        kind, parts = shape(type_)
+        kind, parts = json_shape(type_)
         fields: tuple[str, ...] = getattr(type_, "fields", None) or ()
         if kind in ("list", "object"):
             type_ = parts[-1]

@@ -23,7 +23,7 @@ from bloomish.lattices.values import Values
 from bloomish.readers.names import unique_name
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.selection import Comparison, Selection
-from bloomish.runtime.input.cells import Numbers, cell_parser
+from bloomish.runtime.input.cell_parsing import NumberParser, cell_parser
 from bloomish.runtime.input.json_values import json_value
 from bloomish.runtime.inspect.query.source import Source
 from bloomish.runtime.inspect.query.views import within_limit
@@ -261,7 +261,7 @@ def comparison(source: Source, collection: str, text: str, option: str = "--wher
         with suppress(BloomishError):
             return source.test(collection, name, op, quoted)
     try:
-        value = cell_parser(column, Numbers())(cell if quoted is None else quoted)
+        value = cell_parser(column, NumberParser())(cell if quoted is None else quoted)
     except ValueError as fault:
         raise BloomishError(f"{option}{text}: {fault}") from None
     return source.test(collection, name, op, value)

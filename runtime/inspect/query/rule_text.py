@@ -32,8 +32,8 @@ from bloomish.notation.literals import Atom, Operand, as_body
 from bloomish.notation.scope import Scope
 from bloomish.notation.tuple_patterns import without_patterns
 from bloomish.readers.names import unique_name
-from bloomish.runtime.input.cells import typed_json
-from bloomish.runtime.input.json_values import shape
+from bloomish.runtime.input.cell_parsing import json_to_typed_value
+from bloomish.runtime.input.json_values import json_shape
 
 ANSWER = "(query)"
 """The head of the rule.  No program has a collection of this name."""
@@ -183,7 +183,7 @@ def _members(type_: ir.Type) -> Iterator[tuple[tuple[str, str], object]]:
     if isinstance(type_, ir.Plain):
         for name, value in zip(type_.members, type_.choices, strict=False):
             yield (type_.python, name), value
-    for part in shape(type_)[1]:
+    for part in json_shape(type_)[1]:
         yield from _members(part)
 
 
@@ -282,7 +282,7 @@ class _Reader:
         types = {column.name: column.type for column in collection.columns}
 
         def typed(value: object, type_: ir.Type | None) -> object:
-            return typed_json(value, type_) if isinstance(value, (str, float)) else value
+            return json_to_typed_value(value, type_) if isinstance(value, (str, float)) else value
 
         given = map(typed, args, chain(types.values(), repeat(None)))
         return collection(

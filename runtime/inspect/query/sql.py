@@ -22,7 +22,7 @@ from bloomish.ir.scalars import BY_NAME
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import MIB, Row
 from bloomish.runtime.evaluate.selection import AMONG, Comparison, Selection
-from bloomish.runtime.input.cells import typed_json
+from bloomish.runtime.input.cell_parsing import json_to_typed_value
 from bloomish.runtime.inspect.query import decimals
 from bloomish.runtime.inspect.query.column_types import define, fill, shown, sql_type
 from bloomish.runtime.inspect.query.dialect import (
@@ -248,7 +248,7 @@ def _value_of(constant: exp.Expr, column: ir.Column) -> object:
     kind = sql_type(column.type)
     value = constant.to_py()
     if kind in BY_NAME and (constant.is_string or kind == "Decimal"):
-        return typed_json(str(value), column.type)
+        return json_to_typed_value(str(value), column.type)
     return float(value) if isinstance(value, Decimal) else value
 
 

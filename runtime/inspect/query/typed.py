@@ -18,7 +18,7 @@ from bloomish.ir.errors import BloomishError, Message
 from bloomish.ir.scalars import ARITHMETIC
 from bloomish.ir.text import type_text
 from bloomish.lattices.values import Values
-from bloomish.runtime.input.cells import Numbers, cell_parser
+from bloomish.runtime.input.cell_parsing import NumberParser, cell_parser
 from bloomish.runtime.inspect.query.column_types import (
     PREFIX,
     Typed,
@@ -392,7 +392,7 @@ class Typing(Walker[Typed | None]):
         if name in _TEXTS and is_free:
             return exp.Literal.string(text) if node.is_number else node
         if name == "Decimal":
-            return exp.Literal.string(str(Numbers().exact(text)))
+            return exp.Literal.string(str(NumberParser().parse_decimal(text)))
         if name == "bytes" and isinstance(node, exp.HexString):
             return node
         type_ = ir.Plain("float") if name == "int" and is_free and "." in text else typed.type
@@ -404,7 +404,7 @@ class Typing(Walker[Typed | None]):
         return exp.Literal.number("9e999") if value == float("inf") else exp.convert(value)
 
     def _cell(self, text: str, type_: ir.Type) -> object:
-        parse = cell_parser(ir.Column("", type_), Numbers())
+        parse = cell_parser(ir.Column("", type_), NumberParser())
         if sql_type(type_) == "datetime":
             for zone in ("Z", "T00:00Z"):
                 with suppress(ValueError):

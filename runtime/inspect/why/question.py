@@ -12,7 +12,7 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.service import ANSWER, ID, REFUSE, part_name
 from bloomish.ir.text import type_text
-from bloomish.runtime.input.cells import typed_json
+from bloomish.runtime.input.cell_parsing import json_to_typed_value
 from bloomish.runtime.inspect.why.calls import Call
 from bloomish.runtime.inspect.why.explain import Explainer
 from bloomish.runtime.inspect.why.matching import Rules
@@ -140,7 +140,7 @@ def _value(name: str, column: ir.Column, node: ast.expr | None, rules: Rules) ->
     if node is None or (isinstance(node, ast.Name) and node.id == "_"):
         return OPEN
     try:
-        return rules.values.lift(typed_json(written_value(node), column.type), column.type)
+        return rules.values.lift(json_to_typed_value(written_value(node), column.type), column.type)
     except (ValueError, TypeError, ArithmeticError) as error:
         fix = "put text in quotes, and write `_` for any value"
         fix = fix if isinstance(node, ast.Name) else _usage(name, rules)

@@ -10,7 +10,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.scalars import NAMES
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
-from bloomish.runtime.input.cells import typed_json
+from bloomish.runtime.input.cell_parsing import json_to_typed_value
 
 _CALLABLE: dict[str, Any] = {**NAMES, "frozenset": frozenset, "set": frozenset, "float": float}
 
@@ -49,7 +49,9 @@ def recorded_row(schema: CollectionSchema, row: Sequence[object], node: str) -> 
     """
     cells = (node, *row) if len(row) == len(schema.types) - 1 else row
     try:
-        return schema.row([typed_json(*pair) for pair in zip(cells, schema.types, strict=True)])
+        return schema.row(
+            [json_to_typed_value(*pair) for pair in zip(cells, schema.types, strict=True)]
+        )
     except ValueError:
         raise BloomishError(
             f"the trace has rows of {schema.name} that do not fit its columns",

@@ -22,8 +22,14 @@ from bloomish.ir.inserted_waits import PREFIX, flatten_name
 from bloomish.ir.sink_collections import DECLARE_IDLE, IDLE, MOVED, POSITIONS, PUT_ASIDE
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
-from bloomish.runtime.input.end_of_input import EndInput, beyond, end_inputs
-from bloomish.runtime.input.partitions import MOVED_ON, PASSED, Partition, Span, partition_name
+from bloomish.runtime.input.end_of_input import EndInput, end_inputs, time_after_all_windows
+from bloomish.runtime.input.source_partitions import (
+    MOVED_ON,
+    PASSED,
+    Partition,
+    Span,
+    partition_name,
+)
 from bloomish.runtime.network.context import ClientConnection
 from bloomish.runtime.network.framing import unpack_value
 from bloomish.runtime.network.node_status import SourceStatus
@@ -340,7 +346,7 @@ def _watermark(feeders: Sequence[_Feeder], type_: ir.Type) -> Any:
             (feeder.state.mark for feeder in feeders if feeder.state.mark is not None), default=None
         )
     times = [feeder.state.newest for feeder in feeders if feeder.state.newest is not None]
-    return beyond(max(times) if times else _present(type_))
+    return time_after_all_windows(max(times) if times else _present(type_))
 
 
 def _present(type_: ir.Type) -> Any:

@@ -30,9 +30,9 @@ from bloomish.programs.serving.partitions.keys import group_of_key
 from bloomish.readers.text_decoding import open_maybe_gzipped
 from bloomish.runtime.client.service.answers import Refused
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.input.postgresql import dump_batches
-from bloomish.runtime.input.row_text import Batch, RowReader, format_of
-from bloomish.runtime.input.times import Times
+from bloomish.runtime.input.postgresql_reader import read_dump_batches
+from bloomish.runtime.input.row_reader import RowBatch, RowReader, format_of
+from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.framing import pack, unpack, unpack_value
 from bloomish.runtime.operate.edits.blame import curing_tables, grouping_columns, suspects
 from bloomish.runtime.operate.edits.editor import SHOWN, Editor, PackedChange, note_of, pieces
@@ -89,18 +89,18 @@ class _Piece(NamedTuple):
 class Reading:
     """How to read the files of a load."""
 
-    times: Times = field(default_factory=Times)
+    times: TimeParser = field(default_factory=TimeParser)
     are_dumps: bool = False
     has_header: bool | None = None
     """Whether each dump begins with a header.  None: only if it has exactly the column names."""
 
-    def batches(self, reader: RowReader, path: str) -> Iterator[Batch]:
+    def batches(self, reader: RowReader, path: str) -> Iterator[RowBatch]:
         """Yield the rows of a file."""
         if not self.are_dumps:
             yield from reader.file_batches(path)
             return
         with open_maybe_gzipped(path) as stream:
-            yield from dump_batches(reader, stream, format_of(path) == "csv", self.has_header)
+            yield from read_dump_batches(reader, stream, format_of(path) == "csv", self.has_header)
 
 
 def _revived(reader: RowReader, row: Row) -> Row:

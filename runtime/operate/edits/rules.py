@@ -17,7 +17,7 @@ from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.selection import Selection
-from bloomish.runtime.input.cells import typed_json
+from bloomish.runtime.input.cell_parsing import json_to_typed_value
 from bloomish.runtime.inspect.query.rule_text import ANSWER, constant, unwrapped, with_rule
 from bloomish.runtime.operate.edits.draft import Draft, same_key
 
@@ -162,7 +162,9 @@ def _cells(draft: Draft, table: str, values: Cells) -> Cells:
     cells = {}
     for at, value in values.items():
         try:
-            typed = typed_json(value, columns[at].type) if isinstance(value, str) else value
+            typed = (
+                json_to_typed_value(value, columns[at].type) if isinstance(value, str) else value
+            )
         except ValueError as fault:
             raise BloomishError(f"{table}.{columns[at].name}: {fault}") from None
         cells[at] = draft.cell(table, at, typed)

@@ -21,7 +21,12 @@ from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.order import bare
 from bloomish.ir.text import value_text
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.input.cells import Numbers, cell_parser, holds_json, typed_json
+from bloomish.runtime.input.cell_parsing import (
+    NumberParser,
+    cell_parser,
+    holds_json,
+    json_to_typed_value,
+)
 from bloomish.runtime.inspect.query.column_types import sql_type, value_of
 from bloomish.runtime.inspect.query.dialect import statements_in, text_of
 from bloomish.runtime.inspect.query.sql import Select
@@ -220,13 +225,17 @@ def _cells(
             if name == "bool" and type(value) is int and value in (0, 1):
                 value = bool(value)
             elif isinstance(value, Decimal) and name in ("int", "float"):
-                value = typed_json(float(value), column.type) if name == "float" else _whole(value)
+                value = (
+                    json_to_typed_value(float(value), column.type)
+                    if name == "float"
+                    else _whole(value)
+                )
             elif name == "datetime" and isinstance(value, str) and value_of(name, value):
                 value = value_of(name, value)  # as in a comparison, a time without a zone is in UTC
             elif isinstance(value, str) and holds_json(column) and name != "Any":
-                value = cell_parser(column, Numbers())(value)
+                value = cell_parser(column, NumberParser())(value)
             elif not isinstance(value, (bytes, Decimal)):
-                value = typed_json(value, column.type)
+                value = json_to_typed_value(value, column.type)
         except ValueError as fault:
             raise BloomishError(f"{table}.{column.name}: {fault}") from None
         cells[place] = draft.cell(table, place, value)

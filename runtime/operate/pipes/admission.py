@@ -21,11 +21,11 @@ from msgpack import Packer
 from bloomish import ir
 from bloomish.ir.text import value_text
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.input.end_of_input import is_too_great
-from bloomish.runtime.input.jumps import Held, Jumps, span_like
-from bloomish.runtime.input.partitions import Partition, Span, partition_name, source_name
-from bloomish.runtime.input.stream_records import FEW, RecordReader, Unreadable
-from bloomish.runtime.input.times import Times
+from bloomish.runtime.input.end_of_input import is_beyond_any_watermark
+from bloomish.runtime.input.source_partitions import Partition, Span, partition_name, source_name
+from bloomish.runtime.input.stream_records import FEW, RecordReader, UnreadableRecord
+from bloomish.runtime.input.time_parsing import TimeParser
+from bloomish.runtime.input.timestamp_outliers import HeldRow, OutlierFilter, duration_like
 from bloomish.runtime.network.framing import pack
 from bloomish.runtime.operate.pipes.interface import Chunk, Source
 
@@ -37,11 +37,11 @@ HALVED = 128
 
 @dataclass(frozen=True)
 class Reading:
-    """How a source reads its records.  `lateness` and `max_jump` are as for `span_like`."""
+    """How a source reads its records.  `lateness` and `max_jump` are as for `duration_like`."""
 
     lateness: float | None = None
     max_jump: float | None = None
-    times: Times = Times()
+    times: TimeParser = TimeParser()
     id_column: str = ""
     """The int column that gets a number for each record."""
 
@@ -190,34 +190,37 @@ class Admission:
         if {*map(type, rows)} == {tuple} and (passed := self._if_all_pass(state, rows)):
             self._pass(batch, state, rows, places)
             return passed
-        jumps = Jumps(self._reading.jump, state.newest, state.held)
+        jumps = OutlierFilter(self._reading.jump, state.newest, state.held)
         for record, row, place in zip(records, rows, places, strict=True):
-            row = Unreadable("it is empty") if row is None and not self._skips_blanks else row
-            if isinstance(row, Unreadable):
+            row = UnreadableRecord("it is empty") if row is None and not self._skips_blanks else row
+            if isinstance(row, UnreadableRecord):
                 self._set_aside(batch, state, (_text(record),), place, "unreadable", row.reason)
             elif row is not None and self._time is None:
                 self._pass(batch, state, [row], [place])
-            elif row is not None and is_too_great(row[self._time]):
+            elif row is not None and is_beyond_any_watermark(row[self._time]):
                 why = "its time is so great that its window could never close"
                 self._set_aside(batch, state, row, place, "implausible", why)
             elif row is not None:
-                decided = jumps.take(row[self._time], (row, str(place)))
+                decided = jumps.add_row(row[self._time], (row, str(place)))
                 state = self._with_decided(state, decided, batch)
         return state._replace(held=tuple(map(tuple, jumps.held)))
 
     def release(self, state: Partition, time: Any, batch: Batch) -> Partition:
         """Let the held rows pass that are near a time, because something else vouches for it."""
-        return self._with_held(state, lambda jumps: jumps.go_on_from(time), batch)
+        return self._with_held(state, lambda jumps: jumps.accept_time(time), batch)
 
     def end(self, state: Partition, batch: Batch) -> Partition:
         """End a partition, and decide its held rows."""
-        return self._with_held(state, Jumps.end, batch)._replace(has_ended=True)
+        return self._with_held(state, OutlierFilter.end, batch)._replace(has_ended=True)
 
     def _with_held(
-        self, state: Partition, decide: Callable[[Jumps], Iterable[tuple[Held, bool]]], batch: Batch
+        self,
+        state: Partition,
+        decide: Callable[[OutlierFilter], Iterable[tuple[HeldRow, bool]]],
+        batch: Batch,
     ) -> Partition:
         before = batch.counts.copy()
-        jumps = Jumps(self._reading.jump, state.newest, state.held)
+        jumps = OutlierFilter(self._reading.jump, state.newest, state.held)
         state = self._with_decided(state, decide(jumps), batch)
         return _counted(state._replace(held=tuple(map(tuple, jumps.held))), batch.counts - before)
 
@@ -228,7 +231,7 @@ class Admission:
             ]
             times = self._reading.times
             reader = RecordReader(self._source, self._input.name, given, times, header)
-            self._readers[header] = reader, reader.native(self._input.columns, self._time)
+            self._readers[header] = reader, reader.native_reader(self._input.columns, self._time)
         return self._readers[header]
 
     def _next_id(self, state: Partition) -> int:
@@ -260,12 +263,12 @@ class Admission:
         """Return what `_if_all_pass` returns for rows whose times have this spread."""
         if self._time is None:
             return state
-        if state.newest is None or state.held or is_too_great(spread.newest):
+        if state.newest is None or state.held or is_beyond_any_watermark(spread.newest):
             return None
         lateness = self._reading.lateness
-        if lateness is not None and spread.behind > span_like(state.newest, lateness):
+        if lateness is not None and spread.behind > duration_like(state.newest, lateness):
             return None
-        if spread.ahead > span_like(state.newest, self._reading.jump):
+        if spread.ahead > duration_like(state.newest, self._reading.jump):
             return None
         # The mark is ahead of what follows from the lateness if an earlier run had a smaller one.
         if any(bound is not None and spread.least < bound for bound in (self.floor, state.mark)):
@@ -273,13 +276,13 @@ class Admission:
         return self._at(state, spread.newest)
 
     def _with_decided(
-        self, state: Partition, decided: Iterable[tuple[Held, bool]], batch: Batch
+        self, state: Partition, decided: Iterable[tuple[HeldRow, bool]], batch: Batch
     ) -> Partition:
         for held_row, is_plausible in decided:
             time = held_row.time
             row, place = held_row.item
             if not is_plausible:
-                self._set_aside(batch, state, row, place, "implausible", held_row.doubt)
+                self._set_aside(batch, state, row, place, "implausible", held_row.suspicion)
             elif state.mark is not None and time < state.mark:
                 why = f"an earlier row has the time {value_text(state.newest)}"
                 self._set_aside(batch, state, row, place, "late", why)
@@ -297,7 +300,7 @@ class Admission:
         """Return a state with its greatest time, and with the mark that follows from it."""
         if (lateness := self._reading.lateness) is not None:
             with suppress(OverflowError):  # a date before the year 1
-                mark = newest - span_like(newest, lateness)
+                mark = newest - duration_like(newest, lateness)
                 state = state._replace(mark=mark if state.mark is None else max(mark, state.mark))
         return state._replace(newest=newest)
 

@@ -21,7 +21,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.runtime.input.json_values import json_value, shape
+from bloomish.runtime.input.json_values import json_shape, json_value
 from bloomish.runtime.operate.pipes.files import has_name
 from bloomish.runtime.operate.pipes.interface import Cursor, Incomplete, Results, Sink, Unreachable
 
@@ -42,7 +42,7 @@ def _quoted(name: str) -> str:
 
 def _kind(type_: ir.Type) -> str:
     """Return the name of a plain type, whether or not it is optional, or else JSON."""
-    form, parts = shape(type_)
+    form, parts = json_shape(type_)
     if form == "optional":
         return _kind(parts[0])
     return type_.name if form == "plain" and isinstance(type_, ir.Plain) else JSON

@@ -17,7 +17,7 @@ from bloomish import ir
 from bloomish.files import replace_file
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.input.json_values import json_value
-from bloomish.runtime.input.row_text import format_of
+from bloomish.runtime.input.row_reader import format_of
 from bloomish.runtime.input.stream_records import LONGEST
 from bloomish.runtime.operate.pipes.interface import (
     Chunk,

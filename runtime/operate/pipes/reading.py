@@ -21,14 +21,14 @@ from bloomish.ir.json import from_json
 from bloomish.ir.sink_collections import DROP, KEPT
 from bloomish.ir.text import row_text
 from bloomish.runtime.client.client import NodeUnavailable, RemoteNode, RequestFailed
-from bloomish.runtime.input.jumps import FOLLOWERS
-from bloomish.runtime.input.partitions import (
+from bloomish.runtime.input.source_partitions import (
     MOVED_ON,
     PASSED,
     Partition,
     partition_name,
     source_name,
 )
+from bloomish.runtime.input.timestamp_outliers import FOLLOWERS
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.status.dropped import DropKey
 from bloomish.runtime.operate.pipes.admission import Admission, Batch, Reading

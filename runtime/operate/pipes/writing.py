@@ -18,8 +18,8 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.sink_collections import outbox_path
 from bloomish.runtime.client.client import NodeUnavailable, RemoteNode
-from bloomish.runtime.input.cells import Numbers, cell_parser
-from bloomish.runtime.input.times import Times
+from bloomish.runtime.input.cell_parsing import NumberParser, cell_parser
+from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.cluster.rest import Rest
 from bloomish.runtime.operate.pipes.drops import DROPPED, DropWatch
@@ -244,7 +244,7 @@ def _is_wanted(since: str, columns: Sequence[ir.Column]) -> Callable[[Any], bool
         if name not in names or not text:
             raise ValueError(f"it is not COLUMN=VALUE\n  help: the columns are {', '.join(names)}")
         place = names.index(name)
-        least = cell_parser(columns[place], Numbers(), Times())(text)
+        least = cell_parser(columns[place], NumberParser(), TimeParser())(text)
     except ValueError as fault:
         raise BloomishError(f"--from {since}: {fault}") from None
     return lambda row: row[place] is not None and row[place] >= least

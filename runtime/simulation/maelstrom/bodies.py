@@ -14,7 +14,7 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.lattices.composed_types import ARITY, expand
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.input.cells import from_json
+from bloomish.runtime.input.cell_parsing import from_json
 from bloomish.runtime.trace.trace import plain_value
 
 # The columns that say which request a row belongs to.

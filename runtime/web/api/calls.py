@@ -14,7 +14,7 @@ from bloomish.lattices.values import truncated_repr
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.answers import Ok
 from bloomish.runtime.client.service.call_encoding import Signature, callable_inputs
-from bloomish.runtime.input.cells import parse_json, typed_json
+from bloomish.runtime.input.cell_parsing import json_to_typed_value, parse_json
 from bloomish.runtime.input.json_values import json_schema, json_value
 from bloomish.runtime.web.api.problems import Problem
 
@@ -133,7 +133,7 @@ class Call:
                 continue
             try:
                 value = _by_schema(given.get(name), parameter.schema)
-                arguments.append(typed_json(value, parameter.type))
+                arguments.append(json_to_typed_value(value, parameter.type))
             except ValueError as fault:
                 raise Problem(
                     "bad_argument", f"{self.name}: the argument `{name}`: {fault}"

@@ -16,7 +16,7 @@ from bloomish.lattices.values import truncated_repr
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.client.service.answers import SessionLost
 from bloomish.runtime.client.service.tokens import Token
-from bloomish.runtime.input.cells import parse_json
+from bloomish.runtime.input.cell_parsing import parse_json
 from bloomish.runtime.web.api.problems import KEY, SESSION, Problem
 
 KEY_LENGTH = 255

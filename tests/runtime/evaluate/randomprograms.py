@@ -122,14 +122,14 @@ class Case:
 class Chooser(Protocol):
     """The source of all choices."""
 
-    def integer(self, low: int, high: int) -> int: ...
+    def parse_int(self, low: int, high: int) -> int: ...
 
 
 class _Seeded:
     def __init__(self, seed: int) -> None:
         self._random = random.Random(seed)
 
-    def integer(self, low: int, high: int) -> int:
+    def parse_int(self, low: int, high: int) -> int:
         return self._random.randint(low, high)
 
 
@@ -137,7 +137,7 @@ class _Drawn:
     def __init__(self, draw: Callable[[st.SearchStrategy[int]], int]) -> None:
         self._draw = draw
 
-    def integer(self, low: int, high: int) -> int:
+    def parse_int(self, low: int, high: int) -> int:
         return self._draw(st.integers(low, high))
 
 
@@ -163,34 +163,34 @@ class Generator:
         self._names: dict[str, ir.Collection] = {}
 
     def pick(self, options: Sequence[T]) -> T:
-        return options[self._chooser.integer(0, len(options) - 1)]
+        return options[self._chooser.parse_int(0, len(options) - 1)]
 
     def chance(self, percent: int) -> bool:
-        return percent > 0 and self._chooser.integer(0, 99) >= 100 - percent
+        return percent > 0 and self._chooser.parse_int(0, 99) >= 100 - percent
 
     def case(self) -> Case:
         program = self.program()
-        return Case(program, self.steps(program), self._chooser.integer(0, 3))
+        return Case(program, self.steps(program), self._chooser.parse_int(0, 3))
 
     # ---------------------------------------------------------- collections
 
     def program(self) -> ir.Program:
         f = self._features
         self._declare("input", "in0", 2)
-        self._declare("input", "in1", self._chooser.integer(1, 2))
+        self._declare("input", "in1", self._chooser.parse_int(1, 2))
         self._declare("const", "k0", 2)
         self._add("peers", "roster", (ir.Column("address", ADDRESS),), role="peer")
         if f.periodic and self.chance(30):
             self._add("beat", "periodic", (ir.Column("n", INT),), period=1.0)
         if f.sends:
-            for number in range(self._chooser.integer(1, 2)):
-                self._declare("channel", f"c{number}", self._chooser.integer(1, 2))
-        for number in range(self._chooser.integer(1, 3)):
-            self._declare("table", f"t{number}", self._chooser.integer(1, 3))
-        for number in range(self._chooser.integer(1, 3)):
-            self._declare("scratch", f"s{number}", self._chooser.integer(1, 2))
-        for number in range(self._chooser.integer(1, 2)):
-            self._declare("output", f"o{number}", self._chooser.integer(1, 2))
+            for number in range(self._chooser.parse_int(1, 2)):
+                self._declare("channel", f"c{number}", self._chooser.parse_int(1, 2))
+        for number in range(self._chooser.parse_int(1, 3)):
+            self._declare("table", f"t{number}", self._chooser.parse_int(1, 3))
+        for number in range(self._chooser.parse_int(1, 3)):
+            self._declare("scratch", f"s{number}", self._chooser.parse_int(1, 2))
+        for number in range(self._chooser.parse_int(1, 2)):
+            self._declare("output", f"o{number}", self._chooser.parse_int(1, 2))
         if self.chance(20):
             self._declare("invariant", "never", 1)
         program = ir.Program(
@@ -207,7 +207,7 @@ class Generator:
             if f.views and collection.kind == "table" and not _merges(collection):
                 program = self._with_rule(program, partial(self._drop, number, collection))
         for number in range(
-            self._chooser.integer(4, 10) if f.views else self._chooser.integer(2, 8)
+            self._chooser.parse_int(4, 10) if f.views else self._chooser.parse_int(2, 8)
         ):
             program = self._with_rule(program, partial(self._rule, number))
         return program
@@ -233,7 +233,7 @@ class Generator:
         elif kind in ("output", "scratch") and self.chance(15):
             types[-1] = self.pick((FLOAT, ANY, PAIR) if f.fields else (FLOAT, ANY))
         elif f.keys and kind in ("table", "scratch", "input") and arity > 1:
-            keys = self._chooser.integer(1, arity - 1) if self.chance(35) else 0
+            keys = self._chooser.parse_int(1, arity - 1) if self.chance(35) else 0
         if kind == "channel":
             types = [ADDRESS, *types]
             keys = keys + 1 if merged else 0
@@ -247,7 +247,7 @@ class Generator:
         found = []
         for collection in self._collections:
             if collection.kind == "const" or (collection.kind == "table" and self.chance(25)):
-                rows = self._rows(collection, self._chooser.integer(1, 3))
+                rows = self._rows(collection, self._chooser.parse_int(1, 3))
                 found.append(ir.Facts(collection.name, _one_per_key(collection, rows)))
         return tuple(found)
 
@@ -273,7 +273,7 @@ class Generator:
             case ir.Lattice("Bool"):
                 return self.chance(50)
             case ir.Lattice("SetUnion", (inner,)):
-                return frozenset(self.value(inner) for _ in range(self._chooser.integer(0, 2)))
+                return frozenset(self.value(inner) for _ in range(self._chooser.parse_int(0, 2)))
             case ir.Lattice("MapUnion", (key, inner)):
                 return ((self.value(key), self.value(inner)),) if self.chance(80) else ()
             case ir.Lattice("Lex", (version, inner)):
@@ -291,12 +291,12 @@ class Generator:
         arriving = [c for c in program.collections if c.kind in ("input", "channel", "periodic")]
         steps = []
         now = 0.0
-        for _ in range(self._chooser.integer(*((5, 14) if self._features.views else (1, 7)))):
+        for _ in range(self._chooser.parse_int(*((5, 14) if self._features.views else (1, 7)))):
             rows = []
             for collection in arriving:
                 if not self.chance(60 if collection.kind == "input" else 25):
                     continue
-                given = self._rows(collection, self._chooser.integer(1, 4))
+                given = self._rows(collection, self._chooser.parse_int(1, 4))
                 if collection.kind == "channel":
                     given = tuple((NODE, *row[1:]) for row in given)
                 if self.chance(90):  # otherwise perhaps a key conflict
@@ -414,7 +414,7 @@ class Body:
         args: list[ir.Expr] = []
         for column in collection.columns:
             known = self._of(column.type)
-            choice = 6 if plain else g._chooser.integer(0, 12)
+            choice = 6 if plain else g._chooser.parse_int(0, 12)
             lattice = isinstance(column.type, ir.Lattice)
             if known and not lattice and choice < 5:
                 args.append(ir.Var(g.pick(known)))
@@ -480,7 +480,7 @@ class Body:
         g = self._g
         f = g._features
         known = [ir.Var(name) for name in self._of(INT)]
-        choice = g._chooser.integer(0, 15)
+        choice = g._chooser.parse_int(0, 15)
         if known and (choice < 7 or depth < 0):
             return g.pick(known)
         if depth < 0 or choice < 9:
@@ -533,7 +533,7 @@ class Body:
     def boolean(self, depth: int) -> ir.Expr:
         g = self._g
         f = g._features
-        choice = g._chooser.integer(0, 13)
+        choice = g._chooser.parse_int(0, 13)
         order: tuple[Any, ...] = ("<", "<=", ">", ">=", "==", "!=")
         if depth > 0 and choice == 0:
             return ir.Binary("and" if g.chance(50) else "or", self.boolean(0), self.boolean(0))

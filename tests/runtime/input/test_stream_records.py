@@ -6,8 +6,8 @@ from decimal import Decimal
 import pytest
 
 from bloomish import BloomishError, ir
-from bloomish.runtime.input.stream_records import RecordReader, Unreadable
-from bloomish.runtime.input.times import Times
+from bloomish.runtime.input.stream_records import RecordReader, UnreadableRecord
+from bloomish.runtime.input.time_parsing import TimeParser
 
 TYPES = {"id": "int", "page": "str", "price": "Decimal", "time": "datetime"}
 COLUMNS = [ir.Column(name, ir.Plain(type_)) for name, type_ in TYPES.items()]
@@ -51,18 +51,18 @@ CSV = {
     ("header", "cases"), [("", JSON), ("id,more,page,price,time", CSV)], ids=["JSON", "CSV"]
 )
 def test_a_bad_record_spoils_no_other(header, cases):
-    reader, good = RecordReader("f", "click", COLUMNS, Times(), header), next(iter(cases))
+    reader, good = RecordReader("f", "click", COLUMNS, TimeParser(), header), next(iter(cases))
     for record, expected in cases.items():
         rows, are_rows = reader.rows([good] * 40 + [record, good])
         found = rows.pop(40)
         assert rows == [ROW] * 41 and are_rows == (expected == ROW), record
         assert reader.rows([record])[0] == [found]
         if isinstance(expected, str):
-            assert isinstance(found, Unreadable) and expected in found.reason
+            assert isinstance(found, UnreadableRecord) and expected in found.reason
         else:
             assert found == expected
 
 
 def test_a_header_must_name_the_columns():
     with pytest.raises(BloomishError, match="must name the columns id, page, price, time"):
-        RecordReader("f", "click", COLUMNS, Times(), "1,home,2.5,2030-01-31")
+        RecordReader("f", "click", COLUMNS, TimeParser(), "1,home,2.5,2030-01-31")

@@ -14,8 +14,8 @@ from hypothesis import strategies as st
 from bloomish import ir
 from bloomish.ir import limits
 from bloomish.lattices.values import Values
-from bloomish.runtime.input import cells, row_text
-from bloomish.runtime.input.row_text import BadRow, RowReader
+from bloomish.runtime.input import cell_parsing, row_reader
+from bloomish.runtime.input.row_reader import BadRow, RowReader
 
 
 def read(text, columns="first_name:str city:str", form="csv", report=None):
@@ -273,8 +273,8 @@ def test_plain_columns_of_a_table_may_be_absent_or_empty():
 
 @pytest.mark.parametrize(("separator", "form"), [(",", "csv"), (";", "csv"), ("\t", "tsv")])
 def test_a_table_is_read_by_columns_as_it_is_by_rows(separator, form, monkeypatch):
-    monkeypatch.setattr(row_text, "BATCH", 3)
-    monkeypatch.setattr(row_text, "HEAD_LINES", 2)
+    monkeypatch.setattr(row_reader, "BATCH", 3)
+    monkeypatch.setattr(row_reader, "HEAD_LINES", 2)
     kinds = {"name": "str", "n": "int", "price": "float"}
     columns = [ir.Column(name, ir.Plain(kind)) for name, kind in kinds.items()]
     odd = ["", "Total", "Name", "n", "price", '"a"', '"', "1.234", '"1,5"', "1,5", "2.5", "3", "6"]
@@ -298,8 +298,8 @@ def test_a_table_is_read_by_columns_as_it_is_by_rows(separator, form, monkeypatc
 
 
 def test_the_shortcuts_for_times_and_decimals_change_no_row_and_no_error(monkeypatch):
-    monkeypatch.setattr(row_text, "BATCH", 3)
-    monkeypatch.setattr(row_text, "HEAD_LINES", 2)
+    monkeypatch.setattr(row_reader, "BATCH", 3)
+    monkeypatch.setattr(row_reader, "HEAD_LINES", 2)
     usual = {"note": "a" * 16, "at": "2030-01-31T08:00:00+00:00", "day": "2030-01-31"}
     usual |= {"price": "-12.50", "share": "1"}
     kinds = zip(usual, ("str", "datetime", "date", "Decimal", "float"), strict=True)
@@ -329,6 +329,6 @@ def test_the_shortcuts_for_times_and_decimals_change_no_row_and_no_error(monkeyp
         lines = [";".join(row) + "\n" for row in rows]
         with monkeypatch.context() as slow:
             for name in ("_ISO_DAY", "_PLAIN_NUMBER"):
-                slow.setattr(cells, name, re.compile("(?!)"))
+                slow.setattr(cell_parsing, name, re.compile("(?!)"))
             wanted = outcome(lines, False)
         assert outcome(lines, True) == wanted, lines

@@ -19,8 +19,8 @@ from bloomish.cli.result_formatting import POSTGRESQL, print_answer
 from bloomish.ir.scalars import BY_NAME
 from bloomish.lattices.values import Values
 from bloomish.notation.columns import column_type
-from bloomish.runtime.input.postgresql import dump_batches
-from bloomish.runtime.input.row_text import RowReader
+from bloomish.runtime.input.postgresql_reader import read_dump_batches
+from bloomish.runtime.input.row_reader import RowReader
 from bloomish.runtime.inspect.query.questions import QueryResult
 from bloomish.runtime.inspect.query.sql import Select
 
@@ -77,7 +77,7 @@ COLUMNS = {
 def read(data, is_csv, has_header=None, **types):
     columns = [ir.Column(name, column_type(one)) for name, one in types.items()]
     reader = RowReader("dump", "t", columns, Values(), for_table=True)
-    batches = dump_batches(reader, io.BytesIO(data), is_csv, has_header)
+    batches = read_dump_batches(reader, io.BytesIO(data), is_csv, has_header)
     return [row for _, rows in batches for row in rows]
 
 

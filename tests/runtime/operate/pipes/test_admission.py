@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from bloomish import ir
-from bloomish.runtime.input.partitions import Partition, Span
+from bloomish.runtime.input.source_partitions import Partition, Span
 from bloomish.runtime.network.framing import pack, unpack_value
 from bloomish.runtime.operate.pipes.admission import Admission, Batch, Reading
 from bloomish.runtime.operate.pipes.interface import Chunk

@@ -15,7 +15,7 @@ from bloomish.notation.columns import column_type
 from bloomish.runtime.evaluate.evaluator import RowRefused
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.input import stream_records
-from bloomish.runtime.input.partitions import Partition
+from bloomish.runtime.input.source_partitions import Partition
 from bloomish.runtime.input.stream_records import RecordReader
 from bloomish.runtime.network.framing import pack, unpack_value
 from bloomish.runtime.node.pipes.sources import PackedRows
@@ -108,7 +108,7 @@ class Case:
 
 
 def one_by_one(self, records):
-    return [*map(self._row, records)], False
+    return [*map(self._parse_record, records)], False
 
 
 def compare(seeds, monkeypatch):

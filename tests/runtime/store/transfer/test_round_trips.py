@@ -23,8 +23,8 @@ from bloomish.ir.sets import set_of
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.notation.columns import column_type
 from bloomish.readers.text_decoding import file_lines
-from bloomish.runtime.input.json_values import shape
-from bloomish.runtime.input.row_text import RowReader
+from bloomish.runtime.input.json_values import json_shape
+from bloomish.runtime.input.row_reader import RowReader
 from bloomish.runtime.inspect.query.questions import QueryResult
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.transfer import export_rows, import_rows
@@ -96,7 +96,7 @@ ANYTHING = st.recursive(
 
 
 def values_of(type_):
-    kind, parts = shape(type_)
+    kind, parts = json_shape(type_)
     inner = [*map(values_of, parts)]
     if kind == "optional":
         return st.none() | inner[0]

@@ -2,14 +2,14 @@
 
 import pytest
 
-from bloomish.runtime.input.jumps import Jumps
+from bloomish.runtime.input.timestamp_outliers import OutlierFilter
 
 WRONG = 10**12
 
 
 def sorted_out(times, bound=10):
-    jumps = Jumps(bound)
-    decided = [(one.time, is_real) for time in times for one, is_real in jumps.take(time, None)]
+    jumps = OutlierFilter(bound)
+    decided = [(one.time, is_real) for time in times for one, is_real in jumps.add_row(time, None)]
     return [t for t, is_real in decided if is_real], [t for t, is_real in decided if not is_real]
 
 

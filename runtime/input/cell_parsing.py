@@ -18,8 +18,8 @@ from bloomish.ir.scalars import BY_NAME, from_tagged
 from bloomish.ir.sets import set_of
 from bloomish.lattices.composed_types import is_optional
 from bloomish.lattices.values import DEPTH, truncated_repr
-from bloomish.runtime.input.json_values import FLOAT, INFINITIES, SET, shape
-from bloomish.runtime.input.times import Times
+from bloomish.runtime.input.json_values import FLOAT, INFINITIES, SET, json_shape
+from bloomish.runtime.input.time_parsing import TimeParser
 
 _TRUE = "true t yes y 1 wahr ja vrai oui verdadero verdadeiro vero waar sant prawda истина"
 _FALSE = "false f no n 0 falsch nein faux non falso onwaar falskt fałsz ложь"
@@ -35,7 +35,7 @@ _PLAIN_NUMBER = re.compile(r"-?\d{1,40}(\.\d{1,40})?", re.ASCII)
 _NEGATIVE = re.compile(r"\((.*)\)|-(.*)|(.*)-", re.DOTALL)
 
 
-def _numbers_with(mark: str, group: str) -> re.Pattern[str]:
+def _number_pattern(mark: str, group: str) -> re.Pattern[str]:
     """Return a pattern for numbers with this decimal mark and this thousands separator.
 
     It also accepts groups of two digits, as written in India.
@@ -44,19 +44,19 @@ def _numbers_with(mark: str, group: str) -> re.Pattern[str]:
     return re.compile(rf"\+?(?=[{mark}]?\d)({grouped}|\d*)(?:[{mark}](\d*))?([eE][-+]?\d{{1,4}})?")
 
 
-_NOTATIONS = {".": _numbers_with(".", ","), ",": _numbers_with(",", ".")}
+_NOTATIONS = {".": _number_pattern(".", ","), ",": _number_pattern(",", ".")}
 _MARKS = {".": "point", ",": "comma"}
 
 
-class Quoted(str):
+class QuotedCell(str):
     """A cell that is text because of its quotes, and would be None without them."""
 
 
-class Ambiguous(ValueError):
+class AmbiguousNumber(ValueError):
     """A cell is a different number depending on the decimal mark, such as `1,234`."""
 
 
-class Numbers:
+class NumberParser:
     """Reads the numbers of one table, which all have the same decimal mark.
 
     `1,234` may mean 1234 or 1.234.  It is read only if another number of the table shows which mark
@@ -70,17 +70,17 @@ class Numbers:
         self._example = ""
 
     @property
-    def known(self) -> tuple[str, str]:
+    def known_decimal_mark(self) -> tuple[str, str]:
         """The decimal mark, and the cell that has shown it.  Both are empty at first."""
         return self._mark, self._example
 
-    @known.setter
-    def known(self, known: tuple[str, str]) -> None:
+    @known_decimal_mark.setter
+    def known_decimal_mark(self, known: tuple[str, str]) -> None:
         self._mark, self._example = known
 
-    def learn(self, cell: str) -> None:
+    def learn_decimal_mark(self, cell: str) -> None:
         """Note the decimal mark of a cell, if it is the first that shows one."""
-        if (not self._mark or self._is_guess) and len(readings := _readings(cell)) == 1:
+        if (not self._mark or self._is_guess) and len(readings := _possible_values(cell)) == 1:
             if self._mark in ("", *readings):
                 (self._mark,) = readings
                 self._example = cell
@@ -90,7 +90,7 @@ class Numbers:
         """Whether the decimal mark was only guessed, from an ambiguous float such as `1.234`."""
         return bool(self._separator) and "." in self._example and is_ambiguous(self._example)
 
-    def integer(self, cell: str) -> int:
+    def parse_int(self, cell: str) -> int:
         """Return a cell as an int, or raise ValueError."""
         try:
             return int(cell)
@@ -107,7 +107,7 @@ class Numbers:
             )
         return int(number)
 
-    def real(self, cell: str) -> float:
+    def parse_float(self, cell: str) -> float:
         """Return a cell as a float, or raise ValueError."""
         if self._mark == "." or "." not in cell:
             try:
@@ -116,24 +116,24 @@ class Numbers:
                 pass
         return float(self._read(cell, "a float"))
 
-    def exact(self, cell: str) -> Decimal:
+    def parse_decimal(self, cell: str) -> Decimal:
         """Return a cell as a Decimal, or raise ValueError."""
         if self._mark == "." and _PLAIN_NUMBER.fullmatch(cell) and not self._is_guess:
             return Decimal(cell)
         return self._read(cell, "a Decimal")
 
     def _read(self, cell: str, kind: str) -> Decimal:
-        readings = _readings(cell)
+        readings = _possible_values(cell)
         if not readings:
             raise ValueError(f"{truncated_repr(cell)} is not {kind}")
         if "." not in cell and "," not in cell and len(readings) == 2:
             return readings["."]
-        self.learn(cell)
-        if not self._mark and self._has_point(cell, kind):
+        self.learn_decimal_mark(cell)
+        if not self._mark and self._uses_decimal_point(cell, kind):
             self._mark = "."
             self._example = cell
         if not self._mark or (kind == "a Decimal" and self._is_guess and len(readings) == 2):
-            raise Ambiguous(
+            raise AmbiguousNumber(
                 Message(
                     f"{cell!r} is ambiguous: it can be {readings['.']} or {readings[',']}",
                     "save the numbers without separators of thousands; if this is a decimal "
@@ -150,7 +150,7 @@ class Numbers:
             )
         return readings[self._mark]
 
-    def _has_point(self, cell: str, kind: str) -> bool:
+    def _uses_decimal_point(self, cell: str, kind: str) -> bool:
         """Return whether to read an ambiguous cell with `.` as its decimal mark."""
         if kind == "an int":
             return "," in cell and self._separator in (",", "")
@@ -159,7 +159,7 @@ class Numbers:
         return "." in cell and self._separator != ";"
 
 
-def _readings(cell: str) -> dict[str, Decimal]:
+def _possible_values(cell: str) -> dict[str, Decimal]:
     """Return the value of a cell for each decimal mark with which it is a valid number."""
     if len(cell) > 400 or not all(
         character.isdecimal() or not character.isdigit() for character in cell
@@ -179,49 +179,49 @@ def _readings(cell: str) -> dict[str, Decimal]:
     return readings
 
 
-def _unless_null(column: ir.Column) -> ir.Type | None:
+def _non_null_type(column: ir.Column) -> ir.Type | None:
     """Return the type of the values other than None, for a column whose cells may be empty."""
-    kind, parts = shape(column.type)
+    kind, parts = json_shape(column.type)
     return parts[0] if kind == "optional" else column.nullable
 
 
 def cell_parser(
-    column: ir.Column, numbers: Numbers, times: Times | None = None
+    column: ir.Column, numbers: NumberParser, times: TimeParser | None = None
 ) -> Callable[[str], object]:
     """Return the function that reads a cell of a column, or raises ValueError.
 
     Without `times`, a time must be in ISO 8601.
     """
-    inner = _unless_null(column)
+    inner = _non_null_type(column)
     if inner is None:
-        return _parser(column.type, numbers, times)
-    parse = _parser(inner, numbers, times)
+        return _parser_for_type(column.type, numbers, times)
+    parse = _parser_for_type(inner, numbers, times)
     is_text = isinstance(inner, ir.Plain) and inner.name in ("str", "Address", "bytes", "Any")
     if is_text:
-        return lambda cell: None if cell in NULLS and type(cell) is not Quoted else parse(cell)
+        return lambda cell: None if cell in NULLS and type(cell) is not QuotedCell else parse(cell)
     return lambda cell: None if cell in NULLS or cell.lower() in _NULLS_OF_NUMBERS else parse(cell)
 
 
 def holds_json(column: ir.Column) -> bool:
     """Return whether the cells of a column are JSON, also where the value is a text."""
-    type_ = _unless_null(column) or column.type
-    return shape(type_)[0] != "plain" or getattr(type_, "name", "") not in _NOT_JSON
+    type_ = _non_null_type(column) or column.type
+    return json_shape(type_)[0] != "plain" or getattr(type_, "name", "") not in _NOT_JSON
 
 
 def may_be_empty(column: ir.Column) -> bool:
     """Return whether an empty cell of a column is None."""
-    return _unless_null(column) is not None
+    return _non_null_type(column) is not None
 
 
 @lru_cache(16)
 def is_ambiguous(cell: str) -> bool:
     """Return whether the value of a cell depends on the decimal mark, as that of `1,234` does."""
-    return len({*_readings(cell).values()}) > 1
+    return len({*_possible_values(cell).values()}) > 1
 
 
 def holds_numbers(column: ir.Column) -> bool:
     """Return whether the cells of a column are numbers."""
-    type_ = _unless_null(column) or column.type
+    type_ = _non_null_type(column) or column.type
     return (
         isinstance(type_, ir.Plain)
         and type_.name in ("int", "float", "Decimal")
@@ -229,9 +229,11 @@ def holds_numbers(column: ir.Column) -> bool:
     )
 
 
-def _parser(type_: ir.Type, numbers: Numbers, times: Times | None) -> Callable[[str], object]:
+def _parser_for_type(
+    type_: ir.Type, numbers: NumberParser, times: TimeParser | None
+) -> Callable[[str], object]:
     if isinstance(type_, ir.TupleOf):
-        return partial(_json, type_=type_, times=times)
+        return partial(_parse_json_cell, type_=type_, times=times)
     if isinstance(type_, ir.Plain) and type_.choices:
         spelled = dict(zip(type_.members, type_.choices, strict=False))
         spelled |= {str(choice): choice for choice in type_.choices}
@@ -239,21 +241,21 @@ def _parser(type_: ir.Type, numbers: Numbers, times: Times | None) -> Callable[[
     parsers: dict[str, Callable[[str], object]] = {
         "str": str,
         "Address": str,
-        "bytes": _bytes,
-        "int": numbers.integer,
-        "float": numbers.real,
-        "bool": _bool,
-        "Bool": _bool,
-        "Any": _any,
+        "bytes": _parse_bytes,
+        "int": numbers.parse_int,
+        "float": numbers.parse_float,
+        "bool": _parse_bool,
+        "Bool": _parse_bool,
+        "Any": _parse_any,
         **{name: scalar.read for name, scalar in BY_NAME.items()},
-        "Decimal": numbers.exact,
-        "date": partial(_dated, BY_NAME["date"].read),
-        "datetime": partial(_dated, (times or BY_NAME["datetime"]).read),
+        "Decimal": numbers.parse_decimal,
+        "date": partial(_parse_date, BY_NAME["date"].read),
+        "datetime": partial(_parse_date, (times or BY_NAME["datetime"]).read),
     }
-    return parsers.get(type_.name, partial(_json, type_=type_, times=times))
+    return parsers.get(type_.name, partial(_parse_json_cell, type_=type_, times=times))
 
 
-def _dated(read: Callable[[str], object], cell: str) -> object:
+def _parse_date(read: Callable[[str], object], cell: str) -> object:
     """Read a date or a time.  Also accept dates such as `31.1.2030` or `1/31/2030`."""
     found = None if _ISO_DAY.match(cell) else _DATE.fullmatch(cell.strip())
     if found is None:
@@ -273,7 +275,7 @@ def _dated(read: Callable[[str], object], cell: str) -> object:
         year = last
         month, day = sorted((first, second), key=int)
     else:
-        raise Ambiguous(
+        raise AmbiguousNumber(
             Message(
                 f"{cell!r} is ambiguous: the day or the month can come first",
                 "write dates like 2030-01-31",
@@ -282,19 +284,19 @@ def _dated(read: Callable[[str], object], cell: str) -> object:
     return read(f"{year}-{month:0>2}-{day:0>2}{rest}")
 
 
-def _bytes(cell: str) -> bytes:
+def _parse_bytes(cell: str) -> bytes:
     found = _HEX.fullmatch(cell)
     return bytes.fromhex(found[found.lastindex or 0]) if found else cell.encode()
 
 
-def _bool(cell: str) -> bool:
+def _parse_bool(cell: str) -> bool:
     try:
         return _BOOLS[cell.strip().lower()]
     except KeyError:
         raise ValueError(f"{truncated_repr(cell)} is not true or false") from None
 
 
-def _any(cell: str) -> object:
+def _parse_any(cell: str) -> object:
     try:
         value = parse_json(cell)
     except ValueError:
@@ -302,14 +304,14 @@ def _any(cell: str) -> object:
     return from_json(value)
 
 
-def _json(cell: str, type_: ir.Type, times: Times | None) -> object:
+def _parse_json_cell(cell: str, type_: ir.Type, times: TimeParser | None) -> object:
     try:
-        return typed_json(parse_json(cell), type_, times)
+        return json_to_typed_value(parse_json(cell), type_, times)
     except ValueError as fault:
         raise ValueError(f"{truncated_repr(cell)} cannot be read as JSON: {fault}") from None
 
 
-def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _object_without_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     found = dict(pairs)
     if len(found) < len(pairs):
         twice = next(key for key, _ in pairs if found.pop(key, found) is found)
@@ -317,21 +319,21 @@ def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     return found
 
 
-class _Long(float):
+class _LongFloat(float):
     """A number in JSON with more digits than a float keeps.  A Decimal gets them all."""
 
     digits: str
 
 
-def _fraction(digits: str) -> float:
+def _parse_json_float(digits: str) -> float:
     if len(digits) <= 16:
         return float(digits)
-    number = _Long(digits)
+    number = _LongFloat(digits)
     number.digits = digits
     return number
 
 
-JSON = json.JSONDecoder(object_pairs_hook=_object, parse_float=_fraction)
+JSON = json.JSONDecoder(object_pairs_hook=_object_without_duplicates, parse_float=_parse_json_float)
 """Refuses an object that has a key twice, where `json.loads` would keep the last value."""
 
 
@@ -343,18 +345,20 @@ def parse_json(text: str) -> Any:
         raise ValueError("it is nested too deeply") from None
 
 
-def typed_json(value: object, type_: ir.Type | None, times: Times | None = None) -> object:
+def json_to_typed_value(
+    value: object, type_: ir.Type | None, times: TimeParser | None = None
+) -> object:
     """Turn a JSON value into one for a type.  Raise ValueError.
 
     An object for a record names its fields, and may leave out the optional ones.
     """
     if isinstance(type_, ir.Plain) and type_.of is None:
-        if times and type_.name == "datetime" and type(value) in (str, int, float, _Long):
+        if times and type_.name == "datetime" and type(value) in (str, int, float, _LongFloat):
             return times.read(getattr(value, "digits", None) or str(value))
-        return _plain_json(value, type_.name)
-    kind, parts = shape(type_)
+        return _json_to_scalar(value, type_.name)
+    kind, parts = json_shape(type_)
     if kind == "optional":
-        return None if value is None else typed_json(value, parts[0], times)
+        return None if value is None else json_to_typed_value(value, parts[0], times)
     if isinstance(value, dict) and isinstance(type_, ir.TupleOf) and type_.fields:
         fields = dict(zip(type_.fields, parts, strict=True))
         if not all(name in fields and is_optional(fields[name]) for name in value.keys() ^ fields):
@@ -366,22 +370,22 @@ def typed_json(value: object, type_: ir.Type | None, times: Times | None = None)
         raise ValueError(f"{truncated_repr(value)} is not an array")
     if isinstance(value, (list, tuple)):
         if kind == "tuple" and len(value) == len(parts):
-            return tuple(map(typed_json, value, parts, repeat(times)))
+            return tuple(map(json_to_typed_value, value, parts, repeat(times)))
         if kind in ("list", "object"):
             item = parts[0] if kind == "list" else ir.TupleOf(parts)
-            return tuple([typed_json(element, item, times) for element in value])
+            return tuple([json_to_typed_value(element, item, times) for element in value])
     return from_json(value)
 
 
-def _plain_json(value: object, name: str) -> object:
+def _json_to_scalar(value: object, name: str) -> object:
     if name == "float" and isinstance(value, str):
         return INFINITIES.get(value, value)
     if name == "int" and isinstance(value, float):
-        return _whole(value)
+        return _int_if_whole(value)
     if scalar := BY_NAME.get(name):
         if isinstance(value, str):
             return scalar.read(value)
-        if name in ("Decimal", "timedelta") and type(value) in (int, float, _Long):
+        if name in ("Decimal", "timedelta") and type(value) in (int, float, _LongFloat):
             number = BY_NAME["Decimal"].read(getattr(value, "digits", None) or repr(value))
             try:
                 return number if name == "Decimal" else timedelta(seconds=float(number))
@@ -390,7 +394,7 @@ def _plain_json(value: object, name: str) -> object:
     return from_json(value)
 
 
-def _whole(value: float) -> object:
+def _int_if_whole(value: float) -> object:
     """Return `1.0` as an int.  From 2**53 on, keep the float, because it may have lost digits."""
     number = Decimal(getattr(value, "digits", None) or value)
     is_int = abs(value) < 2**53 and number == number.to_integral_value()
@@ -421,4 +425,4 @@ def from_json(value: object, depth: int = 0) -> object:
         if (scalar := from_tagged(value)) is not None:
             return scalar
         return tuple([(key, from_json(item, depth + 1)) for key, item in value.items()])
-    return float(value) if type(value) is _Long else value
+    return float(value) if type(value) is _LongFloat else value

@@ -13,13 +13,13 @@ from bloomish.cli.main import run
 from bloomish.cli.restore import _parse_until
 from bloomish.lattices.values import Values
 from bloomish.notation.columns import column_type
-from bloomish.runtime.input.row_text import RowReader
-from bloomish.runtime.input.times import Times, zone_named
+from bloomish.runtime.input.row_reader import RowReader
+from bloomish.runtime.input.time_parsing import TimeParser, zone_named
 from tests.runtime.inspect.query.test_casts import SERVICE
 from tests.runtime.operate.edits.sites import site_of
 
 MOMENT = datetime(2030, 1, 31, 10, 0, 10, tzinfo=UTC)
-BERLIN = Times(zone_named("Europe/Berlin"))
+BERLIN = TimeParser(zone_named("Europe/Berlin"))
 
 
 def read(text, form, times, for_table=False):
@@ -33,7 +33,7 @@ def read(text, form, times, for_table=False):
     ("text", "times"),
     [
         *(
-            (text, Times())
+            (text, TimeParser())
             for text in (
                 *("2030-01-31 10:00:10 UTC", "2030-01-31 10:00:10.000000 utc"),
                 *("2030-01-31 11:00:10 +0100", "2030-01-31 11:00:10 +0100 CET"),
@@ -47,12 +47,12 @@ def read(text, form, times, for_table=False):
         ("2030-01-31 11:00:10", BERLIN),
         ("2030-01-31 10:00:10Z", BERLIN),
         ("Thu Jan 31 11:00:10 2030", BERLIN),
-        ("2030-01-31 12:00:10 AM", Times(zone_named("-10"))),
-        ("2030-01-31 7:00:10 pm", Times(zone_named("+09:00"))),
-        (1896084010, Times(unit="s")),
-        (1896084010.0, Times(unit="s")),
-        ("1896084010000", Times(unit="ms")),
-        (1896084010000000999, Times(unit="ns")),
+        ("2030-01-31 12:00:10 AM", TimeParser(zone_named("-10"))),
+        ("2030-01-31 7:00:10 pm", TimeParser(zone_named("+09:00"))),
+        (1896084010, TimeParser(unit="s")),
+        (1896084010.0, TimeParser(unit="s")),
+        ("1896084010000", TimeParser(unit="ms")),
+        (1896084010000000999, TimeParser(unit="ns")),
     ],
 )
 def test_each_form_is_read_in_tables_in_json_and_by_restore(text, times):
@@ -64,19 +64,19 @@ def test_each_form_is_read_in_tables_in_json_and_by_restore(text, times):
 def test_the_times_of_python_s_mail_come_back():
     for month in range(1, 13):
         moment = MOMENT.replace(day=3, month=month).astimezone(ZoneInfo("America/St_Johns"))
-        assert Times().read(format_datetime(moment)) == moment
+        assert TimeParser().read(format_datetime(moment)) == moment
 
 
 @pytest.mark.parametrize(
     ("text", "times", "why"),
     [
-        ("2030-01-31 10:00:10", Times(), "--time-zone"),
+        ("2030-01-31 10:00:10", TimeParser(), "--time-zone"),
         ("1896084010", BERLIN, "--time-unit"),
-        ("1896084010000", Times(unit="s"), "check the unit"),
+        ("1896084010000", TimeParser(unit="s"), "check the unit"),
         ("2030-01-31 10:00:10 CST", BERLIN, "may mean several"),
         ("2030-03-31 02:30", BERLIN, "skipped or repeated"),
-        ("2030-10-27 02:30 Europe/Berlin", Times(), "skipped or repeated"),
-        ("31 Feb 2030 10:00 GMT", Times(), "not a datetime"),
+        ("2030-10-27 02:30 Europe/Berlin", TimeParser(), "skipped or repeated"),
+        ("31 Feb 2030 10:00 GMT", TimeParser(), "not a datetime"),
         ("2030-01-31 13:00 PM", BERLIN, "not a datetime"),
     ],
 )

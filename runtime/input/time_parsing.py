@@ -61,7 +61,7 @@ def zone_named(name: str) -> tzinfo:
 
 
 @dataclass(frozen=True)
-class Times:
+class TimeParser:
     """How to read times: the `zone` of those without one, and the `unit` of numbers."""
 
     zone: tzinfo | None = None
@@ -71,15 +71,19 @@ class Times:
         """Return the moment that a text names, in UTC.  Raise ValueError."""
         text = text.strip()
         try:
-            moment = self._counted(text) if _NUMBER.fullmatch(text) else _written(text)
+            moment = (
+                self._parse_epoch_number(text)
+                if _NUMBER.fullmatch(text)
+                else _parse_known_formats(text)
+            )
             if moment.tzinfo is None:
-                moment = self._placed(text, moment)
-            return _certain(text, moment).astimezone(UTC)
+                moment = self._apply_default_zone(text, moment)
+            return _require_unambiguous(text, moment).astimezone(UTC)
         except OverflowError:
             fix = "\n  help: check the unit that `--time-unit` names" * bool(self.unit)
             raise ValueError(f"{truncated_repr(text)}: it is out of range{fix}") from None
 
-    def _counted(self, text: str) -> datetime:
+    def _parse_epoch_number(self, text: str) -> datetime:
         if self.unit is None:
             raise ValueError(
                 Message(
@@ -90,7 +94,7 @@ class Times:
             )
         return EPOCH + timedelta(microseconds=int(EXACT.scaleb(Decimal(text), UNITS[self.unit])))
 
-    def _placed(self, text: str, moment: datetime) -> datetime:
+    def _apply_default_zone(self, text: str, moment: datetime) -> datetime:
         if self.zone is None:
             raise ValueError(
                 Message(
@@ -101,7 +105,7 @@ class Times:
         return moment.replace(tzinfo=self.zone)
 
 
-def _certain(text: str, moment: datetime) -> datetime:
+def _require_unambiguous(text: str, moment: datetime) -> datetime:
     """Return a time, unless the clocks of its zone skip it or show it twice."""
     if moment.tzinfo is not UTC and moment.utcoffset() != moment.replace(fold=1).utcoffset():
         raise ValueError(
@@ -114,18 +118,18 @@ def _certain(text: str, moment: datetime) -> datetime:
     return moment
 
 
-def _written(text: str) -> datetime:
+def _parse_known_formats(text: str) -> datetime:
     with suppress(ValueError):
         return datetime.fromisoformat(text.upper())
     for found in filter(None, (form.fullmatch(text) for form in _FORMS if len(text) < 100)):
-        zone = _zone_in(found)
+        zone = _parse_zone(found)
         with suppress(ValueError):
-            return _local(found).replace(tzinfo=zone)
+            return _local_datetime(found).replace(tzinfo=zone)
     example = BY_NAME["datetime"].text(BY_NAME["datetime"].example(1))
     raise ValueError(Message(f"{text[:100]!r} is not a datetime", f"write it like {example}"))
 
 
-def _local(found: re.Match[str]) -> datetime:
+def _local_datetime(found: re.Match[str]) -> datetime:
     month = found["month"]
     hour, rest = found["clock"].split(":", 1)
     number = int(month) if month.isdecimal() else _MONTHS.index(month.lower()) + 1
@@ -138,7 +142,7 @@ def _local(found: re.Match[str]) -> datetime:
     )
 
 
-def _zone_in(found: re.Match[str]) -> tzinfo | None:
+def _parse_zone(found: re.Match[str]) -> tzinfo | None:
     """Return the zone of a time.  An offset wins over a name, as in `+0100 (CET)`."""
     if not (name := found["zone"]):
         return None

@@ -19,11 +19,11 @@ from bloomish import ir
 from bloomish.ir.errors import Message, pluralize
 from bloomish.ir.scalars import BY_NAME
 from bloomish.lattices.values import INT_MAX, INT_MIN, truncated_repr
-from bloomish.runtime.input.cells import parse_json, typed_json
-from bloomish.runtime.input.json_values import FLOAT, SET, shape
-from bloomish.runtime.input.layout import ABSENT, listed
-from bloomish.runtime.input.row_text import Batch, RowReader
-from bloomish.runtime.input.times import Times
+from bloomish.runtime.input.cell_parsing import json_to_typed_value, parse_json
+from bloomish.runtime.input.csv_layout import ABSENT, format_names
+from bloomish.runtime.input.json_values import FLOAT, SET, json_shape
+from bloomish.runtime.input.row_reader import RowBatch, RowReader
+from bloomish.runtime.input.time_parsing import TimeParser
 
 Cells = Sequence[str | None]
 
@@ -40,30 +40,32 @@ _TAGS = {"bytes", SET, FLOAT, *(f"${name}" for name in BY_NAME)}
 _ANY = ir.Plain("Any")
 
 
-def dump_batches(
+def read_dump_batches(
     reader: RowReader, lines: Iterable[bytes], is_csv: bool, has_header: bool | None = None
-) -> Iterator[Batch]:
+) -> Iterator[RowBatch]:
     """Yield the rows of a dump, or raise BadRow.
 
     Unless `has_header` says otherwise, a first row with exactly the column names is a header.
     """
-    parsers = [_parser(column.nullable or column.type, reader.times) for column in reader.columns]
+    parsers = [
+        _parser_for_type(column.nullable or column.type, reader.times) for column in reader.columns
+    ]
     order: Sequence[int] = range(len(parsers))
     width = len(parsers)
-    for number, record in _records(_data(reader, lines, is_csv), is_csv):
+    for number, record in _split_records(_data_lines(reader, lines, is_csv), is_csv):
         hint = ""
         try:
             text = record.decode().removesuffix("\n").removesuffix("\r")
-            cells = _csv_cells(text) if is_csv else [*map(_unescaped, text.split("\t"))]
+            cells = _split_csv_cells(text) if is_csv else [*map(_unescape, text.split("\t"))]
             names = [cell or "" for cell in cells] if number == 1 else []
             if names and has_header is None:
                 has_header, hint = _is_header(reader, names)
             if names and has_header:
-                order = _header(reader, names)
+                order = _header_positions(reader, names)
                 width = len(cells)
                 for at, cell_index in enumerate(order):
                     if cell_index == ABSENT:
-                        parsers[at] = partial(_default, reader.columns[at])
+                        parsers[at] = partial(_default_value, reader.columns[at])
                 continue
             if len(cells) != width:
                 raise ValueError(
@@ -71,16 +73,20 @@ def dump_batches(
                 )
             row = reader.row([cells[place] for place in order], parsers)
         except UnicodeDecodeError:
-            raise reader.bad(number, "this is not UTF-8\n  help: add `ENCODING 'UTF8'`") from None
+            raise reader.bad_row_error(
+                number, "this is not UTF-8\n  help: add `ENCODING 'UTF8'`"
+            ) from None
         except ValueError as fault:
             why = Message.of(fault)
-            raise reader.bad(number, Message(why.headline, hint) if hint else why) from None
+            raise reader.bad_row_error(
+                number, Message(why.headline, hint) if hint else why
+            ) from None
         if hint:
             reader.note(1, f"this line is loaded as a row; {hint}")
-        yield Batch([number], [row])
+        yield RowBatch([number], [row])
 
 
-def _data(reader: RowReader, lines: Iterable[bytes], is_csv: bool) -> Iterator[bytes]:
+def _data_lines(reader: RowReader, lines: Iterable[bytes], is_csv: bool) -> Iterator[bytes]:
     """Yield the lines before the end marker, without a byte order mark."""
     numbered = enumerate(lines, 1)
     in_quotes = False
@@ -95,7 +101,7 @@ def _data(reader: RowReader, lines: Iterable[bytes], is_csv: bool) -> Iterator[b
             yield line
 
 
-def _records(lines: Iterable[bytes], is_csv: bool) -> Iterator[tuple[int, bytes]]:
+def _split_records(lines: Iterable[bytes], is_csv: bool) -> Iterator[tuple[int, bytes]]:
     """Yield each row with its first line.  In CSV, a quoted cell may have more lines."""
     begun: list[bytes] = []
     number = quotes = 0
@@ -111,25 +117,25 @@ def _records(lines: Iterable[bytes], is_csv: bool) -> Iterator[tuple[int, bytes]
 
 def _is_header(reader: RowReader, cells: Sequence[str]) -> tuple[bool, str]:
     """Return whether a first row is a header.  If it only resembles one, also return a hint."""
-    if {*cells} <= {*reader.names.names} and reader.names.suffice(cells):
+    if {*cells} <= {*reader.names.names} and reader.names.has_required_columns(cells):
         reader.note(1, "this line is read as a header; if it is a row, add `--no-header`")
         return True, ""
-    return False, "if it is a header, add `--header`" * bool(reader.names.hits(cells))
+    return False, "if it is a header, add `--header`" * bool(reader.names.count_matches(cells))
 
 
-def _header(reader: RowReader, names: Sequence[str]) -> Sequence[int]:
+def _header_positions(reader: RowReader, names: Sequence[str]) -> Sequence[int]:
     """Return the position of each column in a header."""
     order, extra = reader.names.order(names)
     if extra:
-        reader.note(1, f"these columns are ignored: {listed(extra)}")
+        reader.note(1, f"these columns are ignored: {format_names(extra)}")
     return order
 
 
-def _default(column: ir.Column, cell: object) -> object:
+def _default_value(column: ir.Column, cell: object) -> object:
     return column.default[0]
 
 
-def _unescaped(cell: str) -> str | None:
+def _unescape(cell: str) -> str | None:
     def meant(found: re.Match[str]) -> str:
         if found[3] is not None:
             return _CONTROLS.get(found[3], found[3])
@@ -141,7 +147,7 @@ def _unescaped(cell: str) -> str | None:
     return None if cell == "\\N" else _ESCAPE.sub(meant, cell)
 
 
-def _csv_cells(text: str) -> Cells:
+def _split_csv_cells(text: str) -> Cells:
     cells: list[str | None] = []
     at = 0
     while at <= len(text):
@@ -154,25 +160,37 @@ def _csv_cells(text: str) -> Cells:
     return cells
 
 
-def _parser(type_: ir.Type, times: Times) -> Callable[[Any], object]:
+def _parser_for_type(type_: ir.Type, times: TimeParser) -> Callable[[Any], object]:
     """Return a function that parses a cell or an item of an array.  NULL becomes None."""
-    kind, parts = shape(type_)
+    kind, parts = json_shape(type_)
     parse: Callable[[Any], object]
     if kind == "optional":
-        return _parser(parts[0], times)
+        return _parser_for_type(parts[0], times)
     if kind in ("list", "tuple"):
-        parse = partial(_sequence, type_, [_parser(part_type, times) for part_type in parts], times)
+        parse = partial(
+            _parse_sequence,
+            type_,
+            [_parser_for_type(part_type, times) for part_type in parts],
+            times,
+        )
     elif isinstance(type_, ir.Plain) and type_.choices:
         spelled = dict(zip(type_.members, type_.choices, strict=False))
         spelled |= {str(choice): choice for choice in type_.choices}
-        parse = partial(_choice, spelled)
+        parse = partial(_parse_choice, spelled)
     else:
         own: dict[str, Callable[[Any], object]] = {
             **{name: scalar.read for name, scalar in BY_NAME.items()},
-            "str": str, "Address": str, "bytes": _bytea, "int": _int, "float": _float,
-            "bool": _bool, "Bool": _bool, "timedelta": interval, "datetime": times.read,
-        }  # fmt: skip
-        parse = own.get(getattr(type_, "name", "")) or partial(_json, type_, times)
+            "str": str,
+            "Address": str,
+            "bytes": _parse_bytea,
+            "int": _parse_int,
+            "float": _parse_float,
+            "bool": _parse_bool,
+            "Bool": _parse_bool,
+            "timedelta": parse_interval,
+            "datetime": times.read,
+        }
+        parse = own.get(getattr(type_, "name", "")) or partial(_parse_json_cell, type_, times)
 
     def parsed(cell: Any) -> object:
         if isinstance(cell, list) and kind not in ("list", "tuple"):
@@ -182,17 +200,17 @@ def _parser(type_: ir.Type, times: Times) -> Callable[[Any], object]:
     return parsed
 
 
-def _sequence(
-    type_: ir.Type, parsers: Sequence[Callable[[Any], object]], times: Times, cell: Any
+def _parse_sequence(
+    type_: ir.Type, parsers: Sequence[Callable[[Any], object]], times: TimeParser, cell: Any
 ) -> object:
     """Read an array, or the JSON of a column of type `json`."""
-    is_list = shape(type_)[0] == "list"
+    is_list = json_shape(type_)[0] == "list"
     if isinstance(cell, str):
         if cell.startswith("[") or (
-            isinstance(type_, ir.TupleOf) and type_.fields and _is_object(cell)
+            isinstance(type_, ir.TupleOf) and type_.fields and _is_json_object(cell)
         ):
-            return _json(type_, times, cell)
-        cell = _array(cell)
+            return _parse_json_cell(type_, times, cell)
+        cell = _parse_array(cell)
     if is_list:
         return tuple(map(parsers[0], cell))
     if len(cell) != len(parsers):
@@ -200,7 +218,7 @@ def _sequence(
     return tuple(parse(item) for parse, item in zip(parsers, cell, strict=True))
 
 
-def _array(text: str) -> list[Any]:
+def _parse_array(text: str) -> list[Any]:
     """Return `{a,"b c",NULL}` as a list of texts, lists and None."""
     open_: list[list[Any]] = [[]]
     at = 0
@@ -221,21 +239,21 @@ def _array(text: str) -> list[Any]:
     return list(array)
 
 
-def _is_object(cell: str) -> bool:
+def _is_json_object(cell: str) -> bool:
     return bool(re.match(r'\{\s*(\}|"(?:[^"\\]|\\.)*"\s*:)', cell))
 
 
-def _choice(spelled: Mapping[str, object], cell: str) -> object:
+def _parse_choice(spelled: Mapping[str, object], cell: str) -> object:
     return spelled.get(cell, cell)
 
 
-def _bool(cell: str) -> bool:
+def _parse_bool(cell: str) -> bool:
     if cell not in _BOOLS:
         raise ValueError(f"{truncated_repr(cell)} is not true or false")
     return _BOOLS[cell]
 
 
-def _bytea(cell: str) -> bytes:
+def _parse_bytea(cell: str) -> bytes:
     """Read both forms of `bytea_output`: `hex` and `escape`."""
 
     def byte(found: re.Match[bytes]) -> bytes:
@@ -249,16 +267,16 @@ def _bytea(cell: str) -> bytes:
         raise ValueError(f"{truncated_repr(cell)} is not a bytea") from None
 
 
-def _int(cell: str) -> int:
+def _parse_int(cell: str) -> int:
     if not _NUMBER.fullmatch(cell):
         raise ValueError(f"{truncated_repr(cell)} is not an int")
     number = Decimal(cell)
     if not INT_MIN <= number <= INT_MAX or number != number.to_integral_value():
-        raise _would_change(cell, "an int")
+        raise _precision_loss_error(cell, "an int")
     return int(number)
 
 
-def _float(cell: str) -> float:
+def _parse_float(cell: str) -> float:
     """Read a float.  Refuse a number whose digits the float does not give back."""
     if cell in ("Infinity", "-Infinity", "NaN"):
         return float(cell)
@@ -268,11 +286,11 @@ def _float(cell: str) -> float:
     number = Decimal(cell)
     digits = len(number.as_tuple().digits)
     if number != Decimal(repr(value)) and number != Decimal(f"{value:.{digits - 1}e}"):
-        raise _would_change(cell, "a float")
+        raise _precision_loss_error(cell, "a float")
     return value
 
 
-def _would_change(number: str, kind: str) -> ValueError:
+def _precision_loss_error(number: str, kind: str) -> ValueError:
     return ValueError(
         Message(
             f"{truncated_repr(number)} does not fit into {kind} unchanged",
@@ -281,11 +299,11 @@ def _would_change(number: str, kind: str) -> ValueError:
     )
 
 
-class _Digits(str):
+class _NumberLiteral(str):
     """A number in JSON, as it was written."""
 
 
-def _json(type_: ir.Type, times: Times, cell: str) -> object:
+def _parse_json_cell(type_: ir.Type, times: TimeParser, cell: str) -> object:
     try:
         value = parse_json(cell)
     except ValueError as fault:
@@ -295,23 +313,23 @@ def _json(type_: ir.Type, times: Times, cell: str) -> object:
                 "declare the column as `str`, or dump `to_jsonb(x)` in its place",
             )
         ) from None
-    _require_kept(json.loads(cell, parse_float=_Digits, parse_int=_Digits), type_)
-    return typed_json(value, type_, times)
+    _require_lossless(json.loads(cell, parse_float=_NumberLiteral, parse_int=_NumberLiteral), type_)
+    return json_to_typed_value(value, type_, times)
 
 
-def _require_kept(value: object, type_: ir.Type) -> None:
+def _require_lossless(value: object, type_: ir.Type) -> None:
     """Raise ValueError if a type would round a number in JSON, or turn an object into pairs."""
-    kind, parts = shape(type_)
+    kind, parts = json_shape(type_)
     name = getattr(type_, "name", "")
     fields = getattr(type_, "fields", None)
     inner: Iterable[tuple[object, ir.Type]] = ()
     if kind == "optional":
         inner = [(value, parts[0])]
-    elif isinstance(value, _Digits):
+    elif isinstance(value, _NumberLiteral):
         if name == "float" or (name == "Any" and not value.lstrip("-").isdecimal()):
-            _float(value)
+            _parse_float(value)
         elif name in ("int", "Any"):
-            _int(value)
+            _parse_int(value)
     elif isinstance(value, list):
         types = parts if kind == "tuple" else repeat(parts[0] if kind == "list" else _ANY)
         inner = zip(value, types, strict=False)
@@ -328,10 +346,10 @@ def _require_kept(value: object, type_: ir.Type) -> None:
                 )
             )
     for item, part in inner:
-        _require_kept(item, part)
+        _require_lossless(item, part)
 
 
-def interval(cell: str) -> object:
+def parse_interval(cell: str) -> object:
     """Read a duration as PostgreSQL writes it, such as `-1 days +02:00:00`.  Raise ValueError."""
     found = _INTERVAL.fullmatch(cell)
     if not (found and cell):
@@ -342,7 +360,7 @@ def interval(cell: str) -> object:
                     "dump `make_interval(secs => extract(epoch FROM x))` in its place",
                 )
             )
-        return typed_json(cell, ir.Plain("timedelta"))
+        return json_to_typed_value(cell, ir.Plain("timedelta"))
     days, sign, hours, minutes, seconds = found.groups("0")
     try:
         clock = timedelta(0, 0, int(Decimal(seconds) * 10**6), 0, int(minutes), int(hours))

@@ -15,7 +15,7 @@ from itertools import chain, islice, repeat
 from typing import Any, NamedTuple
 
 from bloomish.ir import limits
-from bloomish.runtime.input.cells import JSON, NULLS, Quoted, parse_json
+from bloomish.runtime.input.cell_parsing import JSON, NULLS, QuotedCell, parse_json
 
 Line = tuple[int, str]
 """A line with its number."""
@@ -41,7 +41,7 @@ class Record(NamedTuple):
     fault: str = ""
 
 
-class Grid(NamedTuple):
+class CellGrid(NamedTuple):
     """Rows of one width that are not empty: the first line of each, and their cells by column."""
 
     lines: Sequence[int]
@@ -53,7 +53,7 @@ class Grid(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Dialect:
+class CsvDialect:
     """What stands between the cells of a table, and whether they may be quoted."""
 
     separator: str
@@ -61,12 +61,12 @@ class Dialect:
     quotes_mark_text: bool = False
     """Whether `""` is the empty text, as in PostgreSQL.  If not, it is an empty cell."""
 
-    def batches(self, lines: Iterator[Line], size: int) -> Iterator[Grid | list[Record]]:
-        """Yield the records of about `size` lines at a time, as a `Grid` if possible."""
+    def batches(self, lines: Iterator[Line], size: int) -> Iterator[CellGrid | list[Record]]:
+        """Yield the records of about `size` lines at a time, as a `CellGrid` if possible."""
         while batch := [*islice(lines, size)]:
-            yield self._unquoted(batch) or _as_grid([*self.records(batch, lines)])
+            yield self._split_unquoted(batch) or _as_grid([*self.records(batch, lines)])
 
-    def _unquoted(self, lines: Sequence[Line]) -> Grid | None:
+    def _split_unquoted(self, lines: Sequence[Line]) -> CellGrid | None:
         """Split lines all at once, if they are rows of one width."""
         numbers, texts = zip(*lines, strict=True)
         text = self.separator.join(texts)
@@ -76,7 +76,7 @@ class Dialect:
         cells = [*map(str.strip, text.split(self.separator), repeat(_PADDING))]
         columns = [cells[place :: count + 1] for place in range(count + 1)]
         is_full = all(columns[0]) or all(map(any, zip(*columns, strict=True)))
-        return Grid(numbers, columns) if is_full else None
+        return CellGrid(numbers, columns) if is_full else None
 
     def records(self, lines: Iterable[Line], later: Iterable[Line] = ()) -> Iterator[Record]:
         """Yield the cells of each row that is not empty.
@@ -90,18 +90,20 @@ class Dialect:
                 yield Record(number, fault=_TOO_LONG)
             elif self.quoting and '"' in line:
                 try:
-                    cells = self._quoted(line, chain(rest, later))
+                    cells = self._split_quoted(line, chain(rest, later))
                 except ValueError as fault:
                     yield Record(number, fault=str(fault))
                     continue
-                if any(cells) or len(cells) == 1 or Quoted in map(type, cells):
+                if any(cells) or len(cells) == 1 or QuotedCell in map(type, cells):
                     yield Record(number, cells)
             elif line.count(self.separator) >= limits.CELLS:
                 yield Record(number, fault=_TOO_WIDE)
             elif any(cells := [*map(str.strip, line.split(self.separator), paddings)]):
-                yield _new(Record, (number, [*map(_literal, cells)] if '""' in line else cells, ""))
+                yield _new(
+                    Record, (number, [*map(_unescape_tsv, cells)] if '""' in line else cells, "")
+                )
 
-    def _quoted(self, line: str, rest: Iterator[Line]) -> list[str]:
+    def _split_quoted(self, line: str, rest: Iterator[Line]) -> list[str]:
         """Return the cells of a row that has quotes.
 
         While a quote is open, take more lines from `rest`.
@@ -132,7 +134,7 @@ class Dialect:
                 raise ValueError(f"not CSV: text follows a closing quote\n{_QUOTES}")
             cell = "".join(parts).replace('""', '"') if parts else plain
             is_marked = parts and self.quotes_mark_text and cell in NULLS
-            cells.append(Quoted(cell) if is_marked else cell)
+            cells.append(QuotedCell(cell) if is_marked else cell)
             at = end + 1
         return cells
 
@@ -140,16 +142,16 @@ class Dialect:
 _QUOTES = '  help: put the whole cell in quotes, and write each quote inside it twice: `""`'
 
 
-def _as_grid(records: list[Record]) -> Grid | list[Record]:
+def _as_grid(records: list[Record]) -> CellGrid | list[Record]:
     if not records:
         return records
     lines, rows, faults = zip(*records, strict=True)
     if any(faults) or len({*map(len, rows)}) > 1 or not all(map(any, rows)):
         return records
-    return Grid(lines, [*zip(*rows, strict=True)])
+    return CellGrid(lines, [*zip(*rows, strict=True)])
 
 
-def _literal(cell: str) -> str:
+def _unescape_tsv(cell: str) -> str:
     """Return the text of a TSV cell.  Quotes stay, unless a spreadsheet has quoted the cell."""
     return cell[1:-1].replace('""', '"') if _BY_SPREADSHEET.fullmatch(cell) else cell
 
@@ -168,13 +170,13 @@ def json_records(lines: Iterable[Line]) -> Iterator[Record]:
             yield Record(number, parse_json(line))
         except ValueError as fault:
             if first and getattr(fault, "pos", 0) >= len(line.rstrip()):
-                yield from _document(number, line, rest)
+                yield from _read_json_document(number, line, rest)
             else:
-                yield Record(number, fault=not_json(fault))
+                yield Record(number, fault=json_error_text(fault))
         first = False
 
 
-def _document(number: int, first: str, rest: Iterator[Line]) -> Iterator[Record]:
+def _read_json_document(number: int, first: str, rest: Iterator[Line]) -> Iterator[Record]:
     whole = io.StringIO()
     whole.write(first)
     for _, line in rest:
@@ -192,13 +194,13 @@ def _document(number: int, first: str, rest: Iterator[Line]) -> Iterator[Record]
             value, at = JSON.raw_decode(text, space.end())
         except (ValueError, RecursionError) as fault:
             where = number + fault.lineno - 1 if isinstance(fault, json.JSONDecodeError) else 0
-            yield Record(where or line_number, fault=not_json(fault))
+            yield Record(where or line_number, fault=json_error_text(fault))
             return
         yield Record(line_number, value)
         line_number += text.count("\n", space.end(), at)
 
 
-def not_json(fault: Exception) -> str:
+def json_error_text(fault: Exception) -> str:
     """Return why a text is not JSON."""
     if isinstance(fault, json.JSONDecodeError):
         return f"not JSON: {fault.msg}, at column {fault.colno}"

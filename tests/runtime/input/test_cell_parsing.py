@@ -7,8 +7,8 @@ import pytest
 
 from bloomish import ir
 from bloomish.cli.main import run
-from bloomish.runtime.input.cells import Numbers, cell_parser
-from bloomish.runtime.input.row_text import BadRow
+from bloomish.runtime.input.cell_parsing import NumberParser, cell_parser
+from bloomish.runtime.input.row_reader import BadRow
 from tests.runtime.input.test_tables import read
 
 
@@ -29,7 +29,9 @@ def test_an_ambiguous_float_shows_no_mark_for_an_amount():
 
 
 def test_a_point_in_an_argument_is_a_decimal_point():
-    assert cell_parser(ir.Column("a", ir.Plain("Decimal")), Numbers())("1.234") == Decimal("1.234")
+    assert cell_parser(ir.Column("a", ir.Plain("Decimal")), NumberParser())("1.234") == Decimal(
+        "1.234"
+    )
 
 
 @pytest.mark.parametrize(

@@ -27,7 +27,7 @@ LONGEST = 10**11
 """A span of more seconds than this is cut to it, so that it fits a `timedelta`."""
 
 
-def span_like(time: Any, length: float) -> Any:
+def duration_like(time: Any, length: float) -> Any:
     """Return a length as a difference of such times.  For dates, the length is in seconds."""
     if isinstance(time, date | timedelta):
         seconds = min(length, LONGEST)
@@ -38,7 +38,7 @@ def span_like(time: Any, length: float) -> Any:
     return math.ceil(length) if isinstance(time, int) and math.isfinite(length) else length
 
 
-class Held(NamedTuple):
+class HeldRow(NamedTuple):
     """A row that has jumped ahead."""
 
     time: Any
@@ -47,23 +47,23 @@ class Held(NamedTuple):
     """How many later rows have stayed behind it."""
 
     @property
-    def doubt(self) -> str:
+    def suspicion(self) -> str:
         """Why the row is implausible, if it is."""
         return f"{pluralize(self.behind, 'later row')} stayed far behind its time"
 
 
-class Jumps:
+class OutlierFilter:
     """Holds the rows that are more than `bound` ahead of the time that others have `reached`."""
 
     def __init__(self, bound: float, reached: Any = None, held: Iterable[Any] = ()) -> None:
         self._bound = bound
         self.reached = reached
-        self.held = [Held(*item) for item in held]
+        self.held = [HeldRow(*item) for item in held]
 
-    def take(self, time: Any, item: Any) -> Iterator[tuple[Held, bool]]:
+    def add_row(self, time: Any, item: Any) -> Iterator[tuple[HeldRow, bool]]:
         """Take the next row.  Yield each row that is decided now, and whether it is plausible."""
         if self._is_near(time):
-            yield self._passing(Held(time, item))
+            yield self._accept_row(HeldRow(time, item))
             waiting, self.held = self.held, []
             for held_row in waiting:
                 if held_row.time <= self.reached:
@@ -75,23 +75,23 @@ class Jumps:
                 else:
                     self.held.append(held_row)
             return
-        self.held.append(Held(time, item))
+        self.held.append(HeldRow(time, item))
         in_a_row = [held_row.time for held_row in self.held if not held_row.behind]
         if len(in_a_row) > (1 if self.reached is None else FOLLOWERS):
-            yield from self.go_on_from(min(in_a_row))
+            yield from self.accept_time(min(in_a_row))
 
-    def go_on_from(self, time: Any) -> Iterator[tuple[Held, bool]]:
+    def accept_time(self, time: Any) -> Iterator[tuple[HeldRow, bool]]:
         """Take a time for real, and yield the rows that are near it."""
         waiting = self.held
         self.held = []
         self.reached = time
         for held_row in waiting:
             if self._is_near(held_row.time):
-                yield self._passing(held_row)
+                yield self._accept_row(held_row)
             else:
                 self.held.append(held_row)
 
-    def end(self) -> Iterator[tuple[Held, bool]]:
+    def end(self) -> Iterator[tuple[HeldRow, bool]]:
         """Decide the held rows, because no more come.  One passes unless a later row was behind."""
         waiting, self.held = self.held, []
         yield from ((held_row, not held_row.behind) for held_row in waiting)
@@ -101,8 +101,8 @@ class Jumps:
             return math.isinf(self._bound)
         if time <= self.reached or math.isinf(self._bound):
             return True
-        return bool(time - self.reached <= span_like(time, self._bound))
+        return bool(time - self.reached <= duration_like(time, self._bound))
 
-    def _passing(self, held_row: Held) -> tuple[Held, bool]:
+    def _accept_row(self, held_row: HeldRow) -> tuple[HeldRow, bool]:
         self.reached = held_row.time if self.reached is None else max(self.reached, held_row.time)
         return held_row, True

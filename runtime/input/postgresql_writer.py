@@ -1,4 +1,4 @@
-"""Writes values as the cells that PostgreSQL's `COPY ... FROM` and `postgresql.py` read."""
+"""Writes values as the cells that PostgreSQL's `COPY ... FROM` and `postgresql_reader.py` read."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.scalars import BY_NAME
-from bloomish.runtime.input.json_values import shape
+from bloomish.runtime.input.json_values import json_shape
 
 
 def postgresql_text(cell: Any, type_: ir.Type | None) -> str | None:
@@ -17,19 +17,19 @@ def postgresql_text(cell: Any, type_: ir.Type | None) -> str | None:
 
     A list or a set becomes an array.  Tuples, records, maps and values of type `Any` become JSON.
     """
-    kind, parts = shape(type_)
+    kind, parts = json_shape(type_)
     name = getattr(type_, "name", "")
     if cell is None:
         return None
     if kind == "optional":
         return postgresql_text(cell, parts[0])
     if _is_array(type_):
-        return "{" + ",".join(_item(item, parts[0]) for item in cell) + "}"
+        return "{" + ",".join(_format_array_item(item, parts[0]) for item in cell) + "}"
     if kind == "plain" and name != "Any":
         if isinstance(cell, dict) and [*cell] == ["bytes"]:
             return f"\\x{cell['bytes']}"
         if name == "timedelta":
-            return _interval(BY_NAME[name].read(cell))
+            return _format_interval(BY_NAME[name].read(cell))
         if name == "datetime":  # SQLite's functions leave out the zone
             moment = datetime.fromisoformat(cell)
             return moment.replace(tzinfo=moment.tzinfo or UTC).isoformat()
@@ -40,17 +40,17 @@ def postgresql_text(cell: Any, type_: ir.Type | None) -> str | None:
 
 def _is_array(type_: ir.Type | None) -> bool:
     is_map = isinstance(type_, ir.Lattice) and type_.name == "MapUnion"
-    return shape(type_)[0] == "list" and not is_map
+    return json_shape(type_)[0] == "list" and not is_map
 
 
-def _item(value: Any, type_: ir.Type) -> str:
+def _format_array_item(value: Any, type_: ir.Type) -> str:
     text = postgresql_text(value, type_)
     if text is None or _is_array(type_):
         return text or "NULL"
     return '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
 
 
-def _interval(duration: timedelta) -> str:
+def _format_interval(duration: timedelta) -> str:
     """Return a duration with a sign on each part, which every `IntervalStyle` reads alike."""
     sign = "-" if duration.days < 0 else "+"
     size = abs(duration)

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from bloomish.ir.errors import Message, pluralize
 from bloomish.lattices.values import truncated_repr
-from bloomish.runtime.input.records import Dialect, Line, Record
+from bloomish.runtime.input.record_splitting import CsvDialect, Line, Record
 
 _SEPARATORS = {",": "commas", ";": "semicolons", "\t": "tabs", "|": "bars"}
 _DECLARED = re.compile(r'"?sep=(.)"?[,;\s]*', re.IGNORECASE)
@@ -17,11 +17,11 @@ _DECLARED = re.compile(r'"?sep=(.)"?[,;\s]*', re.IGNORECASE)
 ABSENT = -1
 """The place of an optional column that is missing."""
 
-Fits = Callable[[Sequence[str], Dialect], bool]
+Fits = Callable[[Sequence[str], CsvDialect], bool]
 """Returns whether some cells are a valid row of a table that has no header."""
 
 
-class Unclear(ValueError):
+class UnclearLayout(ValueError):
     """The layout of a table is wrong or ambiguous.  `line` is where the problem shows."""
 
     def __init__(self, line: int, what: str, fix: str) -> None:
@@ -29,13 +29,13 @@ class Unclear(ValueError):
         self.line = line
 
 
-def folded(name: str) -> str:
+def normalize_name(name: str) -> str:
     """Return a name without case, spaces, hyphens and underscores."""
     name = unicodedata.normalize("NFKC", name).casefold()
     return "".join(name.replace("_", "").replace("-", "").split())
 
 
-class Names:
+class ColumnNames:
     """The names of a collection's columns, as a header or a JSON object may spell them.
 
     The `optional` columns may be missing, but only if all given names are known.  An unknown name
@@ -45,12 +45,12 @@ class Names:
     def __init__(self, names: Sequence[str], optional: Container[str] = ()) -> None:
         self.names = names
         self._optional = optional
-        self.folded = {folded(name) for name in names}
+        self.folded = {normalize_name(name) for name in names}
         self.telling = any(len(name) > 2 for name in names)
         """Whether a cell that equals a column's name is evidence of a header.  Short names such as
         `a` and `x` are also common values."""
 
-    def places(self, cells: Sequence[str]) -> dict[str, list[int]]:
+    def header_positions(self, cells: Sequence[str]) -> dict[str, list[int]]:
         """Return for each column the positions of the header cells that name it.
 
         An exact name wins over one that differs in case, spaces, hyphens or underscores.
@@ -58,77 +58,83 @@ class Names:
         exact: dict[str, list[int]] = {name: [] for name in self.names}
         similar: dict[str, list[int]] = {}
         for place, cell in enumerate(cells):
-            (exact[cell] if cell in exact else similar.setdefault(folded(cell), [])).append(place)
-        return {name: exact[name] or similar.pop(folded(name), []) for name in self.names}
+            (exact[cell] if cell in exact else similar.setdefault(normalize_name(cell), [])).append(
+                place
+            )
+        return {name: exact[name] or similar.pop(normalize_name(name), []) for name in self.names}
 
-    def hits(self, cells: Sequence[str]) -> int:
+    def count_matches(self, cells: Sequence[str]) -> int:
         """Return how many columns the cells name."""
-        return sum(map(bool, self.places(cells).values()))
+        return sum(map(bool, self.header_positions(cells).values()))
 
-    def suffice(self, cells: Sequence[str]) -> bool:
+    def has_required_columns(self, cells: Sequence[str]) -> bool:
         """Return whether the cells name all columns that are not optional."""
-        return all(found or name in self._optional for name, found in self.places(cells).items())
+        return all(
+            found or name in self._optional for name, found in self.header_positions(cells).items()
+        )
 
     def order(self, cells: Sequence[str]) -> tuple[list[int], list[str]]:
         """Return the position of each column in a header, and the header cells that name none.
 
         Raise ValueError if a required column is missing, or if a column is named twice.
         """
-        places = self.places(cells)
+        places = self.header_positions(cells)
         used = {place for found in places.values() for place in found}
         extra = [cell for place, cell in enumerate(cells) if place not in used]
         missing = sorted(name for name, found in places.items() if not found)
-        if missing and (any(extra) or not self.suffice(cells)):
-            unknown = f"; no such column: {listed(extra)}" if any(extra) else ""
-            why = "; a default applies only if all names are known" * self.suffice(cells)
-            raise ValueError(f"missing: {listed(missing)}{unknown}{why}")
+        if missing and (any(extra) or not self.has_required_columns(cells)):
+            unknown = f"; no such column: {format_names(extra)}" if any(extra) else ""
+            why = "; a default applies only if all names are known" * self.has_required_columns(
+                cells
+            )
+            raise ValueError(f"missing: {format_names(missing)}{unknown}{why}")
         if twice := [name for name, found in places.items() if len(found) > 1]:
-            raise ValueError(f"named twice: {listed(twice)}")
+            raise ValueError(f"named twice: {format_names(twice)}")
         return [found[0] if found else ABSENT for found in places.values()], extra
 
 
-def listed(names: Sequence[str]) -> str:
+def format_names(names: Sequence[str]) -> str:
     """Return some names for a message."""
     more = f" and {len(names) - 20:,} more" * (len(names) > 20)
     return ", ".join(name[:60] or "one without a name" for name in names[:20]) + more
 
 
 @dataclass(frozen=True)
-class Layout:
+class TableLayout:
     """How a table is written.
 
     `start` is the line of its header or, without a header, of its first row.
     """
 
-    dialect: Dialect
+    dialect: CsvDialect
     start: int
     header: bool = False
     titles: int = 0
     """The number of the first non-empty line above the header; 0 if there is none."""
 
 
-def find_layout(head: Sequence[Line], form: str, names: Names, fits: Fits) -> Layout:
+def find_layout(head: Sequence[Line], form: str, names: ColumnNames, fits: Fits) -> TableLayout:
     """Return the layout of a table that begins with these lines, or raise Unclear."""
     start, first = head[0]
     if first.startswith("```"):
-        raise Unclear(start, "this line is a code fence of Markdown", "delete both fences")
+        raise UnclearLayout(start, "this line is a code fence of Markdown", "delete both fences")
     if declared := _DECLARED.fullmatch(first):
         head = head[1:]
         start = start + 1
-        dialects = [Dialect(declared[1])]
+        dialects = [CsvDialect(declared[1])]
     else:
         dialects = [
-            Dialect(separator, separator != "\t" or form == "csv") for separator in _SEPARATORS
+            CsvDialect(separator, separator != "\t" or form == "csv") for separator in _SEPARATORS
         ]
         dialects.sort(key=lambda dialect: form == "tsv" and dialect.quoting)
         # TSV with quoting, in case the header is quoted.
-        dialects += [Dialect("\t")] * (form != "csv")
+        dialects += [CsvDialect("\t")] * (form != "csv")
     tables = {
         dialect: [record for record in dialect.records(head) if not record.fault]
         for dialect in dialects
     }
     named = [
-        (names.hits(record.value), record, dialect)
+        (names.count_matches(record.value), record, dialect)
         for dialect, records in tables.items()
         for record in records
     ]
@@ -139,24 +145,24 @@ def find_layout(head: Sequence[Line], form: str, names: Names, fits: Fits) -> La
     )
     above = [record for record in tables[dialect] if record.line < header.line]
     rows = [record for record in above if all(record.value) and fits(record.value, dialect)]
-    if hits == len(names.names) or (hits > 1 and names.suffice(header.value)):
+    if hits == len(names.names) or (hits > 1 and names.has_required_columns(header.value)):
         if not rows:
-            return Layout(dialect, header.line, True, above[0].line if above else 0)
+            return TableLayout(dialect, header.line, True, above[0].line if above else 0)
         if names.telling and (hits > 1 or not dict(head).get(header.line - 1, "").strip()):
-            raise Unclear(
+            raise UnclearLayout(
                 rows[0].line,
                 f"this line can be a row or a title, because line {header.line} names the columns",
                 "delete the lines above the header, or move the header to the top",
             )
-    plain = _without_header(head, tables, form, len(names.names), fits)
-    if hits and not rows and not _is_data(header, tables[plain], plain, names, fits):
+    plain = _headerless_dialect(head, tables, form, len(names.names), fits)
+    if hits and not rows and not _is_data_row(header, tables[plain], plain, names, fits):
         # Reading the table will report the missing columns.
-        return Layout(dialect, header.line, True)
-    return Layout(plain, start)
+        return TableLayout(dialect, header.line, True)
+    return TableLayout(plain, start)
 
 
-def _is_data(
-    line: Record, records: Sequence[Record], dialect: Dialect, names: Names, fits: Fits
+def _is_data_row(
+    line: Record, records: Sequence[Record], dialect: CsvDialect, names: ColumnNames, fits: Fits
 ) -> bool:
     """Return whether a line that names only some columns is a row of data, and not a header."""
     cells: Sequence[str] = next(
@@ -165,18 +171,18 @@ def _is_data(
     if not fits(cells, dialect):
         return False
     numbers = any(not any(map(str.isalpha, cell)) for cell in cells if cell)
-    return numbers or not names.telling or 2 * names.hits(cells) < len(names.names)
+    return numbers or not names.telling or 2 * names.count_matches(cells) < len(names.names)
 
 
-def _without_header(
-    head: Sequence[Line], tables: dict[Dialect, list[Record]], form: str, width: int, fits: Fits
-) -> Dialect:
+def _headerless_dialect(
+    head: Sequence[Line], tables: dict[CsvDialect, list[Record]], form: str, width: int, fits: Fits
+) -> CsvDialect:
     """Return the dialect in which the most lines parse as valid rows."""
     usual = next(iter(tables))
     if width == 1:
         return usual
     scores: dict[str, tuple[int, int, bool]] = {}
-    dialects: dict[str, Dialect] = {}
+    dialects: dict[str, CsvDialect] = {}
     for dialect, records in tables.items():
         separator = dialect.separator
         if dialects.setdefault(separator, dialect) is dialect:
@@ -188,7 +194,7 @@ def _without_header(
         return usual
     if len(best) > 1 and best[1] != "|" and form != "tsv" and scores[best[0]][0]:
         first, second = (_SEPARATORS[separator] for separator in best[:2])
-        raise Unclear(
+        raise UnclearLayout(
             head[0][0],
             f"{truncated_repr(head[0][1].rstrip())} has {pluralize(width, 'cell')} between "
             f"{first}, and also between {second}",

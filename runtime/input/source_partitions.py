@@ -23,7 +23,7 @@ class Partition(NamedTuple):
     mark: Any = None
     """A later row with a smaller time is late."""
     held: tuple[Any, ...] = ()
-    """The rows whose times jump ahead: see `jumps.py`."""
+    """The rows whose times jump ahead: see `timestamp_outliers.py`."""
     has_ended: bool = False
     late: int = 0
     implausible: int = 0

@@ -26,26 +26,26 @@ from bloomish.lattices.values import Conform, Values, are_simple, truncated_repr
 from bloomish.readers.text_decoding import lowercase_suffix, open_maybe_gzipped
 from bloomish.readers.text_decoding import stream_lines as text_lines
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.input.cells import (
-    Ambiguous,
-    Numbers,
+from bloomish.runtime.input.cell_parsing import (
+    AmbiguousNumber,
+    NumberParser,
     cell_parser,
     holds_numbers,
+    json_to_typed_value,
     may_be_empty,
-    typed_json,
 )
-from bloomish.runtime.input.json_values import json_value, shape
-from bloomish.runtime.input.layout import (
+from bloomish.runtime.input.csv_layout import (
     ABSENT,
-    Layout,
-    Names,
-    Unclear,
+    ColumnNames,
+    TableLayout,
+    UnclearLayout,
     find_layout,
-    folded,
-    listed,
+    format_names,
+    normalize_name,
 )
-from bloomish.runtime.input.records import Dialect, Grid, Line, Record, json_records
-from bloomish.runtime.input.times import Times
+from bloomish.runtime.input.json_values import json_shape, json_value
+from bloomish.runtime.input.record_splitting import CellGrid, CsvDialect, Line, Record, json_records
+from bloomish.runtime.input.time_parsing import TimeParser
 
 Format = Literal["csv", "tsv", "json", "jsonl", ""]
 """What the suffix of a file says.  Without one, the first line decides."""
@@ -91,7 +91,7 @@ class BadRow(BloomishError):
     """A line is not a row of its collection; the text names the file and the line."""
 
 
-class Batch(NamedTuple):
+class RowBatch(NamedTuple):
     """Some rows, and the line where each begins."""
 
     lines: Sequence[int]
@@ -111,9 +111,9 @@ class RowReader:
         columns: Sequence[ir.Column],
         values: Values,
         for_table: bool = False,
-        times: Times | None = None,
+        times: TimeParser | None = None,
     ) -> None:
-        self.times = times or Times()
+        self.times = times or TimeParser()
         self.line = 0
         """Where the last row begins."""
         self.for_table = for_table
@@ -121,16 +121,16 @@ class RowReader:
         self._name = name
         self.columns = columns
         optional = {column.name for column in columns if column.default and for_table}
-        self.names = Names([column.name for column in columns], optional)
-        self.conform = [_conforming(column, values) for column in columns]
+        self.names = ColumnNames([column.name for column in columns], optional)
+        self.conform = [_column_converter(column, values) for column in columns]
         self.from_json = [
-            partial(typed_json, type_=column.nullable or column.type, times=self.times)
+            partial(json_to_typed_value, type_=column.nullable or column.type, times=self.times)
             for column in columns
         ]
         self._durations = [
             at
             for at, column in enumerate(columns)
-            if for_table and ir.Plain("timedelta") in (column.type, *shape(column.type)[1])
+            if for_table and ir.Plain("timedelta") in (column.type, *json_shape(column.type)[1])
         ]
         self._noted: set[str] = set()
 
@@ -154,21 +154,21 @@ class RowReader:
         lines: Iterable[str],
         form: Format = "",
         report: Callable[[BadRow], object] | None = None,
-    ) -> Iterator[Batch]:
+    ) -> Iterator[RowBatch]:
         """Yield the rows of all lines in batches.  Without `for_table`, each has one row."""
-        head, rest = _head(iter(lines))
+        head, rest = _first_lines(iter(lines))
         numbered = chain(head, enumerate(filter(None, rest), head[-1][0] + 1 if head else 1))
         if not head:
-            found: Iterator[Batch | Row | BadRow] = iter(())
+            found: Iterator[RowBatch | Row | BadRow] = iter(())
         elif form in ("json", "jsonl") or (not form and head[0][1].lstrip()[0] in "[{"):
-            found = self._json(json_records(numbered), form)
+            found = self._read_json(json_records(numbered), form)
         else:
-            found = self._table(head, numbered, form)
+            found = self._read_table(head, numbered, form)
         empty = True
         for row in found:
             empty = False
             if not isinstance(row, BadRow):
-                yield row if isinstance(row, Batch) else Batch([self.line], [row])
+                yield row if isinstance(row, RowBatch) else RowBatch([self.line], [row])
             elif report is None:
                 raise row
             else:
@@ -177,15 +177,15 @@ class RowReader:
             fix = "leave out this file" if self.for_table else "leave out its `--feed`"
             raise BadRow(f"{self._source}: there are no rows", cure=fix)
 
-    def file_batches(self, path: str) -> Iterator[Batch]:
+    def file_batches(self, path: str) -> Iterator[RowBatch]:
         """Yield the rows of a file, which may be compressed with gzip."""
         form = format_of(path)
         with open_maybe_gzipped(path) as stream:
             yield from self.batches(text_lines(stream, path, is_table=form == "csv"), form)
 
-    def bad(self, line: int, what: object) -> BadRow:
+    def bad_row_error(self, line: int, what: object) -> BadRow:
         """Return the error for a line."""
-        columns = listed(
+        columns = format_names(
             [
                 f"{column.name}: {type_text(column.nullable or column.type)}"
                 for column in self.columns
@@ -208,33 +208,33 @@ class RowReader:
             for value, parse, conform in zip(given, parsers, self.conform, strict=True):
                 row.append(conform(parse(value)))
         except ValueError as fault:
-            kind = Ambiguous if isinstance(fault, Ambiguous) else ValueError
+            kind = AmbiguousNumber if isinstance(fault, AmbiguousNumber) else ValueError
             raise kind(f"column {self.columns[len(row)].name}: {fault}") from None
         return tuple(row)
 
     # ---------------------------------------------------------------- tables
 
-    def _table(
+    def _read_table(
         self, head: Sequence[Line], lines: Iterable[Line], form: Format
-    ) -> Iterator[Batch | Row | BadRow]:
-        tables = cache(partial(_Table, self))
+    ) -> Iterator[RowBatch | Row | BadRow]:
+        tables = cache(partial(_TableReader, self))
 
-        def fits(cells: Sequence[str], dialect: Dialect) -> bool:
-            return tables(dialect).fits(cells)
+        def fits(cells: Sequence[str], dialect: CsvDialect) -> bool:
+            return tables(dialect).can_be_row(cells)
 
         try:
             layout = find_layout(head, form, self.names, fits)
-        except Unclear as fault:
-            raise self.bad(fault.line, fault) from None
-        return _Table(self, layout.dialect).rows(layout, head, lines)
+        except UnclearLayout as fault:
+            raise self.bad_row_error(fault.line, fault) from None
+        return _TableReader(self, layout.dialect).rows(layout, head, lines)
 
     # ------------------------------------------------------------------ JSON
 
-    def _json(self, records: Iterable[Record], form: Format) -> Iterator[Row | BadRow]:
+    def _read_json(self, records: Iterable[Record], form: Format) -> Iterator[Row | BadRow]:
         for line, value, fault in records:
             self.line = line
             if fault:
-                yield self.bad(line, fault)
+                yield self.bad_row_error(line, fault)
                 continue
             row = self._json_row(line, value)
             if not self._may_be_rows(value, form):
@@ -249,7 +249,9 @@ class RowReader:
                 yield from rows
             elif all_fit and form == "json" and rows != [row]:
                 fix = "write each row as an object, or name the file `.jsonl` for one row per line"
-                yield self.bad(line, f"this array can be one row or a list of rows\n  help: {fix}")
+                yield self.bad_row_error(
+                    line, f"this array can be one row or a list of rows\n  help: {fix}"
+                )
             else:
                 yield row
 
@@ -263,13 +265,13 @@ class RowReader:
         try:
             return self.row_of_json(line, data)
         except ValueError as fault:
-            return self.bad(line, f"{item}{fault}")
+            return self.bad_row_error(line, f"{item}{fault}")
 
     def row_of_json(self, line: int, data: Any) -> Row:
         """Return a JSON value as a row, or raise ValueError."""
         names = self.names.names
         if isinstance(data, dict):
-            data = self._in_order(line, data)
+            data = self._values_in_column_order(line, data)
         elif not isinstance(data, list | tuple):
             if len(names) != 1:
                 raise ValueError(f"{truncated_repr(data)} is neither an array nor an object")
@@ -282,27 +284,29 @@ class RowReader:
                 self.note(line, what)
         return self.row(data, self.from_json)
 
-    def _in_order(self, line: int, data: dict[str, Any]) -> list[Any]:
+    def _values_in_column_order(self, line: int, data: dict[str, Any]) -> list[Any]:
         names = self.names.names
         values = list(data.values())
         if len(data) == len(names) and all(name in data for name in names):
             return [data[name] for name in names]
         order, extra = self.names.order(list(data))
         if extra:
-            self.note(line, f"{self._name} has no such column, so it is ignored: {listed(extra)}")
+            self.note(
+                line, f"{self._name} has no such column, so it is ignored: {format_names(extra)}"
+            )
         return [
             json_value(column.default[0], column.type) if place == ABSENT else values[place]
             for column, place in zip(self.columns, order, strict=True)
         ]
 
 
-class _Table:
+class _TableReader:
     """Reads the rows of one table, whose layout is known."""
 
-    def __init__(self, reader: RowReader, dialect: Dialect) -> None:
+    def __init__(self, reader: RowReader, dialect: CsvDialect) -> None:
         self._reader = reader
         self._dialect = dialect
-        self._numbers = Numbers(dialect.separator)
+        self._numbers = NumberParser(dialect.separator)
         self._parsers = [
             cell_parser(column, self._numbers, reader.times) for column in reader.columns
         ]
@@ -312,8 +316,8 @@ class _Table:
         self._count = 0
 
     def rows(
-        self, layout: Layout, head: Sequence[Line], lines: Iterable[Line]
-    ) -> Iterator[Batch | Row | BadRow]:
+        self, layout: TableLayout, head: Sequence[Line], lines: Iterable[Line]
+    ) -> Iterator[RowBatch | Row | BadRow]:
         reader = self._reader
         # A program that quotes the header also writes a missing value as `""`.
         quotes_all = layout.header and dict(head)[layout.start].startswith('"')
@@ -323,10 +327,10 @@ class _Table:
             lambda numbered_line: numbered_line[0] < layout.start, lines
         )
         if reader.for_table and not all(map(holds_numbers, reader.columns)):
-            rest = self._noting_changes(rest)
+            rest = self._warn_about_cleanup(rest)
         records = dialect.records(rest)
         if layout.header:
-            self._header(next(records))
+            self._read_header(next(records))
         if layout.titles:
             reader.note(layout.titles, f"skipped as a title: the header is in line {layout.start}")
         for record in self._dialect.records(
@@ -334,18 +338,18 @@ class _Table:
         ):
             if not record.fault and len(record.value) >= self._least:
                 for at in self._sums:
-                    self._numbers.learn(record.value[self._order[at]])
+                    self._numbers.learn_decimal_mark(record.value[self._order[at]])
         if not reader.for_table:
-            yield from self._one_by_one(records, layout)
+            yield from self._parse_row_by_row(records, layout)
         for batch in dialect.batches(rest, BATCH):
-            if not isinstance(batch, Grid):
-                yield from self._one_by_one(batch, layout)
-            elif rows := self._by_columns(batch.columns):
-                yield Batch(batch.lines, rows)
+            if not isinstance(batch, CellGrid):
+                yield from self._parse_row_by_row(batch, layout)
+            elif rows := self._parse_by_columns(batch.columns):
+                yield RowBatch(batch.lines, rows)
             else:
-                yield from self._one_by_one(batch.records(), layout)
+                yield from self._parse_row_by_row(batch.records(), layout)
 
-    def _noting_changes(self, lines: Iterator[Line]) -> Iterator[Line]:
+    def _warn_about_cleanup(self, lines: Iterator[Line]) -> Iterator[Line]:
         """Yield the lines, and warn if spaces around cells are cut or a backslash is kept."""
         mark = self._dialect.separator
         in_quotes = False
@@ -362,14 +366,14 @@ class _Table:
                 self._reader.note(number, f"a backslash is read as itself{_IF_A_DUMP}")
             yield number, line
 
-    def _by_columns(self, cells: Sequence[Sequence[str]]) -> list[Row]:
+    def _parse_by_columns(self, cells: Sequence[Sequence[str]]) -> list[Row]:
         """Parse a grid column by column, and return its rows.
 
         Return no rows if a line may need special handling, such as a repeated header or a total.
         """
         if len(cells) != self._least:
             return []
-        firsts = folded("\0".join(cells[self._order[0]])).split("\0")
+        firsts = normalize_name("\0".join(cells[self._order[0]])).split("\0")
         may_be_header = not self._reader.names.folded.isdisjoint(firsts)
         has_quotes = not self._dialect.quoting and any(
             '"' in "".join(row_cells) for row_cells in cells
@@ -379,22 +383,22 @@ class _Table:
         words = {*chain(*short)} if any(stem in lowered for stem in _STEMS) else ()
         if may_be_header or has_quotes or any(map(_TOTAL.fullmatch, words)):
             return []
-        before = self._numbers.known
+        before = self._numbers.known_decimal_mark
         try:
-            columns = [self._column(at, cells) for at in range(len(self._order))]
+            columns = [self._parse_column(at, cells) for at in range(len(self._order))]
         except ValueError:
             columns = []
         # The first cell that shows a decimal mark decides it, so such a grid must be read row by
         # row.
-        if not columns or self._numbers.known != before:
-            self._numbers.known = before
+        if not columns or self._numbers.known_decimal_mark != before:
+            self._numbers.known_decimal_mark = before
             return []
         for at in self._sums:
             self._sums[at] += sum(map(float, filter(None, columns[at])))
         self._count += len(cells[0])
         return [*zip(*columns, strict=True)]
 
-    def _column(self, at: int, by_column: Sequence[Sequence[str]]) -> Sequence[Any]:
+    def _parse_column(self, at: int, by_column: Sequence[Sequence[str]]) -> Sequence[Any]:
         """Return the values of one column in some rows, or raise ValueError."""
         column = self._reader.columns[at]
         place = self._order[at]
@@ -407,7 +411,9 @@ class _Table:
                 return values if are_simple(values) else [*map(conform, values)]
         return [*map(conform, map(self._parsers[at], cells))]
 
-    def _one_by_one(self, records: Iterable[Record], layout: Layout) -> Iterator[Row | BadRow]:
+    def _parse_row_by_row(
+        self, records: Iterable[Record], layout: TableLayout
+    ) -> Iterator[Row | BadRow]:
         reader = self._reader
         for record in records:
             reader.line = record.line
@@ -417,48 +423,50 @@ class _Table:
                 if len(record.value) > 1 and not any(record.value) and not self._has_text(record):
                     continue
                 if not self._is_header(record.value):
-                    yield self._checked(record, layout.header)
-                elif layout.header and not self.fits(record.value):
+                    yield self._reject_total_row(record, layout.header)
+                elif layout.header and not self.can_be_row(record.value):
                     reader.note(record.line, "skipped: this line repeats the header")
-                    self._header(record)
+                    self._read_header(record)
                 else:
                     fix = "keep one header, at the top; if this line is a row, feed JSON"
-                    raise Unclear(record.line, "this header comes after rows", fix)
+                    raise UnclearLayout(record.line, "this header comes after rows", fix)
             except ValueError as fault:
                 why = Message.of(fault)
                 if record.line == layout.start and not why.cure:
                     why = Message(why.what, "if this line is a header, it must name these columns")
-                yield reader.bad(record.line, why)
+                yield reader.bad_row_error(record.line, why)
 
-    def _header(self, record: Record) -> None:
+    def _read_header(self, record: Record) -> None:
         cells = record.value
         try:
             self._order, extra = self._reader.names.order(cells)
         except ValueError as fault:
             fix = "name each column once in the first line; if this line is a row, add a header"
-            raise self._reader.bad(record.line, f"in the header, {fault}\n  help: {fix}") from None
+            raise self._reader.bad_row_error(
+                record.line, f"in the header, {fault}\n  help: {fix}"
+            ) from None
         for at, (column, place) in enumerate(zip(self._reader.columns, self._order, strict=True)):
             self._parsers[at] = cell_parser(column, self._numbers, self._reader.times)
             if place == ABSENT:
-                self._parsers[at] = partial(_default, column)
+                self._parsers[at] = partial(_default_value, column)
                 self._sums.pop(at, None)
         self._least = max(place for place, cell in enumerate(cells, 1) if cell)
         if extra := extra[: len(extra) - (len(cells) - self._least)]:
-            self._reader.note(record.line, f"these columns are ignored: {listed(extra)}")
+            self._reader.note(record.line, f"these columns are ignored: {format_names(extra)}")
 
     def _has_text(self, record: Record) -> bool:
         """Return whether a line of empty cells is a row with an empty text."""
-        return self.fits(record.value) and "" in self.row(record.value)
+        return self.can_be_row(record.value) and "" in self.parse_row(record.value)
 
     def _is_header(self, cells: Sequence[str]) -> bool:
         names = self._reader.names
         if len(names.names) == 1 or not names.telling or len(cells) < self._least:
             return False
-        if folded(cells[self._order[0]]) not in names.folded:
+        if normalize_name(cells[self._order[0]]) not in names.folded:
             return False
-        return names.hits(cells) >= sum(place != ABSENT for place in self._order)
+        return names.count_matches(cells) >= sum(place != ABSENT for place in self._order)
 
-    def row(self, cells: Sequence[str]) -> Row:
+    def parse_row(self, cells: Sequence[str]) -> Row:
         """Return the row of a line's cells, or raise ValueError."""
         if len(cells) < self._least or any(cells[self._least :]):
             raise ValueError(
@@ -466,18 +474,18 @@ class _Table:
             )
         return self._reader.row([cells[place] for place in self._order], self._parsers)
 
-    def fits(self, cells: Sequence[str]) -> bool:
+    def can_be_row(self, cells: Sequence[str]) -> bool:
         """Return whether cells can be a row."""
         try:
-            self.row(cells)
+            self.parse_row(cells)
         except ValueError as fault:
-            return isinstance(fault, Ambiguous)
+            return isinstance(fault, AmbiguousNumber)
         return True
 
-    def _checked(self, record: Record, headed: bool) -> Row:
+    def _reject_total_row(self, record: Record, headed: bool) -> Row:
         """Return a row.  Refuse it if it is the total of the rows above it."""
         cells = record.value
-        row = self.row(cells)
+        row = self.parse_row(cells)
         if not self._dialect.quoting and any(cell[:1] == '"' == cell[1:][-1:] for cell in cells):
             self._reader.note(record.line, "quotes are text in TSV; in a `.csv` file they are not")
         if headed and self._sums:
@@ -487,17 +495,19 @@ class _Table:
                     is_sum = self._count > 1 and math.isclose(number, above)
                     if is_sum and any(map(_TOTAL.fullmatch, cells)):
                         fix = "delete it; if it is a row, move it to the top"
-                        raise Unclear(record.line, "this line is the total of the rows above", fix)
+                        raise UnclearLayout(
+                            record.line, "this line is the total of the rows above", fix
+                        )
                     self._sums[at] = above + number
             self._count += 1
         return row
 
 
-def _default(column: ir.Column, cell: str) -> object:
+def _default_value(column: ir.Column, cell: str) -> object:
     return column.default[0]
 
 
-def _head(lines: Iterator[str]) -> tuple[list[Line], Iterator[str]]:
+def _first_lines(lines: Iterator[str]) -> tuple[list[Line], Iterator[str]]:
     """Return the first lines of a table with their numbers, and an iterator over the rest.
 
     Leading blank lines are skipped.  It stops early if the next line has not arrived yet.
@@ -514,7 +524,7 @@ def _head(lines: Iterator[str]) -> tuple[list[Line], Iterator[str]]:
     return head, lines
 
 
-def _conforming(column: ir.Column, values: Values) -> Conform:
+def _column_converter(column: ir.Column, values: Values) -> Conform:
     conform = values.conform(column.nullable or column.type)
     return (
         conform
