@@ -16,9 +16,9 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import rule_text
 from bloomish.lattices.values import Values
 from bloomish.runtime.input.cell_parsing import json_to_typed_value
-from bloomish.runtime.inspect.query.questions import PreparedQuery
-from bloomish.runtime.inspect.query.rule_text import constant
-from bloomish.runtime.inspect.query.source import Source
+from bloomish.runtime.inspect.query.prepared_query import PreparedQuery
+from bloomish.runtime.inspect.query.row_source import RowSource
+from bloomish.runtime.inspect.query.rule_parser import evaluate_constant
 
 HELP = """\
 NAME                  show the first rows of a collection
@@ -48,7 +48,7 @@ def open_attached_repl(place: ReadTarget) -> Iterator[AttachedRepl]:
 class AttachedRepl:
     """A node or a store, and the commands that a user can type."""
 
-    def __init__(self, source: Source, runner: asyncio.Runner) -> None:
+    def __init__(self, source: RowSource, runner: asyncio.Runner) -> None:
         self._source = source
         self._runner = runner
         self._limit = LIMIT
@@ -112,7 +112,7 @@ class AttachedRepl:
         values = {}
         for column, given in match_arguments(node, name, call.args, named):
             try:
-                value = None if given is None else constant(given, self._source.program)
+                value = None if given is None else evaluate_constant(given, self._source.program)
                 values[column.name] = Values().lift(
                     json_to_typed_value(value, column.type), column.type
                 )

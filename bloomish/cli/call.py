@@ -24,7 +24,7 @@ from bloomish.runtime.client.service.answers import Failed, Refused
 from bloomish.runtime.client.service.call_encoding import OWN_COLUMNS, Signature, callable_inputs
 from bloomish.runtime.input.cell_parsing import NumberParser, cell_parser
 from bloomish.runtime.input.json_values import json_value
-from bloomish.runtime.inspect.query.questions import QueryResult
+from bloomish.runtime.inspect.query.prepared_query import QueryResult
 from bloomish.runtime.network.framing import REQUEST
 
 REFUSED = 1
@@ -217,10 +217,12 @@ async def call_and_print(
             if ok.cursor and form != "json":
                 click.echo(f"more rows may follow: add `--cursor {ok.cursor}`", err=True)
             if returns := signature.returns:
-                answer = QueryResult.of([*map(ir.Column, returns, returns.values())], ok.rows)
+                answer = QueryResult.from_rows(
+                    [*map(ir.Column, returns, returns.values())], ok.rows
+                )
         elif node.collections[name].names[0] == REQUEST:
             found = await node.ask(name, *row, timeout=timeout)
-            answer = QueryResult.of(node.collections[found.collection].columns[1:], [found])
+            answer = QueryResult.from_rows(node.collections[found.collection].columns[1:], [found])
         else:
             await asyncio.wait_for(node.insert(name, [row]), timeout)
     except Refused as refused:

@@ -16,7 +16,7 @@ from bloomish.cli.result_formatting import AlignedTable
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.errors import OutcomeUnknown, RequestFailed
 from bloomish.runtime.client.service.answers import Refused
-from bloomish.runtime.inspect.query.questions import SECONDS, SQL, QueryResult
+from bloomish.runtime.inspect.query.prepared_query import SECONDS, SQL, QueryResult
 from bloomish.runtime.operate.edits.draft import Draft, Pair, summary
 from bloomish.runtime.operate.edits.editor import Editor, note_of
 
@@ -126,7 +126,9 @@ async def _draft_edit(editor: Editor, texts: Sequence[str]) -> Draft:
 def _print_row_diff(editor: Editor, table: str, pairs: Sequence[Pair]) -> None:
     """Print each old row with a `-`, and then the new row of its key with a `+`."""
     signed = [(sign, row) for pair in pairs for sign, row in zip("-+", pair, strict=True) if row]
-    answer = QueryResult.of(editor.service.collections[table].columns, [row for _, row in signed])
+    answer = QueryResult.from_rows(
+        editor.service.collections[table].columns, [row for _, row in signed]
+    )
     lines = AlignedTable(answer).lines(answer.rows, heading=True)
     for sign, line in zip((" ", " ", *(sign for sign, _ in signed)), lines, strict=True):
         print(sign, line)

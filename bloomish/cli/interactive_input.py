@@ -15,7 +15,7 @@ from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
-from bloomish.runtime.inspect.why.values import written_value
+from bloomish.runtime.inspect.why.value_parsing import parse_constant
 from bloomish.runtime.operate.feeds import select
 from bloomish.targets.roles import Roles, TargetRole
 
@@ -116,8 +116,8 @@ def _parse_values(text: str, collection: ir.Collection) -> list[object]:
     if not (isinstance(call, ast.Call) and isinstance(call.func, ast.Name)):
         raise ValueError("a line has one row")
     names = [column.name for column in collection.columns]
-    given = dict(zip(names, map(written_value, call.args), strict=False))
-    named = {keyword.arg: written_value(keyword.value) for keyword in call.keywords}
+    given = dict(zip(names, map(parse_constant, call.args), strict=False))
+    named = {keyword.arg: parse_constant(keyword.value) for keyword in call.keywords}
     defaults = {column.name: column.default[0] for column in collection.columns if column.default}
     values = defaults | given | named
     if len(call.args) > len(names) or values.keys() != {*names} or given.keys() & named.keys():

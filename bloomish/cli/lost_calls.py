@@ -19,7 +19,7 @@ from bloomish.ir.service import LOST_CALLS, LOST_STAMPS, OVERTAKEN_CALLS, PENDIN
 from bloomish.ir.text import value_text
 from bloomish.runtime.client.client import NodeUnavailable
 from bloomish.runtime.input.row_reader import row_json
-from bloomish.runtime.inspect.query.stored import read_store
+from bloomish.runtime.inspect.query.stopped_store import read_store
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.status.health import former_members, service_of
 from bloomish.runtime.operate import lost_calls as lost

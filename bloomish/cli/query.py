@@ -14,8 +14,8 @@ from bloomish.cli.read_target import ReadTarget, read_target_options
 from bloomish.cli.result_formatting import FORMS, POSTGRESQL, ChangePrinter, print_answer
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import type_text
-from bloomish.runtime.inspect.query.questions import SECONDS, PreparedQuery, QueryResult
-from bloomish.runtime.inspect.query.source import Source
+from bloomish.runtime.inspect.query.prepared_query import SECONDS, PreparedQuery, QueryResult
+from bloomish.runtime.inspect.query.row_source import RowSource
 
 
 @click.command()
@@ -107,7 +107,7 @@ async def _answer_with_progress(question: PreparedQuery) -> QueryResult:
         return asking.result()
 
 
-def list_collections(source: Source) -> QueryResult:
+def list_collections(source: RowSource) -> QueryResult:
     """Return the list of collections."""
     rows = [
         (
@@ -115,6 +115,6 @@ def list_collections(source: Source) -> QueryResult:
             collection.kind,
             ", ".join(f"{column.name}: {type_text(column.type)}" for column in collection.columns),
         )
-        for collection in source.listed()
+        for collection in source.user_collections()
     ]
     return QueryResult(("collection", "kind", "columns"), rows)

@@ -16,7 +16,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.runtime.client.client import connect
 from bloomish.runtime.client.dialer import declared_roles
-from bloomish.runtime.inspect.query.source import Source, externals_in
+from bloomish.runtime.inspect.query.row_source import RowSource, externals_in
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.targets.load import Target, load
 from bloomish.targets.roles import roles
@@ -83,7 +83,7 @@ class ReadTarget:
         return connect(self.node, cluster=file.directory, tls=file.tls, wait=False)
 
     @asynccontextmanager
-    async def open(self, any_group: bool = False) -> AsyncIterator[Source]:
+    async def open(self, any_group: bool = False) -> AsyncIterator[RowSource]:
         """Connect to the node, or read the store.
 
         For a partitioned service, `--node` must name a group, unless `any_group` is set.
@@ -105,13 +105,15 @@ class ReadTarget:
                     "group of a query itself",
                 )
             async with self.connect() as node:
-                yield await Source.of_node(node, lambda: self._externals(node.program))
+                yield await RowSource.of_node(node, lambda: self._externals(node.program))
             return
         if self.node:
             raise BloomishError("a store belongs to one node", cure="leave out `--node`")
-        from bloomish.runtime.inspect.query.stored import stored  # a running node does not need it
+        from bloomish.runtime.inspect.query.stopped_store import (
+            open_stopped_store,  # a running node does not need it
+        )
 
-        source: Source = stored(
+        source: RowSource = open_stopped_store(
             self.store, lambda: self._externals(source.program.name), self._rosters
         )
         yield self._with_source_positions(source)
@@ -124,7 +126,7 @@ class ReadTarget:
             return {}
         return roles(self._target, tuple(self._parsed_cluster_file.nodes)).rosters
 
-    def _with_source_positions(self, source: Source) -> Source:
+    def _with_source_positions(self, source: RowSource) -> RowSource:
         """Return a store whose rules have source positions.
 
         A rule that is no longer in the program's file gets none.

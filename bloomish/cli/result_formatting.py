@@ -19,7 +19,7 @@ from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import pluralize
 from bloomish.runtime.input.cell_parsing import holds_json, is_ambiguous, may_be_empty
 from bloomish.runtime.input.postgresql_writer import postgresql_text
-from bloomish.runtime.inspect.query.questions import QueryResult
+from bloomish.runtime.inspect.query.prepared_query import QueryResult
 
 FORMS = click.option(
     "--format",

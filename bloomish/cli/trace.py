@@ -8,7 +8,7 @@ import click
 
 from bloomish.cli.printing import write_page
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.runtime.inspect.why.clicks import add_derivations
+from bloomish.runtime.inspect.why.trace_derivations import add_derivations
 from bloomish.runtime.simulation.recorded import is_of_library, read_trace, recorded_run
 from bloomish.runtime.trace.layout import layout
 from bloomish.runtime.trace.page import page

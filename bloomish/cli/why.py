@@ -14,11 +14,11 @@ from bloomish.cli.options import FORMAT, IntegerType
 from bloomish.cli.printing import print_json
 from bloomish.cli.read_target import ReadTarget, read_target_options
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.inspect.why.explain import Explainer
-from bloomish.runtime.inspect.why.live import state_of
-from bloomish.runtime.inspect.why.question import WhyAnswer, answer, question
-from bloomish.runtime.inspect.why.state import State
-from bloomish.runtime.inspect.why.steps import LINES, lines
+from bloomish.runtime.inspect.why.explain import RowExplainer
+from bloomish.runtime.inspect.why.explanation_tree import LINES, render_lines
+from bloomish.runtime.inspect.why.live_state import state_of
+from bloomish.runtime.inspect.why.question import WhyAnswer, answer_question, parse_question
+from bloomish.runtime.inspect.why.state import DerivableState
 
 _OPTIONS = (
     click.argument("row", metavar="ROW"),
@@ -101,7 +101,7 @@ def explain_row(
         raise BloomishError("a seed names a simulated run", cure="add `--sim TARGET`")
     if is_node:
         with _open_state(place) as state:
-            found = answer(question(row, state.rules), [state], Explainer())
+            found = answer_question(parse_question(row, state.rules), [state], RowExplainer())
             _print_explanation(found, limit, form)
     else:
         # Imported late, so that a question to a node need not load the simulator.
@@ -120,16 +120,16 @@ def explain_row(
 
 
 def _print_explanation(found: WhyAnswer, limit: int, form: str) -> None:
-    tree = lines(found.steps, limit)
+    tree = render_lines(found.steps, limit)
     if form == "json":
-        data = {"holds": found.holds, "steps": [line.data() for line in tree]}
+        data = {"holds": found.holds, "steps": [line.as_json() for line in tree]}
         print_json(data)
     else:
         click.echo("\n".join(map(str, tree)))
 
 
 @contextmanager
-def _open_state(place: ReadTarget) -> Iterator[State]:
+def _open_state(place: ReadTarget) -> Iterator[DerivableState]:
     """Open a node or a store.  The event loop runs only while rows are fetched."""
     with asyncio.Runner() as runner:
         stack = AsyncExitStack()

@@ -10,7 +10,7 @@ from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.elaborate import Compiled
 from bloomish.readers.text_decoding import stream_lines
-from bloomish.runtime.inspect.why.run import Run
+from bloomish.runtime.inspect.why.traced_run import TracedRun
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.runs import SimulationSettings, run_seed
 from bloomish.runtime.simulation.world.fault_schedule import FaultSchedule
@@ -43,7 +43,7 @@ def is_of_library(records: Sequence[Record]) -> bool:
     return bool(re.fullmatch(r"bloomish\.programs(\.(?![pP][yY]\b)\w+)+(:\w+)?", text))
 
 
-def recorded_run(records: Sequence[Record], program: str | None = None) -> Run:
+def recorded_run(records: Sequence[Record], program: str | None = None) -> TracedRun:
     """Load the program that a trace names, or else `program`; raise BloomishError."""
     first = next((record for record in records if isinstance(record, RunRecord)), None)
     if first is None and program is None:
@@ -76,16 +76,16 @@ def recording(
     return recorder.records
 
 
-def simulated_run(target: str, seed: int) -> Run:
+def simulated_run(target: str, seed: int) -> TracedRun:
     """Return the run that `bloomish sim TARGET --seed SEED` does."""
     cluster = cluster_of_target(load_target(TargetSpec(target)), several=3)
     settings = SimulationSettings(cluster, parse_rates("default"))
     return run_of(cluster, recording(settings, seed), seed)
 
 
-def run_of(cluster: SimulatedCluster, records: Sequence[Record], seed: int) -> Run:
-    """Return the `Run` that the trace `records` of a cluster describe."""
+def run_of(cluster: SimulatedCluster, records: Sequence[Record], seed: int) -> TracedRun:
+    """Return the `TracedRun` that the trace `records` of a cluster describe."""
     programs = {
         member.node: Compiled(member.program, member.externals) for member in cluster.members
     }
-    return Run(records, programs, cluster.rosters, seed)
+    return TracedRun(records, programs, cluster.rosters, seed)

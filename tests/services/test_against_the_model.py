@@ -7,10 +7,10 @@ from bloomish.analysis.services.footprints import Footprints
 from bloomish.checks.call_footprints import invariant_check_accesses, table_accesses, values_at
 from bloomish.ir.service import Written
 from bloomish.programs.serving.functions import secret_of_call
-from bloomish.runtime.inspect.why.calls import After, Call
-from bloomish.runtime.inspect.why.matching import Rules
+from bloomish.runtime.inspect.why.backward_matching import SourceRules
+from bloomish.runtime.inspect.why.call_dry_run import CallState, StateAfterCall
 from bloomish.runtime.trace.keys import TEST_KEY
-from tests.runtime.inspect.why.test_calls import state_of
+from tests.runtime.inspect.why.test_call_dry_run import state_of
 from tests.services.composed_services import generated
 from tests.services.random_services import machine_of
 from tests.services.test_composed_services import bursts_of
@@ -29,10 +29,10 @@ def steps(machine, seed):
 def why_agrees(seed):
     text, cls = generated(seed)
     made, machine = compile(cls), machine_of(cls)
-    rules = Rules(made.program, made.externals)
+    rules = SourceRules(made.program, made.externals)
     for state, call, outcome in steps(machine, seed):
         secret = secret_of_call.__wrapped__(TEST_KEY, call.id)  # `why` finds it in a trace
-        told = Call(state_of(rules, state), call.operation, call.args, call.id, secret=secret)
+        told = CallState(state_of(rules, state), call.operation, call.args, call.id, secret=secret)
         where = f"{call} with {state}\n{text}"
         if outcome.kind != "ok":
             reason = outcome.reason if outcome.kind == "refused" else "fails in"
@@ -41,8 +41,8 @@ def why_agrees(seed):
         assert told.verdict is None, where
         if f"{call.operation}.answer" in machine.schemas:
             assert set(told.answers()) == set(outcome.rows), where
-        after = After(told)
-        tables = {name: after.rows(name, rules.anything(name)) for name in state.tables}
+        after = StateAfterCall(told)
+        tables = {name: after.rows(name, rules.wildcard_pattern(name)) for name in state.tables}
         assert machine.state(tables) == outcome.state, where
 
 

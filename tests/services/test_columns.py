@@ -38,7 +38,7 @@ from bloomish.ir.service import Written
 from bloomish.ir.text import rule_text
 from bloomish.lattices.values import Values
 from bloomish.notation.printer import program_text
-from bloomish.runtime.inspect.query.pending import with_pending
+from bloomish.runtime.inspect.query.pending_writes import apply_pending_writes
 from bloomish.runtime.simulation.random.testing import SimulatedRun
 from bloomish.runtime.simulation.services.machine import Call
 from bloomish.runtime.simulation.services.world import ServiceWorld
@@ -209,7 +209,7 @@ def test_pending_writes_apply_in_their_order():
             assert run.ask("a", "rows").rows == machine.view(state, "t")
             base, pending = run.rows("a", "t"), run.rows("a", "serving.unlogged")
             assert pending
-            rows = with_pending(Written(Cells.ir), "t", base, pending, Values)
+            rows = apply_pending_writes(Written(Cells.ir), "t", base, pending, Values)
             assert sorted(rows) == machine.view(state, "t")
 
 

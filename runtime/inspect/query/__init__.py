@@ -4,12 +4,12 @@ A node only selects rows.  Everything else is computed in the process that asks.
 
 | file | what it does |
 |---|---|
-| `source.py` | `Source`: the rows of any collection, by the names that the user wrote |
-| `stored.py` | a stopped store as a `Source` |
-| `views.py` | computes views that are not held, from as few rows as possible |
-| `pending.py` | applies the free calls of a service that are not in its log yet |
-| `questions.py` | what `bloomish query` asks: a collection, a rule body, or SQL |
-| `rule_text.py` | reads a rule body, and never runs it as Python |
-| `sql.py`, `decimals.py` | answer a SELECT with SQLite |
-| `typed.py`, `functions.py` | keep the types of columns through comparisons, casts and functions |
+| `row_source.py` | `Source`: the rows of any collection, by the names that the user wrote |
+| `stopped_store.py` | a stopped store as a `Source` |
+| `view_evaluation.py` | computes views that are not held, from as few rows as possible |
+| `pending_writes.py` | applies the free calls of a service that are not in its log yet |
+| `prepared_query.py` | what `bloomish query` asks: a collection, a rule body, or SQL |
+| `rule_parser.py` | reads a rule body, and never runs it as Python |
+| `sql_select.py`, `sqlite_decimals.py` | answer a SELECT with SQLite |
+| `type_rewriting.py`, `sqlite_functions.py` | keep the types of columns through all expressions |
 """

@@ -11,156 +11,204 @@ from bloomish import ir
 from bloomish.ir.service import ANSWER, DUE, ID, part_name
 from bloomish.ir.variable_binding import is_positive
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.inspect.why.attempts import SHOWN, Attempt, best_attempts, nearest
-from bloomish.runtime.inspect.why.calls import Call
-from bloomish.runtime.inspect.why.matching import Match, Matcher, Rules, Stop
-from bloomish.runtime.inspect.why.patterns import OPEN, Pattern, fits, key_of, only
-from bloomish.runtime.inspect.why.state import Loss, State
-from bloomish.runtime.inspect.why.steps import Step
-from bloomish.runtime.inspect.why.ways import Fact, Way, Ways, deciding, earlier, fact_of
-from bloomish.runtime.inspect.why.wording import with_values, written_rule
+from bloomish.runtime.inspect.why.backward_matching import (
+    FailedMatch,
+    Match,
+    RuleMatcher,
+    SourceRules,
+)
+from bloomish.runtime.inspect.why.call_dry_run import CallState
+from bloomish.runtime.inspect.why.derivations import (
+    Derivation,
+    DerivationSearch,
+    Fact,
+    deciding_match,
+    fact_of,
+    previous_value,
+)
+from bloomish.runtime.inspect.why.explanation_tree import ExplanationNode
+from bloomish.runtime.inspect.why.near_misses import (
+    SHOWN,
+    DerivationAttempt,
+    best_attempts,
+    nearest_rows,
+)
+from bloomish.runtime.inspect.why.row_patterns import (
+    OPEN,
+    Pattern,
+    matches_pattern,
+    pattern_key,
+    project_pattern,
+)
+from bloomish.runtime.inspect.why.rule_formatting import format_rule, format_with_values
+from bloomish.runtime.inspect.why.state import DerivableState, LostRow
 
 ROWS = 10
 """How many rows of a pattern, parts of a lattice value, or writes of a rule are explained."""
 _NOBODY = {"channel": "it has not arrived", "periodic": "the timer has not fired"}
 
 
-class Explainer:
+class RowExplainer:
     """Builds the steps of explanations.  Each row has one step, so it is explained only once."""
 
     def __init__(self) -> None:
-        self._ways = Ways()
-        self._steps: dict[Hashable, Step] = {}
+        self._ways = DerivationSearch()
+        self._steps: dict[Hashable, ExplanationNode] = {}
 
     # ---------------------------------------------------------------- why
 
-    def row(self, state: State, name: str, row: Row) -> Step:
+    def explain_row(self, state: DerivableState, name: str, row: Row) -> ExplanationNode:
         """Return why a row is there."""
         fact = fact_of(state, name, row)
         if fact.key not in self._steps:
-            step = self._steps[fact.key] = Step(state.rules.text(name, row), at=fact.state.label)
-            if self._ways.of(fact) or earlier(fact):
-                step.more = partial(self._derivation, fact)
+            step = self._steps[fact.key] = ExplanationNode(
+                state.rules.format_row(name, row), at=fact.state.label
+            )
+            if self._ways.derivations_of(fact) or previous_value(fact):
+                step.more = partial(self._explain_fact, fact)
             else:
-                key = only(row, state.rules.key_places(name))
+                key = project_pattern(row, state.rules.key_places(name))
                 stated = [
-                    span for stated_row, span in fact.state.stated(name) if fits(stated_row, key)
+                    span
+                    for stated_row, span in fact.state.stated_facts(name)
+                    if matches_pattern(stated_row, key)
                 ]
                 step.note = "a fact" if stated else fact.state.origin(name, row)
                 declared = state.rules.schemas[name].collection
                 step.span = stated[0] if stated else declared.span
         return self._steps[fact.key]
 
-    def rows(self, state: State, name: str, rows: Iterator[Row]) -> Iterator[Step]:
+    def explain_rows(
+        self, state: DerivableState, name: str, rows: Iterator[Row]
+    ) -> Iterator[ExplanationNode]:
         """Yield an explanation for each of the first `ROWS` rows."""
-        yield from (self.row(state, name, row) for row in islice(rows, ROWS))
+        yield from (self.explain_row(state, name, row) for row in islice(rows, ROWS))
         if next(rows, None) is not None:
-            yield Step("...", "more rows")
+            yield ExplanationNode("...", "more rows")
 
-    def _derivation(self, fact: Fact) -> Iterator[Step]:
-        ways = self._ways.of(fact)
-        old = earlier(fact)
+    def _explain_fact(self, fact: Fact) -> Iterator[ExplanationNode]:
+        ways = self._ways.derivations_of(fact)
+        old = previous_value(fact)
         counts = fact.name in fact.state.rules.counters
         for way in ways[:ROWS]:
             note = f"merges {_head_text(way)}" if way.row != fact.row else ""
-            yield self._way(way, f"adds {way.row[-1]}" if counts else note)
+            yield self._explain_derivation(way, f"adds {way.row[-1]}" if counts else note)
         if len(ways) > ROWS:
-            yield Step("...", "more parts")
+            yield ExplanationNode("...", "more parts")
         if old is not None and (counts or all(way.row != fact.row for way in ways)):
-            yield Step("the value before", more=lambda: [self.row(*old)])
+            yield ExplanationNode("the value before", more=lambda: [self.explain_row(*old)])
 
-    def _way(self, way: Way, note: str = "") -> Step:
+    def _explain_derivation(self, way: Derivation, note: str = "") -> ExplanationNode:
         if way.matcher.aggregates:
             count = len(way.matches)
             over = f"over {'' if way.whole else 'more than '}{count} match{'es' * (count != 1)}"
             note = f"{note}; {over}" if note else over
-        return _rule(way.state, way.matcher, note, partial(self._matches, way))
+        return _rule_step(way.state, way.matcher, note, partial(self._explain_matches, way))
 
-    def _matches(self, way: Way) -> Iterator[Step]:
+    def _explain_matches(self, way: Derivation) -> Iterator[ExplanationNode]:
         state, matcher, _, matches, whole = way
         everything = range(len(matcher.rule.body))
         if len(matches) == 1:
-            yield from self._literals(state, matcher, everything, matches[0])
+            yield from self._explain_literals(state, matcher, everything, matches[0])
             return
-        winner = deciding(way)
+        winner = deciding_match(way)
         shown = matches[:SHOWN] if winner is None else [winner]
         for number, match in enumerate(shown, start=1):
             title = f"match {number}" if winner is None else "the match that decides"
-            yield Step(title, more=partial(self._literals, state, matcher, everything, match))
+            yield ExplanationNode(
+                title, more=partial(self._explain_literals, state, matcher, everything, match)
+            )
         if winner is None and len(matches) > SHOWN:
-            yield Step("...", f"{len(matches) - SHOWN} more matches" if whole else "more matches")
+            yield ExplanationNode(
+                "...", f"{len(matches) - SHOWN} more matches" if whole else "more matches"
+            )
 
-    def _literals(
-        self, state: State, matcher: Matcher, places: Sequence[int], match: Match, deep: bool = True
-    ) -> Iterator[Step]:
+    def _explain_literals(
+        self,
+        state: DerivableState,
+        matcher: RuleMatcher,
+        places: Sequence[int],
+        match: Match,
+        deep: bool = True,
+    ) -> Iterator[ExplanationNode]:
         """Yield a step for each literal at `places`.  With `deep`, the steps explain their rows."""
         for place in sorted(places):
             literal = matcher.rule.body[place]
             if not isinstance(literal, ir.Atom):
-                yield Step(with_values(state, matcher, literal, match))
+                yield ExplanationNode(format_with_values(state, matcher, literal, match))
                 continue
             name = literal.collection
-            there = state.read_by(literal)
+            there = state.state_read_by(literal)
             if name in state.rules.operations and not literal.args:
                 continue  # the user has not written this literal
             if literal.negated:
                 pattern = matcher.pattern(state, name, literal.args, match)
-                step = Step(f"notin({state.rules.text(name, pattern)})")
-                if deep and state.rules.kind(name) == "scratch" and not matcher.crosses(literal):
-                    step.more = partial(self._reasons, [there], name, pattern, near=False)
+                step = ExplanationNode(f"notin({state.rules.format_row(name, pattern)})")
+                if (
+                    deep
+                    and state.rules.kind(name) == "scratch"
+                    and not matcher.crossed_protocol(literal)
+                ):
+                    step.more = partial(self._reasons_missing, [there], name, pattern, near=False)
                 yield step
-            elif deep and (protocol := matcher.crosses(literal)):
+            elif deep and (protocol := matcher.crossed_protocol(literal)):
                 row = matcher.row_at(place, match)
-                handed = partial(self._handed, there, row)
-                yield Step(state.rules.text(name, row), f"from the protocol {protocol}", handed)
+                handed = partial(self._explain_submitted_command, there, row)
+                yield ExplanationNode(
+                    state.rules.format_row(name, row), f"from the protocol {protocol}", handed
+                )
             elif deep:
-                yield self.row(there, name, matcher.row_at(place, match))
+                yield self.explain_row(there, name, matcher.row_at(place, match))
             else:
-                yield Step(state.rules.text(name, matcher.row_at(place, match)))
+                yield ExplanationNode(state.rules.format_row(name, matcher.row_at(place, match)))
 
-    def _handed(self, state: State, row: Row) -> Iterator[Step]:
-        yield from (self.row(*found) for found in islice(state.commands(row), 1))
+    def _explain_submitted_command(
+        self, state: DerivableState, row: Row
+    ) -> Iterator[ExplanationNode]:
+        yield from (self.explain_row(*found) for found in islice(state.submitted_commands(row), 1))
 
     # ---------------------------------------------------------------- why not
 
-    def missing(self, states: Sequence[State], name: str, pattern: Pattern) -> Step:
+    def explain_missing(
+        self, states: Sequence[DerivableState], name: str, pattern: Pattern
+    ) -> ExplanationNode:
         """Return why no row matches a pattern, in any of some states of one node."""
-        key = "missing", *states, name, key_of(pattern)
+        key = "missing", *states, name, pattern_key(pattern)
         if key not in self._steps:
             state = states[-1]
-            self._steps[key] = Step(
-                state.rules.text(name, pattern),
+            self._steps[key] = ExplanationNode(
+                state.rules.format_row(name, pattern),
                 "FAILS: no such row",
-                partial(self._reasons, states, name, pattern),
+                partial(self._reasons_missing, states, name, pattern),
                 state.rules.schemas[name].collection.span,
                 state.label,
             )
         return self._steps[key]
 
-    def _reasons(
-        self, states: Sequence[State], name: str, pattern: Pattern, near: bool = True
-    ) -> Iterator[Step]:
+    def _reasons_missing(
+        self, states: Sequence[DerivableState], name: str, pattern: Pattern, near: bool = True
+    ) -> Iterator[ExplanationNode]:
         state = states[-1]
         kind = states[-1].rules.kind(name)
         if kind == "channel" and state.has_past and pattern[0] is OPEN:
             pattern = (state.node, *pattern[1:])
         if near:
-            for row in nearest(states, name, pattern):
-                yield Step(f"nearest: {state.rules.text(name, row)}")
-        losses = list(islice(state.losses(name, pattern), SHOWN))
-        yield from (self._loss(state.rules, name, loss) for loss in losses)
+            for row in nearest_rows(states, name, pattern):
+                yield ExplanationNode(f"nearest: {state.rules.format_row(name, row)}")
+        losses = list(islice(state.lost_rows(name, pattern), SHOWN))
+        yield from (self._explain_loss(state.rules, name, loss) for loss in losses)
         if losses:
             return
-        chances = list(state.chances(name, states))
+        chances = list(state.candidate_writers(name, states))
         for matcher, when in chances:
-            yield self.attempt(matcher, when, pattern)
+            yield self.explain_attempt(matcher, when, pattern)
         if kind == "input" and not state.rules.operations:
-            yield Step("no client has inserted it")
+            yield ExplanationNode("no client has inserted it")
         elif not chances and kind != "input":
-            yield Step(_NOBODY.get(kind, f"no rule derives rows of {name}"))
+            yield ExplanationNode(_NOBODY.get(kind, f"no rule derives rows of {name}"))
 
-    def _loss(self, rules: Rules, name: str, loss: Loss) -> Step:
-        def culprits() -> Iterator[Step]:
+    def _explain_loss(self, rules: SourceRules, name: str, loss: LostRow) -> ExplanationNode:
+        def culprits() -> Iterator[ExplanationNode]:
             for state, matcher in loss.writers:
                 key = (
                     state.rules.key_places(name)
@@ -170,99 +218,136 @@ class Explainer:
                 wanted = tuple(
                     value if place in key else OPEN for place, value in enumerate(loss.row)
                 )
-                derived = matcher.derive(state, matcher.matches(state, matcher.start(wanted)))
+                derived = matcher.derive(state, matcher.matches(state, matcher.bind_head(wanted)))
                 for found in islice(
-                    (derivation for derivation in derived if fits(derivation.row, wanted)), 1
+                    (
+                        derivation
+                        for derivation in derived
+                        if matches_pattern(derivation.row, wanted)
+                    ),
+                    1,
                 ):
-                    yield self._way(Way(state, matcher, *found))
+                    yield self._explain_derivation(Derivation(state, matcher, *found))
 
-        return Step(rules.text(name, loss.row), loss.what, culprits if loss.writers else tuple)
+        return ExplanationNode(
+            rules.format_row(name, loss.row), loss.what, culprits if loss.writers else tuple
+        )
 
-    def attempt(
-        self, matcher: Matcher, states: Sequence[State], pattern: Pattern, is_cause: bool = False
-    ) -> Step:
+    def explain_attempt(
+        self,
+        matcher: RuleMatcher,
+        states: Sequence[DerivableState],
+        pattern: Pattern,
+        is_cause: bool = False,
+    ) -> ExplanationNode:
         """Return a step that shows how far a rule gets towards `pattern`, in its best state.
 
         `is_cause` says that this step explains a failed call.  It then does not repeat that call.
         """
         attempts = best_attempts(matcher, states, pattern)
         if not attempts:
-            return _rule(states[-1], matcher, "its head does not match", tuple)
+            return _rule_step(states[-1], matcher, "its head does not match", tuple)
         best = attempts[0]
         note = "" if best.whole else "only its first matches were tried"
-        more = partial(self._attempt, matcher, attempts, pattern, is_cause)
-        return _rule(best.state, matcher, note, more)
+        more = partial(self._attempt_steps, matcher, attempts, pattern, is_cause)
+        return _rule_step(best.state, matcher, note, more)
 
-    def _attempt(
-        self, matcher: Matcher, attempts: Sequence[Attempt], pattern: Pattern, is_cause: bool
-    ) -> Iterator[Step]:
+    def _attempt_steps(
+        self,
+        matcher: RuleMatcher,
+        attempts: Sequence[DerivationAttempt],
+        pattern: Pattern,
+        is_cause: bool,
+    ) -> Iterator[ExplanationNode]:
         best = attempts[0]
         state = best.state
         if best.assumed and best.match is not None:
-            yield from self._needs(state, matcher, best.assumed, best.match, "needs this")
+            yield from self._awaited_events(state, matcher, best.assumed, best.match, "needs this")
             return
         for derived in best.derived:
-            way = Way(state, matcher, *derived)
-            note = "derives this" if fits(way.row, pattern) else "FAILS: derives this row instead"
-            yield Step(_head_text(way), note, partial(self._matches, way))
-            is_wanted = fits(way.row, pattern) and not is_cause
-            if is_wanted and isinstance(state, Call) and state.verdict is not None:
-                yield self.call(state)
+            way = Derivation(state, matcher, *derived)
+            note = (
+                "derives this"
+                if matches_pattern(way.row, pattern)
+                else "FAILS: derives this row instead"
+            )
+            yield ExplanationNode(_head_text(way), note, partial(self._explain_matches, way))
+            is_wanted = matches_pattern(way.row, pattern) and not is_cause
+            if is_wanted and isinstance(state, CallState) and state.verdict is not None:
+                yield self.explain_call(state)
         if best.derived and not (matcher.aggregates or matcher.head.merged):
             return
         if best.whole and not (best.derived or best.stops):
-            yield Step("the head", f"FAILS: {state.failures.get(matcher.rule.name, 'no value')}")
+            yield ExplanationNode(
+                "the head", f"FAILS: {state.failures.get(matcher.rule.name, 'no value')}"
+            )
         for number, stop in enumerate(best.stops, start=1):
-            steps = partial(self._stop, matcher, attempts, stop)
+            steps = partial(self._explain_failed_literal, matcher, attempts, stop)
             if best.derived or len(best.stops) > 1:
-                yield Step("left out" if best.derived else f"attempt {number}", more=steps)
+                yield ExplanationNode(
+                    "left out" if best.derived else f"attempt {number}", more=steps
+                )
             else:
                 yield from steps()
         if best.more_stops:
-            yield Step("...", "more attempts fail at the same literal")
+            yield ExplanationNode("...", "more attempts fail at the same literal")
 
-    def _needs(
-        self, state: State, matcher: Matcher, places: Sequence[int], match: Match, note: str
-    ) -> Iterator[Step]:
+    def _awaited_events(
+        self,
+        state: DerivableState,
+        matcher: RuleMatcher,
+        places: Sequence[int],
+        match: Match,
+        note: str,
+    ) -> Iterator[ExplanationNode]:
         """Yield the calls and messages that a rule waits for."""
         for atom in filter(is_positive, (matcher.rule.body[place] for place in places)):
             name = atom.collection
             pattern = matcher.pattern(state, name, atom.args, match)
             if name in state.rules.operations and note != "assumed" and OPEN not in pattern:
-                step = self.call(Call(state, name, pattern))
+                step = self.explain_call(CallState(state, name, pattern))
                 yield replace(step, note=f"{note} call; {step.note}")
             elif name.removesuffix(f".{ID}") not in state.rules.operations.keys() - {name}:
                 what = "call" if name in state.rules.operations else "row to arrive"
-                yield Step(state.rules.text(name, pattern), note + f" {what}" * (note != "assumed"))
+                yield ExplanationNode(
+                    state.rules.format_row(name, pattern), note + f" {what}" * (note != "assumed")
+                )
 
-    def _stop(self, matcher: Matcher, attempts: Sequence[Attempt], stop: Stop) -> Iterator[Step]:
+    def _explain_failed_literal(
+        self, matcher: RuleMatcher, attempts: Sequence[DerivationAttempt], stop: FailedMatch
+    ) -> Iterator[ExplanationNode]:
         """Yield the literals that hold, and then the one that fails."""
         state = attempts[0].state
         held, place, match = stop
         literal = None if place is None else matcher.rule.body[place]
-        yield from self._needs(state, matcher, attempts[0].assumed, match, "assumed")
-        yield from self._literals(state, matcher, held, match, not isinstance(literal, ir.Atom))
+        yield from self._awaited_events(state, matcher, attempts[0].assumed, match, "assumed")
+        yield from self._explain_literals(
+            state, matcher, held, match, not isinstance(literal, ir.Atom)
+        )
         if literal is None:
-            yield Step("a value", f"FAILS: {match[0]}")
+            yield ExplanationNode("a value", f"FAILS: {match[0]}")
         elif not isinstance(literal, ir.Atom):
-            yield Step(with_values(state, matcher, literal, match), "FAILS")
+            yield ExplanationNode(format_with_values(state, matcher, literal, match), "FAILS")
         else:
             name = literal.collection
-            there = state.read_by(literal)
+            there = state.state_read_by(literal)
             pattern = matcher.pattern(state, name, literal.args, match)
             if literal.negated:
-                rows = partial(self.rows, there, name, islice(there.rows(name, pattern), SHOWN))
-                yield Step(
-                    f"notin({state.rules.text(name, pattern)})", "FAILS: there is a row", rows
+                rows = partial(
+                    self.explain_rows, there, name, islice(there.rows(name, pattern), SHOWN)
+                )
+                yield ExplanationNode(
+                    f"notin({state.rules.format_row(name, pattern)})", "FAILS: there is a row", rows
                 )
                 return
-            if protocol := matcher.crosses(literal):
-                yield Step(
-                    state.rules.text(name, pattern), f"FAILS: not from the protocol {protocol}"
+            if protocol := matcher.crossed_protocol(literal):
+                yield ExplanationNode(
+                    state.rules.format_row(name, pattern),
+                    f"FAILS: not from the protocol {protocol}",
                 )
                 return
             alike = (
-                attempt.state.read_by(literal)
+                attempt.state.state_read_by(literal)
                 for attempt in reversed(attempts)
                 if attempt.state.node == state.node
                 and any(
@@ -270,54 +355,65 @@ class Explainer:
                     for other in attempt.stops
                 )
             )
-            yield self.missing(list(alike), name, pattern)
+            yield self.explain_missing(list(alike), name, pattern)
 
     # ---------------------------------------------------------------- calls
 
-    def call(self, call: Call) -> Step:
+    def explain_call(self, call: CallState) -> ExplanationNode:
         """Return what refuses a call, or else what it answers and writes."""
         verdict = call.verdict
         note = "succeeds" if verdict is None else verdict.text
-        more = partial(self._effects if verdict is None else self._refusal, call)
-        text = call.rules.text(call.name, call.args)
-        return Step(text, note if call.has_past else f"now: {note}", more, at=call.label)
+        more = partial(self._explain_effects if verdict is None else self._explain_refusal, call)
+        text = call.rules.format_row(call.name, call.args)
+        return ExplanationNode(text, note if call.has_past else f"now: {note}", more, at=call.label)
 
-    def _refusal(self, call: Call) -> Iterator[Step]:
+    def _explain_refusal(self, call: CallState) -> Iterator[ExplanationNode]:
         assert call.verdict is not None
         if not call.is_due:
-            yield self.missing([call], part_name(call.name, DUE), call.args)
-        yield from (self._way(way, _write_text(way)) for way in call.verdict.writes[:ROWS])
-        yield from (self.row(*fact) for fact in call.verdict.facts)
+            yield self.explain_missing([call], part_name(call.name, DUE), call.args)
+        yield from (
+            self._explain_derivation(way, _write_text(way)) for way in call.verdict.writes[:ROWS]
+        )
+        yield from (self.explain_row(*fact) for fact in call.verdict.facts)
         for matcher in call.own:
             if matcher.rule.name in call.failures:
-                yield self.attempt(
-                    matcher, [call], call.rules.anything(matcher.rule.head), is_cause=True
+                yield self.explain_attempt(
+                    matcher, [call], call.rules.wildcard_pattern(matcher.rule.head), is_cause=True
                 )
 
-    def _effects(self, call: Call) -> Iterator[Step]:
+    def _explain_effects(self, call: CallState) -> Iterator[ExplanationNode]:
         if (answer := part_name(call.name, ANSWER)) in call.rules.schemas:
-            steps = list(self.rows(call, answer, iter(call.answers())))
-            yield from steps or [self.missing([call], answer, call.rules.anything(answer))]
+            steps = list(self.explain_rows(call, answer, iter(call.answers())))
+            yield from steps or [
+                self.explain_missing([call], answer, call.rules.wildcard_pattern(answer))
+            ]
         for matcher in call.own:
             if matcher.rule.op == "<=":
                 continue
             ways = [way for way in call.writes if way.matcher is matcher]
-            yield from (self._way(way, _write_text(way)) for way in ways[:ROWS])
+            yield from (self._explain_derivation(way, _write_text(way)) for way in ways[:ROWS])
             if len(ways) > ROWS:
-                yield Step("...", f"{len(ways) - ROWS} more writes")
+                yield ExplanationNode("...", f"{len(ways) - ROWS} more writes")
             if not ways:
-                step = self.attempt(matcher, [call], call.rules.anything(matcher.rule.head))
+                step = self.explain_attempt(
+                    matcher, [call], call.rules.wildcard_pattern(matcher.rule.head)
+                )
                 yield replace(step, note="writes nothing")
 
 
-def _rule(state: State, matcher: Matcher, note: str, more: Callable[[], Iterable[Step]]) -> Step:
+def _rule_step(
+    state: DerivableState,
+    matcher: RuleMatcher,
+    note: str,
+    more: Callable[[], Iterable[ExplanationNode]],
+) -> ExplanationNode:
     rule = matcher.rule
-    return Step(written_rule(matcher), note, more, rule.span, state.label, rule.name)
+    return ExplanationNode(format_rule(matcher), note, more, rule.span, state.label, rule.name)
 
 
-def _head_text(way: Way) -> str:
-    return way.state.rules.text(way.matcher.rule.head, way.row)
+def _head_text(way: Derivation) -> str:
+    return way.state.rules.format_row(way.matcher.rule.head, way.row)
 
 
-def _write_text(way: Way) -> str:
+def _write_text(way: Derivation) -> str:
     return f"{'deletes' if way.matcher.rule.op == '<-' else 'writes'} {_head_text(way)}"

@@ -13,13 +13,13 @@ from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.service import ANSWER, ID, REFUSE, part_name
 from bloomish.ir.text import type_text
 from bloomish.runtime.input.cell_parsing import json_to_typed_value
-from bloomish.runtime.inspect.why.calls import Call
-from bloomish.runtime.inspect.why.explain import Explainer
-from bloomish.runtime.inspect.why.matching import Rules
-from bloomish.runtime.inspect.why.patterns import OPEN, Pattern, fits
-from bloomish.runtime.inspect.why.state import State
-from bloomish.runtime.inspect.why.steps import Step
-from bloomish.runtime.inspect.why.values import written_value
+from bloomish.runtime.inspect.why.backward_matching import SourceRules
+from bloomish.runtime.inspect.why.call_dry_run import CallState
+from bloomish.runtime.inspect.why.explain import RowExplainer
+from bloomish.runtime.inspect.why.explanation_tree import ExplanationNode
+from bloomish.runtime.inspect.why.row_patterns import OPEN, Pattern, matches_pattern
+from bloomish.runtime.inspect.why.state import DerivableState
+from bloomish.runtime.inspect.why.value_parsing import parse_constant
 
 _HELP = """\n  help: write a row as in 'sold("gig", _)', where `_` stands for any value"""
 
@@ -47,10 +47,10 @@ class WhyAnswer(NamedTuple):
     """Whether the row is there, and why or why not.  For a call, `holds` is None."""
 
     holds: bool | None
-    steps: Sequence[Step]
+    steps: Sequence[ExplanationNode]
 
 
-def question(text: str, rules: Rules) -> WhyQuestion:
+def parse_question(text: str, rules: SourceRules) -> WhyQuestion:
     """Return the question that a text asks about a program; raise BloomishError."""
     try:
         tree = ast.parse(text.strip(), mode="eval").body
@@ -59,19 +59,21 @@ def question(text: str, rules: Rules) -> WhyQuestion:
     call = None
     match tree:
         case ast.Call(ast.Attribute(ast.Call(operation) as inner, name)):
-            call = _name(operation, rules), inner
-            name = _known(part_name(call[0], name), rules)
+            call = _parse_collection_name(operation, rules), inner
+            name = _resolve_collection(part_name(call[0], name), rules)
         case ast.Call(named) | named:
-            name = _name(named, rules)
+            name = _parse_collection_name(named, rules)
     owner, _, last = name.rpartition(".")
     if name in rules.operations:
-        return WhyQuestion("", (), (name, _arguments(name, tree, rules)))
-    pattern = _pattern(name, tree, rules)
+        return WhyQuestion("", (), (name, _parse_arguments(name, tree, rules)))
+    pattern = _parse_pattern(name, tree, rules)
     if call is not None and owner in rules.operations:
-        return WhyQuestion(name, pattern, (owner, _arguments(owner, call[1], rules)))
+        return WhyQuestion(name, pattern, (owner, _parse_arguments(owner, call[1], rules)))
     if call is None and owner in rules.operations and last in (ANSWER, REFUSE, ID):
         if columns := [column.name for column in rules.schemas[owner].collection.columns]:
-            example = rules.text(name, pattern).replace(owner, f"{owner}({', '.join(columns)})", 1)
+            example = rules.format_row(name, pattern).replace(
+                owner, f"{owner}({', '.join(columns)})", 1
+            )
             raise BloomishError(
                 f"{name} has rows only for a call", cure=f"name the call, as in '{example}'"
             )
@@ -79,13 +81,13 @@ def question(text: str, rules: Rules) -> WhyQuestion:
     return WhyQuestion(name, pattern)
 
 
-def _name(node: ast.expr, rules: Rules) -> str:
+def _parse_collection_name(node: ast.expr, rules: SourceRules) -> str:
     if not isinstance(node, ast.Name | ast.Attribute):
         raise BloomishError(f"`{ast.unparse(node)}` is not the name of a collection{_HELP}")
-    return _known(ast.unparse(node), rules)
+    return _resolve_collection(ast.unparse(node), rules)
 
 
-def _known(name: str, rules: Rules) -> str:
+def _resolve_collection(name: str, rules: SourceRules) -> str:
     """Return a collection's name, given either that name or its name in messages."""
     wires = {collection.wire: collection.name for collection in rules.program.collections}
     if name in rules.schemas or name in wires:
@@ -100,13 +102,13 @@ def _known(name: str, rules: Rules) -> str:
     raise error
 
 
-def _arguments(name: str, node: ast.expr, rules: Rules) -> Pattern:
-    if OPEN in (args := _pattern(name, node, rules)):
-        raise BloomishError("a call needs all of its arguments", cure=_usage(name, rules))
+def _parse_arguments(name: str, node: ast.expr, rules: SourceRules) -> Pattern:
+    if OPEN in (args := _parse_pattern(name, node, rules)):
+        raise BloomishError("a call needs all of its arguments", cure=_usage_text(name, rules))
     return args
 
 
-def _usage(name: str, rules: Rules) -> str:
+def _usage_text(name: str, rules: SourceRules) -> str:
     columns = rules.schemas[name].collection.columns
     return (
         "write "
@@ -114,7 +116,7 @@ def _usage(name: str, rules: Rules) -> str:
     )
 
 
-def _pattern(name: str, node: ast.expr, rules: Rules) -> Pattern:
+def _parse_pattern(name: str, node: ast.expr, rules: SourceRules) -> Pattern:
     """Return the pattern that a text such as `sold("gig", _)` stands for.
 
     Missing columns match anything, but only if the text uses keywords or has no arguments.
@@ -125,46 +127,52 @@ def _pattern(name: str, node: ast.expr, rules: Rules) -> Pattern:
     if len(args) > len(columns) or (args and not keywords and len(args) < len(columns)):
         raise BloomishError(
             f"{name} has {pluralize(len(columns), 'column')}, not {len(args)}",
-            cure=f"{_usage(name, rules)}, with `_` for any value",
+            cure=f"{_usage_text(name, rules)}, with `_` for any value",
         )
     for keyword in keywords:
         if keyword.arg in given or keyword.arg not in [column.name for column in columns]:
             raise BloomishError(
-                f"{name} has no further column {keyword.arg}", cure=_usage(name, rules)
+                f"{name} has no further column {keyword.arg}", cure=_usage_text(name, rules)
             )
         given[keyword.arg] = keyword.value
-    return tuple(_value(name, column, given.get(column.name), rules) for column in columns)
+    return tuple(_parse_value(name, column, given.get(column.name), rules) for column in columns)
 
 
-def _value(name: str, column: ir.Column, node: ast.expr | None, rules: Rules) -> object:
+def _parse_value(name: str, column: ir.Column, node: ast.expr | None, rules: SourceRules) -> object:
     if node is None or (isinstance(node, ast.Name) and node.id == "_"):
         return OPEN
     try:
-        return rules.values.lift(json_to_typed_value(written_value(node), column.type), column.type)
+        return rules.values.lift(
+            json_to_typed_value(parse_constant(node), column.type), column.type
+        )
     except (ValueError, TypeError, ArithmeticError) as error:
         fix = "put text in quotes, and write `_` for any value"
-        fix = fix if isinstance(node, ast.Name) else _usage(name, rules)
+        fix = fix if isinstance(node, ast.Name) else _usage_text(name, rules)
         raise BloomishError(f"{name}.{column.name}: {error}", cure=fix) from None
 
 
-def answer(asked: WhyQuestion, states: Sequence[State], explainer: Explainer) -> WhyAnswer:
+def answer_question(
+    asked: WhyQuestion, states: Sequence[DerivableState], explainer: RowExplainer
+) -> WhyAnswer:
     """Explain the rows of the last state, or else why none of the states has any."""
     state = states[-1]
     name, pattern, call = asked
     if call is not None:
-        state = state if isinstance(state, Call) else Call(state, *call)
+        state = state if isinstance(state, CallState) else CallState(state, *call)
         states = [state]
         if not name:
-            return WhyAnswer(None, [explainer.call(state)])
+            return WhyAnswer(None, [explainer.explain_call(state)])
     rows = state.rows(name, pattern)
-    if isinstance(state, Call) and name == part_name(state.name, ANSWER):
+    if isinstance(state, CallState) and name == part_name(state.name, ANSWER):
         if state.verdict is not None:
-            return WhyAnswer(False, [explainer.call(state)])
-        rows = (row for row in state.answers() if fits(row, pattern))
+            return WhyAnswer(False, [explainer.explain_call(state)])
+        rows = (row for row in state.answers() if matches_pattern(row, pattern))
     if (first := next(rows, None)) is not None:
-        return WhyAnswer(True, list(explainer.rows(state, name, chain([first], rows))))
-    if isinstance(state, Call) and (cut := state.first(name, pattern)) is not None:
+        return WhyAnswer(True, list(explainer.explain_rows(state, name, chain([first], rows))))
+    if isinstance(state, CallState) and (cut := state.first_row(name, pattern)) is not None:
         note = f"FAILS: derived, but not among the first {state.operation.first}"
-        step = Step(state.rules.text(name, cut), note, explainer.row(state, name, cut).more)
+        step = ExplanationNode(
+            state.rules.format_row(name, cut), note, explainer.explain_row(state, name, cut).more
+        )
         return WhyAnswer(False, [step])
-    return WhyAnswer(False, [explainer.missing(states, name, pattern)])
+    return WhyAnswer(False, [explainer.explain_missing(states, name, pattern)])

@@ -12,11 +12,11 @@ from typing import Any
 from bloomish.ir.service import MADE_SECRET, SERVING, part_name, result_input
 from bloomish.programs.serving import records
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.inspect.why.calls import Call
-from bloomish.runtime.inspect.why.history import Tick, Timeline
-from bloomish.runtime.inspect.why.matching import Matcher, Rules
-from bloomish.runtime.inspect.why.patterns import OPEN, Pattern
-from bloomish.runtime.inspect.why.state import Loss, State, Writer
+from bloomish.runtime.inspect.why.backward_matching import RuleMatcher, SourceRules
+from bloomish.runtime.inspect.why.call_dry_run import CallState
+from bloomish.runtime.inspect.why.row_patterns import OPEN, Pattern
+from bloomish.runtime.inspect.why.run_states import TickState, Timeline
+from bloomish.runtime.inspect.why.state import DerivableState, LostRow, Writer
 
 _ADMITTED = part_name(SERVING, "admitted_call")
 _EDITING = part_name(SERVING, "running_change")
@@ -24,30 +24,32 @@ _MARKS = (part_name(SERVING, "agreed"), part_name(SERVING, "answers"))
 """Each round of the log changes one of these tables, or a table of the service."""
 
 
-class Replica:
+class ReplicaHistory:
     """The ticks of one replica.
 
     `replicas` lists all replicas of the service, once they all exist.
     """
 
-    def __init__(self, timeline: Timeline, rules: Rules, replicas: Sequence[Replica]) -> None:
+    def __init__(
+        self, timeline: Timeline, rules: SourceRules, replicas: Sequence[ReplicaHistory]
+    ) -> None:
         self.timeline = timeline
         self.rules = rules
         self.replicas = replicas
         self.ticks = [ServiceTick(self, tick) for tick in timeline.ticks]
 
     @cached_property
-    def asked(self) -> dict[str, Call]:
+    def client_calls(self) -> dict[str, CallState]:
         """The operations that clients have called here, by id, each at its first arrival."""
-        found: dict[str, Call] = {}
+        found: dict[str, CallState] = {}
         for state in self.ticks:
             for name, operation in self.rules.operations.items():
                 label = result_input(name) if operation.kind == "task" else name
                 if operation.kind != "query" and label in state.recorded.record.inserts:
-                    rows: Iterable[Any] = state.protocol(label)
+                    rows: Iterable[Any] = state.protocol_rows(label)
                     for _, _, (id_, *options), *args in rows:
                         args += options[-1:] * operation.has_caller
-                        found.setdefault(id_, Call(state, name, tuple(args), id_))
+                        found.setdefault(id_, CallState(state, name, tuple(args), id_))
         return found
 
     @cached_property
@@ -56,23 +58,27 @@ class Replica:
         made = (state.recorded.record.events.get(MADE_SECRET, ()) for state in self.ticks)
         return {str(id_): str(secret) for rows in made for id_, secret in rows}
 
-    def call(self, state: State, name: str, args: Row, id_: str, now: float) -> Call:
+    def call(self, state: DerivableState, name: str, args: Row, id_: str, now: float) -> CallState:
         """Return a call that the log ran, with the tick at which a client made it."""
         schema = self.rules.schemas[name]  # a query with pages has two more arguments
         secret = next(
             (replica.secrets[id_] for replica in self.replicas if id_ in replica.secrets), ""
         )
-        call = Call(state, name, schema.row(args[: len(schema.types)]), id_, now, secret)
-        asked = (replica.asked[id_].label for replica in self.replicas if id_ in replica.asked)
+        call = CallState(state, name, schema.row(args[: len(schema.types)]), id_, now, secret)
+        asked = (
+            replica.client_calls[id_].label
+            for replica in self.replicas
+            if id_ in replica.client_calls
+        )
         is_timer = call.operation.kind == "timer"
         call.caller = next((f"called at {label}" for label in asked), "due" if is_timer else "")
         return call
 
 
-class _Tables:
+class _ServiceTables:
     """The tables of the service, without those of the protocol."""
 
-    def __init__(self, rules: Rules, tick: Tick) -> None:
+    def __init__(self, rules: SourceRules, tick: TickState) -> None:
         self._rules = rules
         self._tick = tick
 
@@ -83,24 +89,24 @@ class _Tables:
         return self._tick.source.rows(name, pattern)
 
 
-class ServiceTick(State):
+class ServiceTick(DerivableState):
     """The tables of a replica at one tick."""
 
     has_past = True
 
-    def __init__(self, replica: Replica, tick: Tick) -> None:
-        source = _Tables(replica.rules, tick)
+    def __init__(self, replica: ReplicaHistory, tick: TickState) -> None:
+        source = _ServiceTables(replica.rules, tick)
         super().__init__(replica.rules, source, tick.budget, tick.node, tick.now, tick.tick)
         self.replica = replica
         self.recorded = tick
         self.label = tick.label
 
-    def protocol(self, name: str) -> list[Row]:
+    def protocol_rows(self, name: str) -> list[Row]:
         """Return the rows of a collection of the program that the replica runs."""
-        return list(self.recorded.rows(name, self.recorded.rules.anything(name)))
+        return list(self.recorded.rows(name, self.recorded.rules.wildcard_pattern(name)))
 
     @cached_property
-    def calls(self) -> list[Call]:
+    def calls(self) -> list[CallState]:
         """The calls that this tick ran, or whose writes it applied."""
         later = self.recorded.timeline.ticks[self.recorded.index + 1 : self.recorded.index + 2]
         changed = {name for tick in later for name in (*tick.record.added, *tick.record.removed)}
@@ -108,18 +114,20 @@ class ServiceTick(State):
             return []
         replica = self.replica
         calls = []
-        times: list[Any] = self.protocol(part_name(SERVING, "logged.now"))
-        rows: list[Any] = self.protocol(part_name(SERVING, "running_call"))
+        times: list[Any] = self.protocol_rows(part_name(SERVING, "logged.now"))
+        rows: list[Any] = self.protocol_rows(part_name(SERVING, "running_call"))
         for (fields,) in rows:
             id_, name, args, *_ = fields
             if name in self.rules.operations:
                 calls.append(replica.call(self, name, args, id_, times[0][0]))
         has_free_calls = _ADMITTED in self.recorded.rules.schemas
-        admitted: list[Any] = self.protocol(_ADMITTED) if has_free_calls else []
+        admitted: list[Any] = self.protocol_rows(_ADMITTED) if has_free_calls else []
         for (fields,) in admitted:
             pending = records.Pending(*fields)
             asked = [
-                peer.asked[pending.id] for peer in replica.replicas if pending.id in peer.asked
+                peer.client_calls[pending.id]
+                for peer in replica.replicas
+                if pending.id in peer.client_calls
             ]
             for call in asked[:1]:
                 calls.append(replica.call(self, call.name, call.args, pending.id, pending.time))
@@ -134,56 +142,56 @@ class ServiceTick(State):
             if matcher in call.own and call.verdict is None
         ]
 
-    def since(self, name: str, row: Row) -> State:
+    def state_when_added(self, name: str, row: Row) -> DerivableState:
         if not self.source.has(name):
             return self
-        tick = self.recorded.since(name, row)
-        assert isinstance(tick, Tick)
+        tick = self.recorded.state_when_added(name, row)
+        assert isinstance(tick, TickState)
         return self.replica.ticks[tick.index]
 
-    def before(self, name: str) -> ServiceTick | None:
+    def previous_state(self, name: str) -> ServiceTick | None:
         index = self.recorded.index
         return self.replica.ticks[index - 1] if index and self.source.has(name) else None
 
     def writers(self, name: str, row: Row) -> Iterable[Writer]:
-        before = self.before(name)
+        before = self.previous_state(name)
         return super().writers(name, row) if before is None else before._writers(name, "<+", "<+-")
 
     def origin(self, name: str, row: Row) -> str:
         if self.recorded.starts:
             return "read from the disk"
-        before = self.before(name)
-        if before is not None and before._edited(name):
+        before = self.previous_state(name)
+        if before is not None and before._has_edited(name):
             return "written by an operator, with `bloomish load` or `bloomish exec`"
         if before is not None and before._ran_another_version():
             return "written by another version; give `--program` the target that the run had"
         return "copied from another replica"
 
-    def _edited(self, table: str) -> bool:
+    def _has_edited(self, table: str) -> bool:
         """Return whether this tick ran an edit of a table."""
-        rows = self.protocol(_EDITING) if _EDITING in self.recorded.rules.schemas else []
+        rows = self.protocol_rows(_EDITING) if _EDITING in self.recorded.rules.schemas else []
         return any(row[1] == table for row in rows)
 
     def _ran_another_version(self) -> bool:
         """Return whether this tick applied commands of rules that differ from the loaded ones."""
-        ((loaded,),) = self.protocol(part_name(SERVING, "version"))
-        commands: list[Any] = self.protocol(part_name(SERVING, "round_command"))
+        ((loaded,),) = self.protocol_rows(part_name(SERVING, "version"))
+        commands: list[Any] = self.protocol_rows(part_name(SERVING, "round_command"))
         return any(records.Command(*row).version != loaded for row, _ in commands)
 
-    def chances(
-        self, name: str, states: Sequence[State]
-    ) -> Iterator[tuple[Matcher, Sequence[State]]]:
+    def candidate_writers(
+        self, name: str, states: Sequence[DerivableState]
+    ) -> Iterator[tuple[RuleMatcher, Sequence[DerivableState]]]:
         if not self.source.has(name):
-            yield from super().chances(name, states)
+            yield from super().candidate_writers(name, states)
             return
         ran = [call for state in self.replica.ticks[: self.recorded.index] for call in state.calls]
         for matcher in self.rules.writers(name, "<+", "<+-"):
             yield matcher, [call for call in ran if matcher in call.own] or [self]
 
-    def losses(self, name: str, pattern: Pattern) -> Iterator[Loss]:
+    def lost_rows(self, name: str, pattern: Pattern) -> Iterator[LostRow]:
         if not self.source.has(name):
             return
-        for row, went in self.recorded.gone(name, pattern):
+        for row, went in self.recorded.removed_rows(name, pattern):
             if name not in self.rules.counters or pattern[-1] is OPEN:
                 writers = self.replica.ticks[went.index - 1]._writers(name, "<-", "<+-")
-                yield Loss(row, f"gone since {went.label}", writers)
+                yield LostRow(row, f"gone since {went.label}", writers)

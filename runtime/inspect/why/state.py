@@ -12,24 +12,24 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import SOURCES
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.inspect.why.matching import Matcher, Rules
-from bloomish.runtime.inspect.why.patterns import (
-    Budget,
-    Found,
-    Indexed,
+from bloomish.runtime.inspect.why.backward_matching import RuleMatcher, SourceRules
+from bloomish.runtime.inspect.why.row_patterns import (
+    IndexedRows,
+    LazyResults,
     Pattern,
-    Source,
-    fits,
-    key_of,
-    only,
+    PatternSource,
+    WorkBudget,
+    matches_pattern,
+    pattern_key,
+    project_pattern,
 )
 
 Goal = tuple[str, Hashable]
-Writer = tuple["State", Matcher]
+Writer = tuple["DerivableState", RuleMatcher]
 """A rule, and the state in which it runs."""
 
 
-class Loss(NamedTuple):
+class LostRow(NamedTuple):
     """A row that was deleted or never arrived, what happened to it, and the suspect rules."""
 
     row: Row
@@ -37,7 +37,7 @@ class Loss(NamedTuple):
     writers: Sequence[Writer] = ()
 
 
-class State:
+class DerivableState:
     """One moment without a past, as a running node or a store shows it.
 
     The states of a trace know their past, and override the methods at the end.
@@ -49,9 +49,9 @@ class State:
 
     def __init__(
         self,
-        rules: Rules,
-        source: Source,
-        budget: Budget,
+        rules: SourceRules,
+        source: PatternSource,
+        budget: WorkBudget,
         node: str = "",
         now: float = 0.0,
         tick: int = 0,
@@ -64,83 +64,87 @@ class State:
         self.tick = tick
         self.failures: dict[str, str] = {}
         self._found: dict[Goal, Iterable[Row]] = {}
-        self._recursions: dict[frozenset[str], _Recursion] = {}
+        self._recursions: dict[frozenset[str], _TabledEvaluation] = {}
 
     def rows(self, name: str, pattern: Pattern) -> Iterator[Row]:
         """Yield the rows of any collection that match a pattern."""
         self.budget.spend(1)
         held = self.source.has(name)
-        rows = self.source.rows(name, pattern) if held else self._computed(name, pattern)
+        rows = self.source.rows(name, pattern) if held else self._compute_rows(name, pattern)
         for row in rows:
             self.budget.spend(1)
-            if held or fits(row, pattern):
+            if held or matches_pattern(row, pattern):
                 yield row
 
-    def first(self, name: str, pattern: Pattern) -> Row | None:
+    def first_row(self, name: str, pattern: Pattern) -> Row | None:
         """Return a row that matches a pattern, if there is one."""
         return next(self.rows(name, pattern), None)
 
     def read(self, atom: ir.Atom, pattern: Pattern) -> Iterable[Row]:
         """Return the rows that an atom reads."""
-        return self.read_by(atom).rows(atom.collection, pattern)
+        return self.state_read_by(atom).rows(atom.collection, pattern)
 
-    def stated(self, name: str) -> Iterator[tuple[Row, ir.Span]]:
+    def stated_facts(self, name: str) -> Iterator[tuple[Row, ir.Span]]:
         """Yield each fact of a collection with its source position.
 
         A table gets its facts only in its first state.
         """
-        if self.before(name) is None:
+        if self.previous_state(name) is None:
             for facts in self.rules.program.facts:
                 if facts.collection == name and facts.at in (None, self.tick):
                     yield from (
                         (self.rules.schemas[name].row(row), facts.span) for row in facts.rows
                     )
 
-    def _computed(self, name: str, pattern: Pattern) -> Iterable[Row]:
+    def _compute_rows(self, name: str, pattern: Pattern) -> Iterable[Row]:
         """Compute the rows that match `pattern`.  The result may have further rows."""
         schema = self.rules.schemas[name]
-        wide = only(pattern, schema.key_places) if schema.merged else pattern
-        goal = (name, key_of(wide))
+        wide = project_pattern(pattern, schema.key_places) if schema.merged else pattern
+        goal = (name, pattern_key(wide))
         cycle = self.rules.cycles.get(name)
         if goal in self._found:
             return self._found[goal]
         if cycle in self._recursions:
             return self._recursions[cycle].rows(name, wide)
         if cycle is not None:
-            recursion = self._recursions[cycle] = _Recursion(self)
+            recursion = self._recursions[cycle] = _TabledEvaluation(self)
             try:
                 self._found |= recursion.solve(name, wide)
             finally:
                 del self._recursions[cycle]
         elif schema.merged:
-            self._found[goal] = list(self.rules.merged(name, self.derived(name, wide)).values())
+            self._found[goal] = list(
+                self.rules.merge_rows(name, self.derived_rows(name, wide)).values()
+            )
         else:
-            self._found[goal] = Found(lambda: self.derived(name, wide))
+            self._found[goal] = LazyResults(lambda: self.derived_rows(name, wide))
         return self._found[goal]
 
-    def derived(self, name: str, pattern: Pattern) -> Iterator[Row]:
+    def derived_rows(self, name: str, pattern: Pattern) -> Iterator[Row]:
         """Yield the rows that facts and rules put into a collection, before lattices merge."""
-        rows = (*(row for row, _ in self.stated(name)), *self.rules.rosters.get(name, ()))
-        yield from (row for row in (*rows, *self.staged(name)) if fits(row, pattern))
+        rows = (*(row for row, _ in self.stated_facts(name)), *self.rules.rosters.get(name, ()))
+        yield from (
+            row for row in (*rows, *self.staged_rows(name)) if matches_pattern(row, pattern)
+        )
         for matcher in self.rules.writers(name, "<="):
-            derived = matcher.derive(self, matcher.matches(self, matcher.start(pattern)))
-            yield from (row for row, _ in derived if fits(row, pattern))
+            derived = matcher.derive(self, matcher.matches(self, matcher.bind_head(pattern)))
+            yield from (row for row, _ in derived if matches_pattern(row, pattern))
 
     # ---------------------------------------------------------------- overridden by recorded states
 
-    def read_by(self, atom: ir.Atom) -> State:
+    def state_read_by(self, atom: ir.Atom) -> DerivableState:
         """Return the state that an atom reads.  In Dedalus it can name an earlier tick."""
         return self
 
-    def staged(self, name: str) -> Sequence[Row]:
+    def staged_rows(self, name: str) -> Sequence[Row]:
         """Return the rows that `<+` rules of the tick before have put into a view."""
         return ()
 
-    def since(self, name: str, row: Row) -> State:
+    def state_when_added(self, name: str, row: Row) -> DerivableState:
         """Return the state in which a table got a row that it has now."""
         return self
 
-    def before(self, name: str) -> State | None:
+    def previous_state(self, name: str) -> DerivableState | None:
         """Return the earlier state from which a table has carried over its rows, if any."""
         return None
 
@@ -157,28 +161,28 @@ class State:
             return "the call" if self.rules.operations else "arrived for the last tick"
         return "stored" if kind == "table" else "left by the tick before"
 
-    def chances(
-        self, name: str, states: Sequence[State]
-    ) -> Iterable[tuple[Matcher, Sequence[State]]]:
+    def candidate_writers(
+        self, name: str, states: Sequence[DerivableState]
+    ) -> Iterable[tuple[RuleMatcher, Sequence[DerivableState]]]:
         """Return the rules that could put a row into a collection, and when each of them could.
 
         `states` are those in which the row is wanted.  This state is the last of them.
         """
         return [(matcher, states) for matcher in self.rules.writers(name, "<=", "<+", "<+-", "<~")]
 
-    def commands(self, row: Row) -> Iterator[tuple[State, str, Row]]:
+    def submitted_commands(self, row: Row) -> Iterator[tuple[DerivableState, str, Row]]:
         """Yield the rows by which nodes submitted the command in `row` to a protocol."""
         return iter(())
 
-    def losses(self, name: str, pattern: Pattern) -> Iterable[Loss]:
+    def lost_rows(self, name: str, pattern: Pattern) -> Iterable[LostRow]:
         """Return the matching rows that were deleted here, or were sent here but never arrived."""
         return ()
 
 
-class _Recursion:
+class _TabledEvaluation:
     """Evaluates recursive rules for a pattern, and for its subgoals, until nothing changes."""
 
-    def __init__(self, state: State) -> None:
+    def __init__(self, state: DerivableState) -> None:
         self._state = state
         self._rows: dict[Goal, dict[Hashable, Row]] = {}
         self._readers: dict[Goal, dict[Goal, Pattern]] = {}
@@ -187,7 +191,7 @@ class _Recursion:
 
     def rows(self, name: str, pattern: Pattern) -> list[Row]:
         """Return the rows found so far.  The current goal is evaluated again if more are found."""
-        goal = name, key_of(pattern)
+        goal = name, pattern_key(pattern)
         if goal not in self._rows:
             self._rows[goal] = {}
             self._readers[goal] = {}
@@ -202,22 +206,22 @@ class _Recursion:
             goal, pattern = self._work.popitem()
             self._current = {goal: pattern}
             old = self._rows[goal]
-            rows = (*old.values(), *self._state.derived(goal[0], pattern))
-            if (new := self._state.rules.merged(goal[0], rows)) != old:
+            rows = (*old.values(), *self._state.derived_rows(goal[0], pattern))
+            if (new := self._state.rules.merge_rows(goal[0], rows)) != old:
                 self._rows[goal] = new
                 self._work |= self._readers[goal]
         return {goal: list(rows.values()) for goal, rows in self._rows.items()}
 
 
-class Given:
+class InMemorySource:
     """Some collections in memory, such as the input of a call.
 
     They take precedence over the collections of a source.
     """
 
-    def __init__(self, source: Source | None, given: Mapping[str, Sequence[Row]]) -> None:
+    def __init__(self, source: PatternSource | None, given: Mapping[str, Sequence[Row]]) -> None:
         self._source = source
-        self._given = {name: Indexed(rows) for name, rows in given.items()}
+        self._given = {name: IndexedRows(rows) for name, rows in given.items()}
 
     def has(self, name: str) -> bool:
         """Return whether a collection is given or held."""

@@ -31,7 +31,7 @@ from bloomish.programs.serving.records import (
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.requests import QUESTION_MAXIMUM
 from bloomish.runtime.client.service.answers import Refused
-from bloomish.runtime.inspect.query.source import Source
+from bloomish.runtime.inspect.query.row_source import RowSource
 from bloomish.runtime.network.framing import packer
 
 LARGEST = QUESTION_MAXIMUM - (32 << 10)
@@ -98,13 +98,13 @@ class Editor:
     """Sends edits to one replica of a service, for one version of its program."""
 
     node: RemoteNode
-    source: Source
+    source: RowSource
     service: Written
     version: str
     patience: float
 
     @staticmethod
-    async def of(source: Source, patience: float) -> Editor:
+    async def of(source: RowSource, patience: float) -> Editor:
         """Return the editor of a running node.  Each edit may take `patience` seconds."""
         node = source.remote
         assert node is not None
@@ -121,7 +121,7 @@ class Editor:
         ((version,),) = await node.contents(VERSION)
         # Read the program again, after the version.  Otherwise an upgrade in between would label
         # rows of the old program with the new version.
-        source = await Source.of_node(node, source.given)
+        source = await RowSource.of_node(node, source.given)
         return Editor(node, source, Written(source.program), str(version), patience)
 
     def table(self, name: str) -> str:

@@ -18,7 +18,12 @@ from bloomish.ir.text import row_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.selection import Selection
 from bloomish.runtime.input.cell_parsing import json_to_typed_value
-from bloomish.runtime.inspect.query.rule_text import ANSWER, constant, unwrapped, with_rule
+from bloomish.runtime.inspect.query.rule_parser import (
+    ANSWER,
+    add_query_rule,
+    evaluate_constant,
+    unwrap_lattices,
+)
 from bloomish.runtime.operate.edits.draft import Draft, same_key
 
 _OPERATOR = re.compile(r"<\+-|<\+|<-")
@@ -108,9 +113,9 @@ async def _derived(draft: Draft, text: str) -> _Write:
     given = dict(_arguments(draft, table, args, keywords))
     named = ", ".join(f"c{at}={ast.unparse(value)}" for at, value in given.items())
     rule = f"row__({named or 'holds=True'}) <= ({body}\n)"
-    source = replace(source, program=with_rule(source.program, rule))
+    source = replace(source, program=add_query_rule(source.program, rule))
     (found,) = await source.rows([Selection(ANSWER)], draft.seconds)
-    _, rows = unwrapped(source.collection(ANSWER), found)
+    _, rows = unwrap_lattices(source.collection(ANSWER), found)
     cells = [_cells(draft, table, dict(zip(given, row, strict=False))) for row in rows]
     return _Write(table, operator, cells)
 
@@ -145,7 +150,9 @@ def _check_places(draft: Draft, table: str, places: Sequence[int], width: int) -
 def _listed(draft: Draft, table: str, body: str) -> list[Cells]:
     """Return the rows of a rule whose body is a literal list, as in `t <+ [(1, "a")]`."""
     try:
-        rows = constant(ast.parse(body.strip(), mode="eval").body, draft.editor.source.program)
+        rows = evaluate_constant(
+            ast.parse(body.strip(), mode="eval").body, draft.editor.source.program
+        )
     except (SyntaxError, ValueError, RecursionError, MemoryError):
         rows = None
     if not isinstance(rows, tuple) or not all(isinstance(row, tuple) for row in rows):

@@ -1,8 +1,8 @@
 """Turns `INSERT`, `UPDATE` and `DELETE` into changed rows.
 
-Each statement becomes a SELECT, which `runtime/inspect/query/sql.py` answers.  The SELECT returns
-the number of each old row, and the new cells.  So a cell that a statement does not name never
-passes through SQLite.
+Each statement becomes a SELECT, which `runtime/inspect/query/sql_select.py` answers.  The SELECT
+returns the number of each old row, and the new cells.  So a cell that a statement does not name
+never passes through SQLite.
 """
 
 from __future__ import annotations
@@ -27,9 +27,9 @@ from bloomish.runtime.input.cell_parsing import (
     holds_json,
     json_to_typed_value,
 )
-from bloomish.runtime.inspect.query.column_types import sql_type, value_of
-from bloomish.runtime.inspect.query.dialect import statements_in, text_of
-from bloomish.runtime.inspect.query.sql import Select
+from bloomish.runtime.inspect.query.sql_select import Select
+from bloomish.runtime.inspect.query.sqlite_dialect import parse_statements, statement_text
+from bloomish.runtime.inspect.query.sqlite_types import parse_value, sql_type
 from bloomish.runtime.operate.edits.draft import Draft
 
 _NUMBER = ir.Column("bloomish_row", ir.Plain("int"))
@@ -47,7 +47,7 @@ _HELP = (
 
 async def run_statements(draft: Draft, text: str) -> None:
     """Add the changes of some statements to a draft, one after the other."""
-    for tree in statements_in(text, "statement", _HELP):
+    for tree in parse_statements(text, "statement", _HELP):
         if type(tree) not in _CLAUSES:
             raise BloomishError(
                 f"`{tree.sql('sqlite')[:60]}` is no INSERT, UPDATE or DELETE",
@@ -154,7 +154,7 @@ async def _answer(
     if numbered:
         declared = collections[numbered]
         collections[numbered] = replace(declared, columns=(*declared.columns, _NUMBER))
-    select = Select(text_of(query.transform(_in_backticks)), collections, draft.values)
+    select = Select(statement_text(query.transform(_in_backticks)), collections, draft.values)
     draft.warnings += select.warnings
     for name in select.unknown:
         draft.editor.source.collection(name)
@@ -230,8 +230,10 @@ def _cells(
                     if name == "float"
                     else _whole(value)
                 )
-            elif name == "datetime" and isinstance(value, str) and value_of(name, value):
-                value = value_of(name, value)  # as in a comparison, a time without a zone is in UTC
+            elif name == "datetime" and isinstance(value, str) and parse_value(name, value):
+                value = parse_value(
+                    name, value
+                )  # as in a comparison, a time without a zone is in UTC
             elif isinstance(value, str) and holds_json(column) and name != "Any":
                 value = cell_parser(column, NumberParser())(value)
             elif not isinstance(value, (bytes, Decimal)):

@@ -10,7 +10,7 @@ from typing import Any
 from bloomish.analysis.progress import show_progress
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import row_text
-from bloomish.runtime.inspect.why.steps import lines
+from bloomish.runtime.inspect.why.explanation_tree import render_lines
 from bloomish.runtime.simulation.coordinated.waits import needless_waits
 from bloomish.runtime.simulation.coverage import (
     Coverage,
@@ -149,10 +149,10 @@ def _derivation(
         return []
     run = run_of(settings.cluster, recording(settings, failed.seed, schedule), failed.seed)
     try:
-        steps = run.at_time(first.node, first.time / SECOND, first.collection, first.row)
+        steps = run.why_at_time(first.node, first.time / SECOND, first.collection, first.row)
     except BloomishError:  # a table is too large for a trace
         return []
-    return [str(line) for line in lines(steps, DERIVATION_LINES)]
+    return [str(line) for line in render_lines(steps, DERIVATION_LINES)]
 
 
 def _tried(cluster: SimulatedCluster, outcomes: Sequence[SimulationResult]) -> Coverage:

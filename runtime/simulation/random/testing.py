@@ -32,12 +32,12 @@ from bloomish.notation.cluster import Cluster
 from bloomish.notation.elaborate import compiled
 from bloomish.notation.program import ProgramMeta
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.inspect.why.explain import Explainer
-from bloomish.runtime.inspect.why.matching import Rules
-from bloomish.runtime.inspect.why.patterns import Budget
-from bloomish.runtime.inspect.why.question import answer, question
-from bloomish.runtime.inspect.why.state import Given, State
-from bloomish.runtime.inspect.why.steps import lines
+from bloomish.runtime.inspect.why.backward_matching import SourceRules
+from bloomish.runtime.inspect.why.explain import RowExplainer
+from bloomish.runtime.inspect.why.explanation_tree import render_lines
+from bloomish.runtime.inspect.why.question import answer_question, parse_question
+from bloomish.runtime.inspect.why.row_patterns import WorkBudget
+from bloomish.runtime.inspect.why.state import DerivableState, InMemorySource
 from bloomish.runtime.simulation.coordinated.load import coordinated_and_judged, load_judged
 from bloomish.runtime.simulation.coordinated.world import JudgedWorld
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults, parse_rates
@@ -168,16 +168,18 @@ class SimulatedRun:
         world = self.world
         service = member.program.service
         program = service.source if service and service.source else member.program
-        rules = Rules(program, member.externals, world.cluster.rosters, world.seed)
-        budget = Budget()
+        rules = SourceRules(program, member.externals, world.cluster.rosters, world.seed)
+        budget = WorkBudget()
         held = {
             name: world.rows(node, name)
             for name in rules.schemas
             if service is None or rules.kind(name) == "table"
         }
-        state = State(rules, Given(None, held), budget, node, world.nodes[node].clock(world.now))
-        found = answer(question(row, rules), [state], Explainer())
-        return "\n".join(map(str, lines(found.steps)))
+        state = DerivableState(
+            rules, InMemorySource(None, held), budget, node, world.nodes[node].clock(world.now)
+        )
+        found = answer_question(parse_question(row, rules), [state], RowExplainer())
+        return "\n".join(map(str, render_lines(found.steps)))
 
     def check(self) -> None:
         """Raise AssertionError if a property that the program states does not hold."""

@@ -17,12 +17,12 @@ from bloomish.runtime.client.client import NodeUnavailable, connect
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.selection import LIMIT, Selection
 from bloomish.runtime.input.json_values import json_value
-from bloomish.runtime.inspect.query.questions import comparison
-from bloomish.runtime.inspect.query.source import Source, externals_in
-from bloomish.runtime.inspect.why.explain import Explainer
-from bloomish.runtime.inspect.why.live import state_of
-from bloomish.runtime.inspect.why.question import answer, question
-from bloomish.runtime.inspect.why.steps import lines
+from bloomish.runtime.inspect.query.prepared_query import parse_comparison
+from bloomish.runtime.inspect.query.row_source import RowSource, externals_in
+from bloomish.runtime.inspect.why.explain import RowExplainer
+from bloomish.runtime.inspect.why.explanation_tree import render_lines
+from bloomish.runtime.inspect.why.live_state import state_of
+from bloomish.runtime.inspect.why.question import answer_question, parse_question
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.cluster.statuses import Notice
 from bloomish.targets.load import load
@@ -43,13 +43,13 @@ class Reader:
     def __init__(self, file: Callable[[], ClusterFile], notice: Notice) -> None:
         self._file = file
         self._notice = notice
-        self._sources: dict[str, Source] = {}
+        self._sources: dict[str, RowSource] = {}
         self._turns: dict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._loaded_for: dict[str, tuple[object, ...]] = {}
         """By program: the functions that it declared when its Python code was first needed."""
 
     @asynccontextmanager
-    async def source(self, node: str, seconds: float = PATIENCE) -> AsyncIterator[Source]:
+    async def source(self, node: str, seconds: float = PATIENCE) -> AsyncIterator[RowSource]:
         """Read a node during a block.  Raise NodeUnavailable if that takes too long."""
         if node not in self._file().nodes:
             raise BloomishError(f"the cluster has no node {node!r}")
@@ -65,7 +65,7 @@ class Reader:
             await self._drop(node)
             raise
 
-    async def _opened(self, name: str) -> Source:
+    async def _opened(self, name: str) -> RowSource:
         if (source := self._sources.get(name)) and source.remote and not source.remote.closed:
             await source.remote.why_not_ready()
             if source.held is source.remote.collections:  # no reconnect, so the same version
@@ -74,7 +74,9 @@ class Reader:
         file = self._file()
         node = await connect(name, cluster=file.directory, tls=file.tls, wait=False, timeout=1)
         try:
-            opened: Source = await Source.of_node(node, lambda: self._externals(opened.program))
+            opened: RowSource = await RowSource.of_node(
+                node, lambda: self._externals(opened.program)
+            )
         except BaseException:
             await node.close()
             raise
@@ -109,7 +111,7 @@ class Reader:
         async with self.source(node) as source:
             columns = source.collection(table).columns
             tests = tuple(
-                comparison(source, table, f"{name}{'=' * (text[0] not in '=!<>')}{text}", "")
+                parse_comparison(source, table, f"{name}{'=' * (text[0] not in '=!<>')}{text}", "")
                 for name, given in filters.items()
                 if (text := given.strip())
             )
@@ -129,8 +131,8 @@ class Reader:
                 state = state_of(
                     source, lambda work: asyncio.run_coroutine_threadsafe(work, loop).result()
                 )
-                found = answer(question(text, state.rules), [state], Explainer())
-                return {"holds": found.holds, "lines": [*map(str, lines(found.steps))]}
+                found = answer_question(parse_question(text, state.rules), [state], RowExplainer())
+                return {"holds": found.holds, "lines": [*map(str, render_lines(found.steps))]}
 
             return await asyncio.to_thread(explain)
 

@@ -29,7 +29,9 @@ async def send_changes(reader: Reader, replicas: Sequence[str], emit: Emit) -> N
 async def _event(reader: Reader, replica: str) -> bytes:
     try:
         async with reader.source(replica) as source:
-            tables = [collection for collection in source.listed() if collection.kind == "table"]
+            tables = [
+                collection for collection in source.user_collections() if collection.kind == "table"
+            ]
             found = await source.rows([Selection(table.name, (), ROWS + 1) for table in tables])
     except BloomishError as fault:
         return event({"replica": replica, "problem": Message.of(fault).headline})

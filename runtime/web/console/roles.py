@@ -8,14 +8,14 @@ from typing import Any
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.ir.text import type_text, value_text
-from bloomish.runtime.inspect.query.source import Source
+from bloomish.runtime.inspect.query.row_source import RowSource
 from bloomish.runtime.network.node_status import TrafficStatus
 from bloomish.runtime.web.api.calls import Call, Parameter, calls_of
 
 Json = dict[str, Any]
 
 
-def described(source: Source, traffic: TrafficStatus | None) -> Json:
+def described(source: RowSource, traffic: TrafficStatus | None) -> Json:
     """Return the program of a running node.  Its `traffic` has the classes of its operations."""
     assert source.remote is not None
     program = source.program
@@ -24,7 +24,7 @@ def described(source: Source, traffic: TrafficStatus | None) -> Json:
     calls = calls_of(source.remote.collections) if service else {}
     tables = [
         collection
-        for collection in source.listed()
+        for collection in source.user_collections()
         if collection.name not in hidden and collection.kind != "roster"
     ]
     operations = service.operations if service else ()

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from bloomish.cli.main import run
-from bloomish.runtime.inspect.query.stored import read_store
+from bloomish.runtime.inspect.query.stopped_store import read_store
 from bloomish.runtime.store.copies import CopyWriter
 from bloomish.runtime.store.database import Database
 from tests.runtime.operate.edits.sites import site_of

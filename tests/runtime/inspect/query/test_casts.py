@@ -14,8 +14,8 @@ from benchmarks import postgres
 from bloomish import BloomishError
 from bloomish.ir.scalars import BY_CLASS
 from bloomish.lattices.values import Values
-from bloomish.runtime.inspect.query.dialect import statements_in, text_of
-from bloomish.runtime.inspect.query.sql import Select
+from bloomish.runtime.inspect.query.sql_select import Select
+from bloomish.runtime.inspect.query.sqlite_dialect import parse_statements, statement_text
 from tests.pages import ROOT
 from tests.runtime.inspect.query.test_types import ROWS, THINGS, answer, at, table
 from tests.runtime.operate.edits.sites import site_of
@@ -167,7 +167,7 @@ def test_generated_statements_agree_with_postgresql(server, command):
         kind, op = chance.choice([*GRAMMAR]), chance.choice(["<", "=", "!=", ">="])
         form = chance.choice(QUERIES).format(op=op, constant=chance.choice(CONSTANTS[kind]))
         ours, theirs = expanded(chance, form, kind, 2, ONLY_IN_EXEC if command == "exec" else {})
-        text = text_of(*statements_in(ours)) if command == "exec" else ours
+        text = statement_text(*parse_statements(ours)) if command == "exec" else ours
         assert are_same(answer(text, TABLE, rows), ask(theirs)), ours
 
 

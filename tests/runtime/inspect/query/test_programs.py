@@ -17,8 +17,8 @@ from bloomish import RequestFailed, connect
 from bloomish.cli.read_target import ReadTarget
 from bloomish.cli.result_formatting import ChangePrinter
 from bloomish.runtime.evaluate.selection import Comparison, Selection
-from bloomish.runtime.inspect.query.questions import PreparedQuery
-from bloomish.runtime.inspect.query.source import Source
+from bloomish.runtime.inspect.query.prepared_query import PreparedQuery
+from bloomish.runtime.inspect.query.row_source import RowSource
 from tests.runtime.node.support import async_test
 
 NOTES = ["=1+1", None, "@SUM(A1)", " +cmd", '\ta,"b"\r\n\x1b[2J', "-x", "plain", "None"]
@@ -136,7 +136,7 @@ def test_a_recursive_view_is_computed_for_a_store(rows, at, stopped):
 async def test_the_node_filters(folder, text, sent):
     counts = []
     async with connect(folder / "cluster.toml") as node:
-        source, selected = await Source.of_node(node), node.selected
+        source, selected = await RowSource.of_node(node), node.selected
 
         async def counting(selections):
             found = await selected(selections)

@@ -12,8 +12,8 @@ import pytest
 from bloomish import BloomishError, ir
 from bloomish.lattices.values import Values
 from bloomish.notation.columns import column_type
-from bloomish.runtime.inspect.query.dialect import statements_in, text_of
-from bloomish.runtime.inspect.query.sql import Select
+from bloomish.runtime.inspect.query.sql_select import Select
+from bloomish.runtime.inspect.query.sqlite_dialect import parse_statements, statement_text
 
 
 class Size(Enum):
@@ -164,5 +164,7 @@ def test_the_items_of_in_are_looked_up():
     + ["CAST('12' AS BLOB)"],
 )
 def test_a_statement_that_is_written_back_means_the_same(cell):
-    (tree,) = statements_in(f"SELECT {cell}")
-    assert repr(answer(text_of(tree), THINGS, [])) == repr(answer(f"SELECT {cell}", THINGS, []))
+    (tree,) = parse_statements(f"SELECT {cell}")
+    assert repr(answer(statement_text(tree), THINGS, [])) == repr(
+        answer(f"SELECT {cell}", THINGS, [])
+    )

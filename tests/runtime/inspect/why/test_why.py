@@ -27,13 +27,18 @@ from bloomish.notation.elaborate import compiled
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.plan.join_splitting import PART_OF
 from bloomish.runtime.evaluate.plan.planner import plan_program
-from bloomish.runtime.inspect.why import patterns
-from bloomish.runtime.inspect.why.explain import Explainer
-from bloomish.runtime.inspect.why.matching import Rules
-from bloomish.runtime.inspect.why.patterns import Budget, Fetched, Select, TooMuchWork
-from bloomish.runtime.inspect.why.question import answer, question
-from bloomish.runtime.inspect.why.state import State
-from bloomish.runtime.inspect.why.steps import Line, lines
+from bloomish.runtime.inspect.why import row_patterns
+from bloomish.runtime.inspect.why.backward_matching import SourceRules
+from bloomish.runtime.inspect.why.explain import RowExplainer
+from bloomish.runtime.inspect.why.explanation_tree import TreeLine, render_lines
+from bloomish.runtime.inspect.why.question import answer_question, parse_question
+from bloomish.runtime.inspect.why.row_patterns import (
+    FetchingSource,
+    Select,
+    TooMuchWork,
+    WorkBudget,
+)
+from bloomish.runtime.inspect.why.state import DerivableState
 
 a, b, c, d, n, s = variables("a b c d n s")
 
@@ -79,10 +84,14 @@ def select(name: str, where: Mapping[int, object], limit: int) -> list[Row]:
     return [row for row in TABLES[name] if all(row[p] == v for p, v in where.items())][:limit]
 
 
-def tree(text: str, source: Select = select, limit: int = 200) -> list[Line]:
-    made, budget = compiled(Roads), Budget()
-    state = State(Rules(made.program, made.externals), Fetched(source, TABLES, budget), budget)
-    return lines(answer(question(text, state.rules), [state], Explainer()).steps, limit)
+def tree(text: str, source: Select = select, limit: int = 200) -> list[TreeLine]:
+    made, budget = compiled(Roads), WorkBudget()
+    state = DerivableState(
+        SourceRules(made.program, made.externals), FetchingSource(source, TABLES, budget), budget
+    )
+    return render_lines(
+        answer_question(parse_question(text, state.rules), [state], RowExplainer()).steps, limit
+    )
 
 
 def rows(text: str, source: Select = select) -> list[str]:
@@ -219,6 +228,6 @@ def test_a_question_fetches_few_rows_of_a_large_table(text: str) -> None:
 
 
 def test_a_question_that_needs_too_many_rows_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(patterns, "WORK", 10_000)
+    monkeypatch.setattr(row_patterns, "WORK", 10_000)
     with pytest.raises(TooMuchWork):
         tree("exits(_, 2)", Chain())

@@ -11,10 +11,10 @@ from bloomish import ir
 from bloomish.ir.order import order_key
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
-from bloomish.runtime.inspect.why.patterns import OPEN
-from bloomish.runtime.inspect.why.run import Run
-from bloomish.runtime.inspect.why.state import State
-from bloomish.runtime.inspect.why.steps import Step, lines
+from bloomish.runtime.inspect.why.explanation_tree import ExplanationNode, render_lines
+from bloomish.runtime.inspect.why.row_patterns import OPEN
+from bloomish.runtime.inspect.why.state import DerivableState
+from bloomish.runtime.inspect.why.traced_run import TracedRun
 from bloomish.runtime.trace.tables import TableChanges
 from bloomish.runtime.trace.trace import Receive, Record, Send, TickRecord
 from tests.runtime.evaluate.playing import evaluator
@@ -24,7 +24,7 @@ pytestmark = pytest.mark.filterwarnings("ignore:An output that mixes events with
 Contents = Mapping[str, list[Row]]
 
 
-def played(one: Case) -> tuple[Run, list[tuple[State, Contents]]]:
+def played(one: Case) -> tuple[TracedRun, list[tuple[DerivableState, Contents]]]:
     """Return the run of a case, and each of its states with the rows of the evaluator."""
     node, tables = evaluator(one, "reference"), TableChanges(one.program)
     records: list[Record] = []
@@ -51,11 +51,13 @@ def played(one: Case) -> tuple[Run, list[tuple[State, Contents]]]:
         receives = [Receive(f"#{tick.number}", NODE, own)]
         for channel in (c for c in one.program.collections if c.kind == "channel"):
             node.insert(channel.name, own.get(channel.wire or channel.name, []))
-    run = Run(records, {NODE: Compiled(one.program, one.externals)}, dict(one.rosters), one.seed)
+    run = TracedRun(
+        records, {NODE: Compiled(one.program, one.externals)}, dict(one.rosters), one.seed
+    )
     return run, list(zip(run.states.get(NODE, ()), contents, strict=True))
 
 
-def in_a_circle(step: Step, above: tuple[Step, ...] = ()) -> bool:
+def in_a_circle(step: ExplanationNode, above: tuple[ExplanationNode, ...] = ()) -> bool:
     """Return whether a derivation rests on itself.  The reasons for a negation are none."""
     below = [] if step.text.startswith("notin(") else step.children
     return step in above or any(in_a_circle(one, (*above, step)) for one in below)
@@ -73,19 +75,22 @@ def judge(one: Case) -> int:
     explained = 0
     for state, contents in states:
         for name, rows in contents.items():
-            for pattern in (*patterns(rows), state.rules.anything(name)):
+            for pattern in (*patterns(rows), state.rules.wildcard_pattern(name)):
                 given = [(p, order_key(v)) for p, v in enumerate(pattern) if v is not OPEN]
                 wanted = [row for row in rows if all(order_key(row[p]) == v for p, v in given)]
                 assert set(state.rows(name, pattern)) == set(wanted), (state.label, name, pattern)
             for row in rows[:3]:
-                step = run.explainer.row(state, name, row)
-                text = "\n".join(map(str, lines([step])))
+                step = run.explainer.explain_row(state, name, row)
+                text = "\n".join(map(str, render_lines([step])))
                 assert "no rule derives it" not in text and "does not show" not in text, text
                 assert merges or not in_a_circle(step), text
                 explained += 1
             later = [row for _, other in states for row in other[name] if row not in rows]
             for row in later[:1]:
-                assert lines([run.explainer.missing([state], name, row)])[1:], (name, row)
+                assert render_lines([run.explainer.explain_missing([state], name, row)])[1:], (
+                    name,
+                    row,
+                )
     return explained
 
 

@@ -21,8 +21,8 @@ from bloomish.lattices.values import Values
 from bloomish.notation.columns import column_type
 from bloomish.runtime.input.postgresql_reader import read_dump_batches
 from bloomish.runtime.input.row_reader import RowReader
-from bloomish.runtime.inspect.query.questions import QueryResult
-from bloomish.runtime.inspect.query.sql import Select
+from bloomish.runtime.inspect.query.prepared_query import QueryResult
+from bloomish.runtime.inspect.query.sql_select import Select
 
 DURATION = BY_NAME["timedelta"]
 PIECES = [*" \t\n\r\b\\\",{}'Né\ufeff\u00a0", "\\N", "\\.", "NULL", "\r\n", "total", "1,234"]
@@ -93,12 +93,12 @@ def test_generated_values_go_to_a_real_server_and_come_back(capsys):
     rows.append((None,) * len(COLUMNS))
     types = {f"c{n}": kind | None for n, (kind, _) in enumerate(COLUMNS.values())}
     columns = [ir.Column(name, column_type(one)) for name, one in types.items()]
-    exported = written(QueryResult.of(columns, rows, tagged=True), capsys)
+    exported = written(QueryResult.from_rows(columns, rows, tagged=True), capsys)
     assert Counter(read(exported, True, **types)) == Counter(rows)
     select = Select("SELECT * FROM t", {"t": ir.Collection("t", "table", (*columns,))}, Values())
     names, cells = select.answer([rows], 60)
     cells = [[{"bytes": one.hex()} if type(one) is bytes else one for one in row] for row in cells]
-    by_sql = written(QueryResult(names, cells, types=select.types(names)), capsys)
+    by_sql = written(QueryResult(names, cells, types=select.result_types(names)), capsys)
     assert Counter(read(by_sql, True, **types)) == Counter(rows)
 
     def in_json(value):

@@ -25,7 +25,7 @@ from bloomish.notation.columns import column_type
 from bloomish.readers.text_decoding import file_lines
 from bloomish.runtime.input.json_values import json_shape
 from bloomish.runtime.input.row_reader import RowReader
-from bloomish.runtime.inspect.query.questions import QueryResult
+from bloomish.runtime.inspect.query.prepared_query import QueryResult
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.transfer import export_rows, import_rows
 from bloomish.runtime.store.upgrade import replace_store
@@ -150,7 +150,7 @@ def assert_same(found, rows):
 
 def printed(types, rows, form, exact=True):
     with contextlib.redirect_stdout(io.StringIO(newline="")) as out:
-        print_answer(QueryResult.of(columns_of(types), rows, tagged=exact), form, exact)
+        print_answer(QueryResult.from_rows(columns_of(types), rows, tagged=exact), form, exact)
     return out.getvalue()
 
 

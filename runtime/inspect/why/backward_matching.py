@@ -43,7 +43,14 @@ from bloomish.runtime.evaluate.reference.expressions import (
     truth_value,
 )
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
-from bloomish.runtime.inspect.why.patterns import OPEN, Pattern, cell_text, key_of, only, same
+from bloomish.runtime.inspect.why.row_patterns import (
+    OPEN,
+    Pattern,
+    cell_text,
+    is_same_value,
+    pattern_key,
+    project_pattern,
+)
 
 PICKING = ("min", "max", "argmin", "argmax", "choose")
 """The aggregates whose value comes from a single match."""
@@ -54,7 +61,7 @@ of the rows that the body has matched.
 """
 
 
-class Reader(Protocol):
+class AtomReader(Protocol):
     """The state in which a rule runs."""
 
     node: str
@@ -67,7 +74,7 @@ class Reader(Protocol):
         """Return the rows of an atom's collection that match a pattern."""
 
 
-class Derived(NamedTuple):
+class DerivedRow(NamedTuple):
     """A row of a head, and the match that derives it.
 
     For an aggregate, these are all matches of the group.
@@ -77,7 +84,7 @@ class Derived(NamedTuple):
     matches: Sequence[Match]
 
 
-class Stop(NamedTuple):
+class FailedMatch(NamedTuple):
     """A partial match that has failed.
 
     `held` has the positions of the literals that hold, and `place` is the position of the literal
@@ -89,7 +96,7 @@ class Stop(NamedTuple):
     match: Match
 
 
-class Rules:
+class SourceRules:
     """The rules of a program, as its user wrote them."""
 
     def __init__(
@@ -120,10 +127,10 @@ class Rules:
             {operation.name: operation for operation in service.operations} if service else {}
         )
         self.counters = {counter.name for counter in service.counters} if service else set()
-        self.named = {rule.name: Matcher(rule, self) for rule in program.rules}
-        self._writers: dict[str, list[Matcher]] = {}
+        self.named = {rule.name: RuleMatcher(rule, self) for rule in program.rules}
+        self._writers: dict[str, list[RuleMatcher]] = {}
         for matcher in self.named.values():
-            self._writers.setdefault(self.target(matcher.rule), []).append(matcher)
+            self._writers.setdefault(self.target_collection(matcher.rule), []).append(matcher)
         self.cycles: dict[str, frozenset[str]] = {}
         """For each recursive collection: the collections that are mutually recursive with it."""
         for group in map(frozenset, strata(program)):
@@ -142,16 +149,16 @@ class Rules:
         written = {rule.head for rule in self.program.rules if rule.span.file in own}
         return {name: path for name, path in inner.items() if name not in written}
 
-    def target(self, rule: ir.Rule) -> str:
+    def target_collection(self, rule: ir.Rule) -> str:
         """Return the collection that a rule changes: a counter for `counter.add`."""
         counter = rule.head.removesuffix(".add")
         return counter if counter in self.counters else rule.head
 
-    def writers(self, name: str, *operators: ir.Operator) -> list[Matcher]:
+    def writers(self, name: str, *operators: ir.Operator) -> list[RuleMatcher]:
         """Return the rules that change a collection with one of these operators."""
         return [matcher for matcher in self._writers.get(name, ()) if matcher.rule.op in operators]
 
-    def text(self, name: str, pattern: Pattern) -> str:
+    def format_row(self, name: str, pattern: Pattern) -> str:
         """Return a row or a pattern as people write it: `sold("gig", _)`."""
         return f"{name}({', '.join(map(cell_text, pattern, self.schemas[name].types))})"
 
@@ -159,16 +166,16 @@ class Rules:
         """Return the kind of a collection."""
         return self.schemas[name].collection.kind
 
-    def anything(self, name: str) -> Pattern:
+    def wildcard_pattern(self, name: str) -> Pattern:
         """Return the pattern that all rows of a collection match."""
         return (OPEN,) * len(self.schemas[name].types)
 
-    def merged(self, name: str, rows: Iterable[Row]) -> dict[Hashable, Row]:
+    def merge_rows(self, name: str, rows: Iterable[Row]) -> dict[Hashable, Row]:
         """Return rows as a collection holds them: with lattices, one for each key."""
         schema = self.schemas[name]
         held: dict[Hashable, Row] = {}
         for row in rows:
-            key = key_of(only(row, schema.key_places) if schema.merged else row)
+            key = pattern_key(project_pattern(row, schema.key_places) if schema.merged else row)
             values = list(held.get(key, row))
             for place, merge in schema.merged:
                 values[place] = merge(values[place], row[place])
@@ -181,10 +188,10 @@ class Rules:
         return range(len(schema.types) - 1) if name in self.counters else schema.key_places
 
 
-class Matcher:
+class RuleMatcher:
     """One rule.  Its expressions are compiled when they are first needed."""
 
-    def __init__(self, rule: ir.Rule, rules: Rules) -> None:
+    def __init__(self, rule: ir.Rule, rules: SourceRules) -> None:
         self.rule = rule
         self.rules = rules
         self.head = rules.schemas[rule.head]
@@ -215,7 +222,7 @@ class Matcher:
         return spans
 
     @cached_property
-    def _draws(self) -> bool:
+    def _uses_random(self) -> bool:
         return mentions(self.rule, ir.Random)
 
     @cached_property
@@ -223,7 +230,7 @@ class Matcher:
         return max((span.stop for span in self._spans.values()), default=len(self.slots) + 1)
 
     @cached_property
-    def group(self) -> list[int]:
+    def group_columns(self) -> list[int]:
         """The head columns that a single match determines: no aggregates and no lattices."""
         types = self.head.types
         return [
@@ -237,22 +244,25 @@ class Matcher:
         """Whether a head row determines its group, so that `start` excludes all other groups."""
         return all(
             isinstance(arg, ir.Aggregate)
-            or (place in self.group and isinstance(arg, ir.Const))
-            or (place in self.group and self._passes(arg, self.head.types[place]))
+            or (place in self.group_columns and isinstance(arg, ir.Const))
+            or (
+                place in self.group_columns
+                and self._is_copied_to_column(arg, self.head.types[place])
+            )
             for place, arg in enumerate(self.rule.args)
         )
 
-    def _passes(self, arg: ir.Expr, column: ir.Type) -> bool:
+    def _is_copied_to_column(self, arg: ir.Expr, column: ir.Type) -> bool:
         """Return whether an argument is a variable whose value goes into a column as it is."""
         type_ = self.types.get(arg.name) if isinstance(arg, ir.Var) else None
         return type_ == column or (type_ in TEXTS and column in TEXTS)
 
-    def crosses(self, atom: ir.Atom) -> str:
+    def crossed_protocol(self, atom: ir.Atom) -> str:
         """Return the path of the protocol that the atom reads, if the rule is outside of it."""
         protocols = self.rules.protocols
         return "" if self.rule.head in protocols else protocols.get(atom.collection, "")
 
-    def value(self, state: Reader, expr: ir.Expr, match: Match) -> Any:
+    def value(self, state: AtomReader, expr: ir.Expr, match: Match) -> Any:
         """Return the value of one of the rule's expressions; raise Failure."""
         if id(expr) not in self._compiled:  # not by equality, for which 1 and 1.0 are the same
             trail = range(len(self.slots) + 1, self._width)
@@ -265,13 +275,15 @@ class Matcher:
         moment.tick = state.tick
         return self._compiled[id(expr)](tuple(match))
 
-    def known(self, expr: ir.HeadArg, match: Match) -> bool:
+    def is_bound(self, expr: ir.HeadArg, match: Match) -> bool:
         """Return whether a match has values for all variables of an expression."""
         if isinstance(expr, ir.Var):
             return match[self.slots[expr.name]] is not OPEN
         if isinstance(expr, ir.Wild | ir.Aggregate):
             return False
-        if self._draws and mentions(expr, ir.Random):  # `random()` depends on all rows of the body
+        if self._uses_random and mentions(
+            expr, ir.Random
+        ):  # `random()` depends on all rows of the body
             return OPEN not in match[len(self.slots) + 1 :]
         return all(match[self.slots[name]] is not OPEN for name in variables_of(expr))
 
@@ -279,12 +291,12 @@ class Matcher:
         """Return the row that a match has for a literal."""
         return tuple(match[self._spans[place]])
 
-    def pattern(self, state: Reader, name: str, args: Sequence[Any], match: Match) -> Pattern:
+    def pattern(self, state: AtomReader, name: str, args: Sequence[Any], match: Match) -> Pattern:
         """Return `args` of an atom or a head as a pattern, with the values that `match` gives."""
         pattern = []
         for arg, type_ in zip(args, self.rules.schemas[name].types, strict=True):
             value = OPEN
-            if self.known(arg, match):
+            if self.is_bound(arg, match):
                 try:
                     value = self.value(state, arg, match)
                     value = self.rules.values.conform(type_)(value)
@@ -295,11 +307,11 @@ class Matcher:
 
     # ---------------------------------------------------------------- from the head to a match
 
-    def unbound(self) -> Match:
+    def empty_match(self) -> Match:
         """Return the match in which nothing has a value yet."""
         return [None, *[OPEN] * (self._width - 1)]
 
-    def start(self, pattern: Pattern, exactly: bool = False) -> Match | None:
+    def bind_head(self, pattern: Pattern, exactly: bool = False) -> Match | None:
         """Return the variable values that a pattern implies; None if the head cannot match it.
 
         With `exactly`, the match itself must also supply the value of an aggregate such as `max`,
@@ -309,29 +321,29 @@ class Matcher:
         for place, (arg, type_) in enumerate(zip(self.rule.args, self.head.types, strict=True)):
             if exactly and isinstance(type_, ir.Lattice) and type_.name in ("Max", "Min"):
                 type_ = type_.args[0]
-            elif place not in self.group and not exactly:
+            elif place not in self.group_columns and not exactly:
                 continue
             if isinstance(arg, ir.Aggregate):
                 arg = arg.value if arg.name in PICKING and arg.value else ir.Wild()
             if not isinstance(type_, ir.Lattice):
                 wanted.append((arg, type_, pattern[place]))
-        return self.bound(wanted)
+        return self.bind_arguments(wanted)
 
-    def bound(self, wanted: Iterable[tuple[ir.Expr, ir.Type, Any]]) -> Match | None:
+    def bind_arguments(self, wanted: Iterable[tuple[ir.Expr, ir.Type, Any]]) -> Match | None:
         """Return a match that gives each argument in `wanted` its value; None if none can."""
-        match = self.unbound()
+        match = self.empty_match()
         rest = list(wanted)
         for arg, type_, value in rest:
             if value is OPEN:
                 continue
             if isinstance(arg, ir.Const):
-                if not same(self.rules.values.conform(type_)(arg.value), value):
+                if not is_same_value(self.rules.values.conform(type_)(arg.value), value):
                     return None
             elif isinstance(arg, ir.TupleExpr) and isinstance(type_, ir.TupleOf):
                 rest += zip(arg.items, type_.items, value, strict=False)
-            elif isinstance(arg, ir.Var) and self._passes(arg, type_):
+            elif isinstance(arg, ir.Var) and self._is_copied_to_column(arg, type_):
                 slot = self.slots[arg.name]
-                if match[slot] is not OPEN and not same(match[slot], value):
+                if match[slot] is not OPEN and not is_same_value(match[slot], value):
                     return None
                 match[slot] = value
         return match
@@ -340,9 +352,9 @@ class Matcher:
 
     def matches(
         self,
-        state: Reader,
+        state: AtomReader,
         start: Match | None,
-        stopped: Callable[[Stop], None] | None = None,
+        stopped: Callable[[FailedMatch], None] | None = None,
         without: AbstractSet[int] = frozenset(),
     ) -> Iterator[Match]:
         """Yield the matches that extend `start`.  Call `stopped` for each partial match that fails.
@@ -353,7 +365,7 @@ class Matcher:
             return
         known = frozenset(name for name, slot in self.slots.items() if start[slot] is not OPEN)
         if (key := (known, frozenset(without))) not in self._orders:
-            self._orders[key] = self._order(set(known), without)
+            self._orders[key] = self._order_literals(set(known), without)
         order = self._orders[key]
 
         def extend(depth: int, match: Match) -> Iterator[Match]:
@@ -364,15 +376,17 @@ class Matcher:
             if depth == len(order):
                 state.failures.setdefault(self.rule.name, str(match[0]))
             else:
-                for more in self._step(state, order[depth], match):
+                for more in self._match_literal(state, order[depth], match):
                     stuck = False
                     yield from extend(depth + 1, more)
             if stuck and stopped is not None:
-                stopped(Stop(order[:depth], order[depth] if depth < len(order) else None, match))
+                stopped(
+                    FailedMatch(order[:depth], order[depth] if depth < len(order) else None, match)
+                )
 
         yield from extend(0, start)
 
-    def _order(self, known: set[str], without: AbstractSet[int]) -> list[int]:
+    def _order_literals(self, known: set[str], without: AbstractSet[int]) -> list[int]:
         """Return the literals in written order, but with scans of collections last."""
         body = self.rule.body
         order = list[int]()
@@ -389,12 +403,12 @@ class Matcher:
             if not ready:
                 return order
             later = frozenset[str]().union(*(generated_variables(body[place]) for place in ranging))
-            place = min(ready, key=lambda place: self._cost(body[place], known, later))
+            place = min(ready, key=lambda place: self._literal_cost(body[place], known, later))
             known |= ready[place]
             waiting.remove(place)
             order.append(place)
 
-    def _cost(self, literal: ir.Literal, known: set[str], later: AbstractSet[str]) -> int:
+    def _literal_cost(self, literal: ir.Literal, known: set[str], later: AbstractSet[str]) -> int:
         if is_positive(literal):
             args = [arg for arg in literal.args if not isinstance(arg, ir.Const)]
             narrow = any(
@@ -408,7 +422,7 @@ class Matcher:
             return 0 if type_ == self.types.get(name) and not has_any(type_) else 2
         return 0
 
-    def _step(self, state: Reader, place: int, match: Match) -> Iterator[Match]:
+    def _match_literal(self, state: AtomReader, place: int, match: Match) -> Iterator[Match]:
         """Yield the matches that agree with one more literal.
 
         A match keeps a failure, because a later literal may still exclude the match.
@@ -417,7 +431,7 @@ class Matcher:
         rows: Iterable[Row]
         try:
             if isinstance(literal, ir.Condition):
-                yield from self._condition(state, literal, match)
+                yield from self._match_condition(state, literal, match)
                 return
             if isinstance(literal, ir.Each):
                 rows = elements(self.value(state, literal.source, match), len(literal.items))
@@ -426,7 +440,7 @@ class Matcher:
                 pattern = self.pattern(state, literal.collection, literal.args, match)
                 rows = state.read(literal, pattern)
             for row in rows:
-                more = self._joined(state, literal, pattern, row, match)
+                more = self._extend_match(state, literal, pattern, row, match)
                 if more is not None and not ranges(literal):
                     return
                 if more is not None:
@@ -441,7 +455,9 @@ class Matcher:
                     failed[self.slots[name]] = FailedValue(failure)
             yield failed
 
-    def _condition(self, state: Reader, literal: ir.Condition, match: Match) -> Iterator[Match]:
+    def _match_condition(
+        self, state: AtomReader, literal: ir.Condition, match: Match
+    ) -> Iterator[Match]:
         known = {name for name, slot in self.slots.items() if match[slot] is not OPEN}
         if (pair := as_assignment(literal, known)) is not None:
             more = list(match)
@@ -450,8 +466,13 @@ class Matcher:
         elif truth_value(self.value(state, literal.test, match)):
             yield match
 
-    def _joined(
-        self, state: Reader, literal: ir.Atom | ir.Each, pattern: Pattern, row: Row, match: Match
+    def _extend_match(
+        self,
+        state: AtomReader,
+        literal: ir.Atom | ir.Each,
+        pattern: Pattern,
+        row: Row,
+        match: Match,
     ) -> Match | None:
         """Return the match with the values of a row; None if they contradict it."""
         more = list(match)
@@ -463,10 +484,10 @@ class Matcher:
                 compared.append((place, arg))
         for place, arg in compared:
             if isinstance(literal, ir.Each):
-                agree = equal if isinstance(arg, ir.Const) else same
+                agree = equal if isinstance(arg, ir.Const) else is_same_value
                 value = self.value(state, arg, more)
             else:
-                agree = same
+                agree = is_same_value
                 value = self.pattern(state, literal.collection, literal.args, more)
                 value = self.value(state, arg, more) if value[place] is OPEN else value[place]
             if not agree(row[place], value):
@@ -475,44 +496,48 @@ class Matcher:
 
     # ---------------------------------------------------------------- the head
 
-    def derive(self, state: Reader, matches: Iterable[Match]) -> Iterator[Derived]:
+    def derive(self, state: AtomReader, matches: Iterable[Match]) -> Iterator[DerivedRow]:
         """Yield the row of each match or, with aggregates, the row of each group."""
         groups: dict[Hashable, list[tuple[Match, list[Any]]]] = {}
         for match in matches:
             try:
-                values = [self._argument(state, arg, match) for arg in self.rule.args]
+                values = [self._evaluate_argument(state, arg, match) for arg in self.rule.args]
             except EvaluationFailure as failure:
                 state.failures.setdefault(self.rule.name, str(failure))
                 continue
             if self.aggregates:
-                groups.setdefault(key_of(self._plain(values)), []).append((match, values))
+                groups.setdefault(pattern_key(self._group_values(values)), []).append(
+                    (match, values)
+                )
             else:
-                yield from self._row(state, values, [match])
+                yield from self._derived_row(state, values, [match])
         ranks = self._ranks([values for group in groups.values() for _, values in group])
         for group in groups.values():
             try:
-                totals = self._totals([values for _, values in group])
+                totals = self._aggregate_values([values for _, values in group])
             except EvaluationFailure as failure:
                 state.failures.setdefault(self.rule.name, str(failure))
                 continue
             representatives = group if ranks else group[:1]
             for match, values in representatives:
-                known = totals | {place: ranks[place][key_of(values[place])] for place in ranks}
+                known = totals | {
+                    place: ranks[place][pattern_key(values[place])] for place in ranks
+                }
                 row = [known.get(place, value) for place, value in enumerate(values)]
-                yield from self._row(
+                yield from self._derived_row(
                     state, row, [match] if ranks else [group_match for group_match, _ in group]
                 )
 
-    def _argument(self, state: Reader, arg: ir.HeadArg, match: Match) -> Any:
+    def _evaluate_argument(self, state: AtomReader, arg: ir.HeadArg, match: Match) -> Any:
         if not isinstance(arg, ir.Aggregate):
             return self.value(state, arg, match)
         return tuple(expr and self.value(state, expr, match) for expr in (arg.value, arg.by))
 
-    def _plain(self, values: Sequence[Any]) -> Row:
+    def _group_values(self, values: Sequence[Any]) -> Row:
         return tuple(value for place, value in enumerate(values) if place not in self.aggregates)
 
-    def _totals(self, group: Sequence[Sequence[Any]]) -> dict[int, Any]:
-        named = [self.rule.head, self.rule.name, *self._plain(group[0])]
+    def _aggregate_values(self, group: Sequence[Sequence[Any]]) -> dict[int, Any]:
+        named = [self.rule.head, self.rule.name, *self._group_values(group[0])]
         return {
             place: len(group)
             if arg.value is None
@@ -534,13 +559,15 @@ class Matcher:
             ranks[place] = {}
             sizes: dict[Hashable, int] = {}
             for pair in distinct([values[place] for values in rows]):
-                ranks[place][key_of(pair)] = rank = sizes.get(order_key(pair[1]), 0)
+                ranks[place][pattern_key(pair)] = rank = sizes.get(order_key(pair[1]), 0)
                 sizes[order_key(pair[1])] = rank + 1
         return ranks
 
-    def _row(self, state: Reader, values: list[Any], matches: list[Match]) -> Iterator[Derived]:
+    def _derived_row(
+        self, state: AtomReader, values: list[Any], matches: list[Match]
+    ) -> Iterator[DerivedRow]:
         try:
-            yield Derived(self.head.row(values), matches)
+            yield DerivedRow(self.head.row(values), matches)
         except ValueTypeError as misfit:
             # A lattice's bottom (None) in a plain column derives no row, and is no failure.
             if None not in values:

@@ -16,10 +16,17 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.inspect.why.matching import Matcher, Rules
-from bloomish.runtime.inspect.why.patterns import Budget, Indexed, Pattern, fits, key_of, only
-from bloomish.runtime.inspect.why.state import Loss, State, Writer
-from bloomish.runtime.inspect.why.values import recorded_row
+from bloomish.runtime.inspect.why.backward_matching import RuleMatcher, SourceRules
+from bloomish.runtime.inspect.why.row_patterns import (
+    IndexedRows,
+    Pattern,
+    WorkBudget,
+    matches_pattern,
+    pattern_key,
+    project_pattern,
+)
+from bloomish.runtime.inspect.why.state import DerivableState, LostRow, Writer
+from bloomish.runtime.inspect.why.value_parsing import decode_trace_row
 from bloomish.runtime.trace.layout import UP
 from bloomish.runtime.trace.tables import ROWS
 from bloomish.runtime.trace.trace import EventRecord, Receive, Record, Rows, TickRecord
@@ -32,20 +39,20 @@ DEEPEST = 8
 computed from the start."""
 
 
-class History:
+class RunStates:
     """A recorded run.  `rules` has the program of each node."""
 
-    def __init__(self, records: Iterable[Record], rules: Mapping[str, Rules]) -> None:
-        self.budget = Budget()
+    def __init__(self, records: Iterable[Record], rules: Mapping[str, SourceRules]) -> None:
+        self.budget = WorkBudget()
         self.nodes = {node: Timeline(self, node, node_rules) for node, node_rules in rules.items()}
-        self.senders: dict[str, Tick] = {}
+        self.senders: dict[str, TickState] = {}
         """For the id of each frame, the last tick of its sender before it left."""
         for record in records:
             if isinstance(record, TickRecord | EventRecord) and record.node in self.nodes:
                 self.nodes[record.node].add(record)
 
     @cached_property
-    def arrivals(self) -> dict[str, Tick]:
+    def arrivals(self) -> dict[str, TickState]:
         """For the id of each frame that arrived, the tick that took it."""
         ticks = (tick for node in self.nodes.values() for tick in reversed(node.ticks))
         return {frame.id: tick for tick in ticks for frame in tick.record.receives}
@@ -54,12 +61,12 @@ class History:
 class Timeline:
     """The ticks of one node."""
 
-    def __init__(self, history: History, node: str, rules: Rules) -> None:
+    def __init__(self, history: RunStates, node: str, rules: SourceRules) -> None:
         self.history = history
         self.node = node
         self.rules = rules
-        self.ticks: list[Tick] = []
-        self.sent: list[tuple[Tick, str, str, Rows]] = []
+        self.ticks: list[TickState] = []
+        self.sent: list[tuple[TickState, str, str, Rows]] = []
         """Each sent frame as (the last tick before it left, its id, its receiver, its rows)."""
         self.unrecorded: dict[str, int] = {}
         """The first tick at which a table was too large for the trace."""
@@ -73,7 +80,7 @@ class Timeline:
         self._starts = True
         self._inserts: dict[str, list[Sequence[object]]] = {}
         self._receives: list[Receive] = []
-        self._tables: dict[str, _Table] = {}
+        self._tables: dict[str, _TableHistory] = {}
 
     def add(self, record: TickRecord | EventRecord) -> None:
         """Take the next record of this node."""
@@ -89,7 +96,7 @@ class Timeline:
         # Frames that are sent again have a record of their own, with the number of the last tick.
         if record.tick == 1 if self._starts else record.tick > self.ticks[-1].tick:
             whole = replace(record, inserts=self._inserts, receives=self._receives)
-            self.ticks.append(Tick(self, whole, len(self.ticks), self._starts))
+            self.ticks.append(TickState(self, whole, len(self.ticks), self._starts))
             self._starts = False
             self._inserts = {}
             self._receives = []
@@ -99,18 +106,18 @@ class Timeline:
                 self.history.senders.setdefault(frame.id, self.ticks[-1])
                 self.sent.append((self.ticks[-1], frame.id, frame.to, frame.rows))
 
-    def decoded(self, name: str, rows: Iterable[Sequence[object]]) -> list[Row]:
+    def decode_rows(self, name: str, rows: Iterable[Sequence[object]]) -> list[Row]:
         """Return rows of the trace in the form of their columns."""
-        return [recorded_row(self.rules.schemas[name], row, self.node) for row in rows]
+        return [decode_trace_row(self.rules.schemas[name], row, self.node) for row in rows]
 
-    def table(self, name: str) -> _Table:
+    def table_history(self, name: str) -> _TableHistory:
         """Return the history of a table: its rows at every tick."""
         if name not in self._tables:
-            self._tables[name] = _Table(self, name)
+            self._tables[name] = _TableHistory(self, name)
         return self._tables[name]
 
     @cached_property
-    def recorded(self) -> frozenset[str]:
+    def recorded_collections(self) -> frozenset[str]:
         """The collections whose rows are in the trace."""
         changed = {name for tick in self.ticks for name in tick.record.added}
         kinds = ("table", "output", "invariant", *SOURCES)
@@ -120,12 +127,12 @@ class Timeline:
         )
 
     @cached_property
-    def taken(self) -> frozenset[str]:
+    def taken_channels(self) -> frozenset[str]:
         """The durable channels from which some tick in the trace has taken rows."""
         return frozenset(name for tick in self.ticks for name in tick.record.taken)
 
     @cached_property
-    def entrances(self) -> list[str]:
+    def command_inputs(self) -> list[str]:
         """The collections into which the user's rules put the commands for a protocol.
 
         Those of one voice have the receiver of a row in a first column.
@@ -135,19 +142,21 @@ class Timeline:
         read = {
             atom.collection for rule in rules if rule.head in protocols for atom in atoms_of(rule)
         }
-        single = {name for name in read - protocols.keys() if len(self.rules.anything(name)) == 1}
+        single = {
+            name for name in read - protocols.keys() if len(self.rules.wildcard_pattern(name)) == 1
+        }
         voices = {
             rule.head for rule in rules if rule.origin == ONE_VOICE and rule.head.endswith(".say")
         }
         return sorted(single | voices)
 
 
-class _Table:
+class _TableHistory:
     """The rows of a table, or of a view among the outputs, at each tick that changed it."""
 
     def __init__(self, timeline: Timeline, name: str) -> None:
         self._ticks = [-1]
-        self._versions = [Indexed()]
+        self._versions = [IndexedRows()]
         self.spans: dict[Hashable, tuple[Row, list[int]]] = {}
         """Each row, with the ticks at which it was added, removed, added again, and so on."""
         durable = timeline.rules.schemas[name].collection.durable
@@ -157,8 +166,10 @@ class _Table:
             removed = tick.record.removed.get(name, ())
             if not (added or removed or (tick.starts and held)):
                 continue
-            come = {key_of(row): row for row in timeline.decoded(name, added)}
-            gone = set(held if tick.starts else map(key_of, timeline.decoded(name, removed)))
+            come = {pattern_key(row): row for row in timeline.decode_rows(name, added)}
+            gone = set(
+                held if tick.starts else map(pattern_key, timeline.decode_rows(name, removed))
+            )
             stay = gone & come.keys() if durable else set()
             for key in (gone & held.keys()) - stay:
                 self.spans[key][1].append(tick.index)
@@ -169,30 +180,30 @@ class _Table:
                 self.spans.setdefault(key, (come[key], []))[1].append(tick.index)
                 held[key] = come[key]
             self._ticks.append(tick.index)
-            self._versions.append(Indexed(held.values()))
+            self._versions.append(IndexedRows(held.values()))
 
-    def at(self, index: int) -> Indexed:
+    def rows_at(self, index: int) -> IndexedRows:
         """Return the rows at a tick."""
         return self._versions[bisect_right(self._ticks, index) - 1]
 
     def last_change(self, row: Row, index: int) -> tuple[int, bool] | None:
         """Return the last tick up to `index` that changed `row`, and whether it added the row."""
-        _, changes = self.spans.get(key_of(row), (row, []))
+        _, changes = self.spans.get(pattern_key(row), (row, []))
         count = bisect_right(changes, index)
         return (changes[count - 1], count % 2 == 1) if count else None
 
 
-class _Recorded:
+class _RecordedTickSource:
     """What the trace has of one tick."""
 
     def __init__(self, timeline: Timeline, record: TickRecord, index: int) -> None:
         self._timeline = timeline
         self._record = record
         self._index = index
-        self._rows: dict[str, Indexed] = {}
+        self._rows: dict[str, IndexedRows] = {}
 
     def has(self, name: str) -> bool:
-        return name in self._timeline.recorded
+        return name in self._timeline.recorded_collections
 
     def rows(self, name: str, pattern: Pattern) -> Iterable[Row]:
         timeline = self._timeline
@@ -203,26 +214,26 @@ class _Recorded:
                 cure="ask about an earlier tick with --tick, or ask a running node",
             )
         if name not in self._rows:
-            held = timeline.table(name).at(self._index)
-            wire = "" if name in timeline.taken else timeline.wires.get(name, "")
+            held = timeline.table_history(name).rows_at(self._index)
+            wire = "" if name in timeline.taken_channels else timeline.wires.get(name, "")
             frames = (frame.rows for frame in record.receives)
             parts = [
                 tables.get(name, ()) for tables in (record.inserts, record.events, record.taken)
             ]
             parts += (tables.get(wire, ()) for tables in frames)
-            rows = timeline.decoded(name, (row for part in parts for row in part))
-            merged = timeline.rules.merged(name, (*held.all, *rows)) if rows else None
-            self._rows[name] = held if merged is None else Indexed(merged.values())
+            rows = timeline.decode_rows(name, (row for part in parts for row in part))
+            merged = timeline.rules.merge_rows(name, (*held.all, *rows)) if rows else None
+            self._rows[name] = held if merged is None else IndexedRows(merged.values())
         return self._rows[name].matching(pattern)
 
 
-class Tick(State):
+class TickState(DerivableState):
     """One tick of one node."""
 
     has_past = True
 
     def __init__(self, timeline: Timeline, record: TickRecord, index: int, starts: bool) -> None:
-        source = _Recorded(timeline, record, index)
+        source = _RecordedTickSource(timeline, record, index)
         now = record.clock or record.time
         budget = timeline.history.budget
         super().__init__(timeline.rules, source, budget, record.node, now, record.tick)
@@ -238,16 +249,16 @@ class Tick(State):
             self.label += f" after start {self.life}"
         self._staged: dict[str, list[Row]] = {}
 
-    def read_by(self, atom: ir.Atom) -> State:
+    def state_read_by(self, atom: ir.Atom) -> DerivableState:
         ticks = reversed(self.timeline.ticks[: self.index]) if atom.at else ()
         return next((tick for tick in ticks if tick.tick == atom.at), self)
 
-    def before(self, name: str) -> Tick | None:
+    def previous_state(self, name: str) -> TickState | None:
         collection = self.rules.schemas[name].collection
         kept = collection.kind == "table" and (collection.durable or not self.starts)
         return self.timeline.ticks[self.index - 1] if kept and self.index else None
 
-    def staged(self, name: str) -> Sequence[Row]:
+    def staged_rows(self, name: str) -> Sequence[Row]:
         rules = self.rules.writers(name, "<+")
         timeline = self.timeline
         if self.starts or not rules:
@@ -258,33 +269,33 @@ class Tick(State):
                 timeline.depth = 0 if depth >= DEEPEST else depth + 1
                 if depth >= DEEPEST:
                     for tick in timeline.ticks[: self.index]:
-                        tick.staged(name)
+                        tick.staged_rows(name)
                 last = timeline.ticks[self.index - 1]
                 self._staged[name] = [
                     row
                     for matcher in rules
-                    for row, _ in matcher.derive(last, matcher.matches(last, matcher.unbound()))
+                    for row, _ in matcher.derive(last, matcher.matches(last, matcher.empty_match()))
                 ]
             finally:
                 timeline.depth = depth
         return self._staged[name]
 
-    def since(self, name: str, row: Row) -> State:
+    def state_when_added(self, name: str, row: Row) -> DerivableState:
         if not self._persists(name):
             return self
-        change = self.timeline.table(name).last_change(row, self.index)
+        change = self.timeline.table_history(name).last_change(row, self.index)
         return self if change is None else self.timeline.ticks[change[0]]
 
     def _persists(self, name: str) -> bool:
         """Return whether a collection keeps its rows across ticks, and the trace records them."""
-        keeps = any(map(_keeps, self.rules.writers(name, "<+")))
+        keeps = any(map(_is_persistence_rule, self.rules.writers(name, "<+")))
         return self.rules.kind(name) == "table" or (keeps and self.source.has(name))
 
     def writers(self, name: str, row: Row) -> Iterator[Writer]:
         if name in self.timeline.wires:
             yield from self._senders(name, row)
             return
-        last = self.before(name) if self.starts else self.timeline.ticks[self.index - 1]
+        last = self.previous_state(name) if self.starts else self.timeline.ticks[self.index - 1]
         if last is not None:
             yield from ((last, matcher) for matcher in self.rules.writers(name, "<+", "<+-"))
         yield from super().writers(name, row)
@@ -294,14 +305,15 @@ class Tick(State):
         timeline = self.timeline
         wire = self.timeline.wires[name]
         schema = self.rules.schemas[name]
-        wanted = only(row, schema.key_places) if schema.merged else row
+        wanted = project_pattern(row, schema.key_places) if schema.merged else row
 
         def carries(rows: Rows) -> bool:
             return any(
-                fits(found_row, wanted) for found_row in timeline.decoded(name, rows.get(wire, ()))
+                matches_pattern(found_row, wanted)
+                for found_row in timeline.decode_rows(name, rows.get(wire, ()))
             )
 
-        ticks = timeline.ticks[self.index :: -1] if name in timeline.taken else [self]
+        ticks = timeline.ticks[self.index :: -1] if name in timeline.taken_channels else [self]
         for earlier_tick in ticks:
             for frame in earlier_tick.record.receives:
                 sender = timeline.history.senders.get(frame.id)
@@ -309,17 +321,21 @@ class Tick(State):
                     continue
                 for tick, _, to, rows in reversed(sender.timeline.sent):
                     if tick.index <= sender.index and to == self.node and carries(rows):
-                        yield from ((tick, matcher) for matcher in _sending(sender.timeline, wire))
+                        yield from (
+                            (tick, matcher) for matcher in _sending_rules(sender.timeline, wire)
+                        )
 
-    def commands(self, row: Row) -> Iterator[tuple[State, str, Row]]:
+    def submitted_commands(self, row: Row) -> Iterator[tuple[DerivableState, str, Row]]:
         for command in row:
             if not isinstance(command, tuple):
                 continue
             for node in self.timeline.history.nodes.values():
-                for tick in reversed(node.ticks if node.entrances else ()):
+                for tick in reversed(node.ticks if node.command_inputs else ()):
                     if tick.record.time <= self.record.time:
-                        for name in node.entrances:
-                            pattern = (self.node, command)[-len(node.rules.anything(name)) :]
+                        for name in node.command_inputs:
+                            pattern = (self.node, command)[
+                                -len(node.rules.wildcard_pattern(name)) :
+                            ]
                             yield from (
                                 (tick, name, found_row) for found_row in tick.rows(name, pattern)
                             )
@@ -336,14 +352,14 @@ class Tick(State):
             return "read from the disk"
         return "no rule derives it; has the program changed since the run?"
 
-    def chances(
-        self, name: str, states: Sequence[State]
-    ) -> Iterator[tuple[Matcher, Sequence[State]]]:
+    def candidate_writers(
+        self, name: str, states: Sequence[DerivableState]
+    ) -> Iterator[tuple[RuleMatcher, Sequence[DerivableState]]]:
         ticks = self.timeline.ticks
         if name in self.timeline.wires:
-            senders: dict[Matcher, list[Tick]] = {}
+            senders: dict[RuleMatcher, list[TickState]] = {}
             for node in self.timeline.history.nodes.values():
-                for matcher in _sending(node, self.timeline.wires[name]):
+                for matcher in _sending_rules(node, self.timeline.wires[name]):
                     early = (tick for tick in node.ticks if tick.record.time <= self.record.time)
                     senders.setdefault(matcher, []).extend(early)
             for matcher, sender_ticks in senders.items():
@@ -351,49 +367,49 @@ class Tick(State):
                 if sender_ticks:
                     yield matcher, sender_ticks
             return
-        keeps = any(map(_keeps, self.rules.writers(name, "<+")))
+        keeps = any(map(_is_persistence_rule, self.rules.writers(name, "<+")))
         if keeps or self.rules.kind(name) == "table":
             states = ticks[: self.index + 1]
         yield from ((matcher, states) for matcher in self.rules.writers(name, "<="))
         earlier = [
             state.timeline.ticks[state.index - 1]
             for state in states
-            if isinstance(state, Tick) and state.index
+            if isinstance(state, TickState) and state.index
         ]
         if earlier:
             for matcher in self.rules.writers(name, "<+", "<+-"):
-                if not _keeps(matcher):
+                if not _is_persistence_rule(matcher):
                     yield matcher, earlier
 
-    def losses(self, name: str, pattern: Pattern) -> Iterator[Loss]:
+    def lost_rows(self, name: str, pattern: Pattern) -> Iterator[LostRow]:
         timeline = self.timeline
         kind = self.rules.kind(name)
         if self._persists(name):
-            for row, went in self.gone(name, pattern):
+            for row, went in self.removed_rows(name, pattern):
                 if went.starts:
-                    yield Loss(row, f"lost in the restart before {went.label}")
+                    yield LostRow(row, f"lost in the restart before {went.label}")
                 else:
                     last = timeline.ticks[went.index - 1]
                     rules = self.rules.writers(name, "<-", "<+-")
-                    yield Loss(
+                    yield LostRow(
                         row, f"gone since {went.label}", [(last, matcher) for matcher in rules]
                     )
         elif kind in SOURCES:
             for tick in reversed(timeline.ticks[: self.index]):
                 for row in tick.source.rows(name, pattern):
-                    yield Loss(row, f"arrived only for {tick.label}")
+                    yield LostRow(row, f"arrived only for {tick.label}")
         if kind == "channel":
-            yield from self._under_way(name, pattern)
+            yield from self._in_flight_rows(name, pattern)
 
-    def gone(self, name: str, pattern: Pattern) -> Iterator[tuple[Row, Tick]]:
+    def removed_rows(self, name: str, pattern: Pattern) -> Iterator[tuple[Row, TickState]]:
         """Yield the matching rows that a table has lost, each with the first tick without it."""
-        table = self.timeline.table(name)
+        table = self.timeline.table_history(name)
         for row, _ in reversed(table.spans.values()):
-            change = table.last_change(row, self.index) if fits(row, pattern) else None
+            change = table.last_change(row, self.index) if matches_pattern(row, pattern) else None
             if change is not None and not change[1]:
                 yield row, self.timeline.ticks[change[0]]
 
-    def _under_way(self, name: str, pattern: Pattern) -> Iterator[Loss]:
+    def _in_flight_rows(self, name: str, pattern: Pattern) -> Iterator[LostRow]:
         """Yield the matching rows that were sent here, and have not arrived."""
         history = self.timeline.history
         wire = self.timeline.wires[name]
@@ -405,13 +421,13 @@ class Tick(State):
                 if arrival is not None and arrival.index <= self.index:
                     continue
                 fate = "never arrived" if arrival is None else f"arrives only for {arrival.label}"
-                for row in self.timeline.decoded(name, rows.get(wire, ())):
-                    if fits(row, pattern):
-                        writers = [(tick, matcher) for matcher in _sending(node, wire)]
-                        yield Loss(row, f"sent as {frame}, but {fate}", writers)
+                for row in self.timeline.decode_rows(name, rows.get(wire, ())):
+                    if matches_pattern(row, pattern):
+                        writers = [(tick, matcher) for matcher in _sending_rules(node, wire)]
+                        yield LostRow(row, f"sent as {frame}, but {fate}", writers)
 
 
-def _keeps(matcher: Matcher) -> bool:
+def _is_persistence_rule(matcher: RuleMatcher) -> bool:
     """Return whether a rule only carries rows to the next tick, as `p(X)@next :- p(X)` does."""
     rule = matcher.rule
     return rule.op == "<+" and any(
@@ -420,7 +436,7 @@ def _keeps(matcher: Matcher) -> bool:
     )
 
 
-def _sending(node: Timeline, wire: str) -> list[Matcher]:
+def _sending_rules(node: Timeline, wire: str) -> list[RuleMatcher]:
     """Return the rules with which a node sends on a channel."""
     names = (name for name, its_wire in node.wires.items() if its_wire == wire)
     return [matcher for name in names for matcher in node.rules.writers(name, "<~")]

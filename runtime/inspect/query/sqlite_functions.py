@@ -1,4 +1,6 @@
-"""What the casts and functions of SQLite take and give.  `typed.py` checks statements with this.
+"""What the casts and functions of SQLite take and give.
+
+`type_rewriting.py` checks statements with this.
 
 SQLite converts any argument without an error: `round(day)` is the year, and `date(took)` is NULL.
 So a function takes a value that SQLite holds as text only if the function is listed here.
@@ -14,7 +16,7 @@ from sqlglot import exp
 
 from bloomish import ir
 from bloomish.runtime.input.json_values import json_shape
-from bloomish.runtime.inspect.query.column_types import Typed, sql_type, unless_none
+from bloomish.runtime.inspect.query.sqlite_types import ExpressionType, non_null_type, sql_type
 
 OF_TEXT = {
     "dpipe", "concat", "concatws", "like", "glob", "lower", "upper", "substring", "trim", "replace",
@@ -81,7 +83,7 @@ The target "" is a type that no column has.  SQLite casts to a number then.
 """
 
 
-def name_of(node: exp.Expr) -> str:
+def function_name(node: exp.Expr) -> str:
     """Return the name of a function or an operator, as the tables here have it."""
     return node.name.lower() if isinstance(node, exp.Anonymous) else node.key
 
@@ -91,9 +93,9 @@ def cast_target(cast: exp.Cast) -> str:
     return _CASTS.get(cast.to.this, "") if isinstance(cast.to.this, _TYPE) else ""
 
 
-def takes(node: exp.Expr, part: exp.Expr, type_: str) -> bool:
+def accepts_argument(node: exp.Expr, part: exp.Expr, type_: str) -> bool:
     """Return whether `node` keeps the meaning of its argument `part`, which is no number."""
-    name = name_of(node)
+    name = function_name(node)
     if name in _OF_DATES:
         return type_ in ("date", "datetime") or part.arg_key == "format"
     if name in ("printf", "format"):
@@ -112,7 +114,7 @@ def _is_printed_as_text(call: exp.Expr, part: exp.Expr) -> bool:
     return part is form or any(expr is part and letter in "szqQw" for expr, letter in pairs)
 
 
-def inside_json(whole: Typed | None, path: exp.Expr | None) -> Typed | None:
+def json_path_type(whole: ExpressionType | None, path: exp.Expr | None) -> ExpressionType | None:
     """Return the type of the value at a path in JSON.  Without a path, that of each item."""
     if whole is None or whole.mixed or not isinstance(path, (exp.JSONPath, type(None))):
         return None
@@ -129,10 +131,10 @@ def inside_json(whole: Typed | None, path: exp.Expr | None) -> Typed | None:
             type_ = parts[step]
         else:
             return None
-        type_ = unless_none(type_)
+        type_ = non_null_type(type_)
     name = sql_type(type_)
     if name in ("", "Any", "bytes"):
         return None
     if name in ("Decimal", "str", "Address"):  # JSON has a Decimal as text
-        return Typed(ir.Plain("str"), is_computed_text=True)
-    return Typed(type_, mixed=name == "bool")  # an answer shows such a bool as 0 or 1
+        return ExpressionType(ir.Plain("str"), is_computed_text=True)
+    return ExpressionType(type_, mixed=name == "bool")  # an answer shows such a bool as 0 or 1

@@ -14,8 +14,8 @@ from sqlglot import Dialect, TokenType, exp, parse_one
 from sqlglot.errors import SqlglotError
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.inspect.query.column_types import MONTHS, SECONDS
-from bloomish.runtime.inspect.query.functions import cast_target
+from bloomish.runtime.inspect.query.sqlite_functions import cast_target
+from bloomish.runtime.inspect.query.sqlite_types import MONTHS, SECONDS
 
 HELP = 'help: write the SQL of SQLite, with double quotes around names such as "order"'
 _MOD = "bloomish_mod"
@@ -23,7 +23,7 @@ _MOD = "bloomish_mod"
 fractions."""
 
 
-def statements_in(text: str, kind: str = "query", help_: str = HELP) -> list[exp.Expr]:
+def parse_statements(text: str, kind: str = "query", help_: str = HELP) -> list[exp.Expr]:
     """Return the statements of a text, or raise BloomishError."""
     sqlite = Dialect.get_or_raise("sqlite")
     try:
@@ -42,11 +42,11 @@ def statements_in(text: str, kind: str = "query", help_: str = HELP) -> list[exp
                 call.set("this", "mod")
     for tree in trees:
         for node in reversed([*tree.find_all(exp.Interval, exp.DateAdd, exp.ToChar)]):
-            _keep_time(node, kind)
+            _rewrite_foreign_construct(node, kind)
     return trees
 
 
-def _keep_time(node: exp.Expr, kind: str) -> None:
+def _rewrite_foreign_construct(node: exp.Expr, kind: str) -> None:
     """Rewrite or refuse a construct of another dialect.  sqlglot would drop a part of its time."""
     if isinstance(node, exp.ToChar) and not node.args.get("format"):
         return
@@ -83,7 +83,7 @@ def name_quoted_expressions(tree: exp.Query) -> None:
                         cell.replace(exp.alias_(cell, name, quoted=True))
 
 
-def text_of(tree: exp.Expr) -> str:
+def statement_text(tree: exp.Expr) -> str:
     """Return the text of a statement."""
     tree = tree.copy()
     # Without this, sqlglot would write a cast to `DECIMAL` as `REAL`, and one to `DATE` as a call.

@@ -28,29 +28,30 @@ SMALL = 1_000
 LONGEST_VALUE = 200
 
 
-def key_of(pattern: Pattern) -> Hashable:
+def pattern_key(pattern: Pattern) -> Hashable:
     """Return a hashable key that is equal only for equal patterns or rows."""
     return tuple(None if value is OPEN else order_key(value) for value in pattern)
 
 
-def same(first: object, second: object) -> bool:
+def is_same_value(first: object, second: object) -> bool:
     """Return whether two values are the same in a column."""
     return order_key(first) == order_key(second)
 
 
-def fits(row: Row, pattern: Pattern) -> bool:
+def matches_pattern(row: Row, pattern: Pattern) -> bool:
     """Return whether a row matches a pattern."""
     return all(
-        wanted is OPEN or same(wanted, value) for wanted, value in zip(pattern, row, strict=True)
+        wanted is OPEN or is_same_value(wanted, value)
+        for wanted, value in zip(pattern, row, strict=True)
     )
 
 
-def only(pattern: Pattern, places: Container[int]) -> Pattern:
+def project_pattern(pattern: Pattern, places: Container[int]) -> Pattern:
     """Return a copy of `pattern` in which all columns outside `places` are `OPEN`."""
     return tuple(value if place in places else OPEN for place, value in enumerate(pattern))
 
 
-def given_places(pattern: Pattern) -> tuple[int, ...]:
+def bound_columns(pattern: Pattern) -> tuple[int, ...]:
     """Return the columns that are not open."""
     return tuple(place for place, value in enumerate(pattern) if value is not OPEN)
 
@@ -73,7 +74,7 @@ class TooMuchWork(BloomishError):
         )
 
 
-class Budget:
+class WorkBudget:
     """The work that a question may still do."""
 
     def __init__(self) -> None:
@@ -86,7 +87,7 @@ class Budget:
             raise TooMuchWork
 
     @contextmanager
-    def at_most(self, work: int) -> Iterator[None]:
+    def limited_to(self, work: int) -> Iterator[None]:
         """Limit the block to `work` units.  If it needs more, it is abandoned without an error."""
         kept = max(0, self.left - work)
         self.left -= kept
@@ -99,7 +100,7 @@ class Budget:
             self.left += kept
 
 
-class Source(Protocol):
+class PatternSource(Protocol):
     """The rows that a node, a store or a trace holds."""
 
     def has(self, name: str) -> bool:
@@ -112,7 +113,7 @@ class Source(Protocol):
         """Return the rows that match a pattern."""
 
 
-class Indexed:
+class IndexedRows:
     """Rows in memory, with an index for each kind of pattern that was asked."""
 
     def __init__(self, rows: Iterable[Row] = ()) -> None:
@@ -121,17 +122,17 @@ class Indexed:
 
     def matching(self, pattern: Pattern) -> Sequence[Row]:
         """Return the rows that match a pattern."""
-        places = given_places(pattern)
+        places = bound_columns(pattern)
         if not (places and self.all):
             return self.all
         if places not in self._indexes:
             index = self._indexes[places] = {}
             for row in self.all:
-                index.setdefault(key_of(only(row, places)), []).append(row)
-        return self._indexes[places].get(key_of(pattern), ())
+                index.setdefault(pattern_key(project_pattern(row, places)), []).append(row)
+        return self._indexes[places].get(pattern_key(pattern), ())
 
 
-class Found:
+class LazyResults:
     """The distinct rows of a lazy search, which runs only as far as somebody reads."""
 
     def __init__(self, search: Callable[[], Iterator[Row]]) -> None:
@@ -150,23 +151,23 @@ class Found:
         # A search that raises has ended for good, so the next reader must begin it anew.
         rest = self._rest or self._search()
         self._rest = None
-        row = next((row for row in rest if key_of(row) not in self._seen), None)
+        row = next((row for row in rest if pattern_key(row) not in self._seen), None)
         self._rest = rest
         if row is not None:
-            self._seen.add(key_of(row))
+            self._seen.add(pattern_key(row))
             self._rows.append(row)
         return row is not None
 
 
-class Fetched:
+class FetchingSource:
     """A source that asks a node or a store, for as few rows as will do."""
 
-    def __init__(self, select: Select, names: Container[str], budget: Budget) -> None:
+    def __init__(self, select: Select, names: Container[str], budget: WorkBudget) -> None:
         self._select = select
         self._names = names
         self._budget = budget
-        self._small: dict[str, Indexed | None] = {}
-        self._found: dict[tuple[str, Hashable], Found] = {}
+        self._small: dict[str, IndexedRows | None] = {}
+        self._found: dict[tuple[str, Hashable], LazyResults] = {}
 
     def has(self, name: str) -> bool:
         """Return whether the node or the store holds a collection."""
@@ -176,20 +177,20 @@ class Fetched:
         """Return the rows that match a pattern."""
         if name not in self._small:
             rows = self._select(name, {}, SMALL + 1)
-            self._small[name] = Indexed(rows) if len(rows) <= SMALL else None
+            self._small[name] = IndexedRows(rows) if len(rows) <= SMALL else None
         if (small := self._small[name]) is not None:
             return small.matching(pattern)
-        found = Found(lambda: self._pages(name, pattern))
-        return self._found.setdefault((name, key_of(pattern)), found)
+        found = LazyResults(lambda: self._fetch_pages(name, pattern))
+        return self._found.setdefault((name, pattern_key(pattern)), found)
 
-    def _pages(self, name: str, pattern: Pattern) -> Iterator[Row]:
-        where = {place: pattern[place] for place in given_places(pattern)}
+    def _fetch_pages(self, name: str, pattern: Pattern) -> Iterator[Row]:
+        where = {place: pattern[place] for place in bound_columns(pattern)}
         limit = 256
         while True:
             self._budget.spend(REQUEST)
             rows = self._select(name, where, limit)
             self._budget.spend(len(rows))
-            yield from (row for row in rows if fits(row, pattern))
+            yield from (row for row in rows if matches_pattern(row, pattern))
             if len(rows) < limit:
                 return
             limit = min(16 * limit, limit + self._budget.left)

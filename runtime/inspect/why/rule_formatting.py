@@ -9,11 +9,11 @@ from bloomish import ir
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.ir.text import TextWriter, expr_text, literal_text, rule_text
 from bloomish.runtime.evaluate.reference.expressions import EvaluationFailure, FailedValue
-from bloomish.runtime.inspect.why.matching import Match, Matcher, Reader
-from bloomish.runtime.inspect.why.patterns import OPEN, cell_text
+from bloomish.runtime.inspect.why.backward_matching import AtomReader, Match, RuleMatcher
+from bloomish.runtime.inspect.why.row_patterns import OPEN, cell_text
 
 
-def written_rule(matcher: Matcher) -> str:
+def format_rule(matcher: RuleMatcher) -> str:
     """Return a rule on one line: its source text, unless that text stands for several rules."""
     rule = matcher.rule
     program = matcher.rules.program
@@ -25,11 +25,11 @@ def written_rule(matcher: Matcher) -> str:
     return re.sub(r"\s*\n\s*", " ", text)
 
 
-def with_values(
-    state: Reader, matcher: Matcher, literal: ir.Condition | ir.Each, match: Match
+def format_with_values(
+    state: AtomReader, matcher: RuleMatcher, literal: ir.Condition | ir.Each, match: Match
 ) -> str:
     """Return a condition or an `each`, and then the same with the values of a match."""
-    writer = _WithValues(state, matcher, match)
+    writer = _ValueSubstitutingWriter(state, matcher, match)
     if isinstance(literal, ir.Condition):
         written = expr_text(literal.test)
         valued = writer.test(literal.test)
@@ -39,10 +39,10 @@ def with_values(
     return written if written == valued else f"{written}, here {valued}"
 
 
-class _WithValues(TextWriter):
+class _ValueSubstitutingWriter(TextWriter):
     """Writes values in place of variables, and in place of the sides of a comparison."""
 
-    def __init__(self, state: Reader, matcher: Matcher, match: Match) -> None:
+    def __init__(self, state: AtomReader, matcher: RuleMatcher, match: Match) -> None:
         self._state = state
         self._matcher = matcher
         self._match = match
@@ -59,11 +59,11 @@ class _WithValues(TextWriter):
             case ir.Binary("and", left, right):
                 return f"({self.test(left)}) & ({self.test(right)})"
             case ir.Binary(op, left, right) if op in COMPARISONS:
-                return f"{self._side(left)} {op} {self._side(right)}"
+                return f"{self._format_side(left)} {op} {self._format_side(right)}"
         return self.expr(test)
 
-    def _side(self, side: ir.Expr) -> str:
-        if not isinstance(side, ir.Var) and self._matcher.known(side, self._match):
+    def _format_side(self, side: ir.Expr) -> str:
+        if not isinstance(side, ir.Var) and self._matcher.is_bound(side, self._match):
             with suppress(EvaluationFailure):
                 return cell_text(self._matcher.value(self._state, side, self._match))
         return self.expr(side)

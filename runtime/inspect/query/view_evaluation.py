@@ -34,7 +34,7 @@ FEW = 8
 """A collection that is needed with more than this many different filters is read whole."""
 
 
-class Views:
+class ViewPlan:
     """The plan for answering the `wanted` selections: which rows to read, and what to compute.
 
     `is_held` says whether a collection is stored, so that it can be read.  `needed` has the
@@ -60,7 +60,7 @@ class Views:
             seen[:] = [*(other for other in seen if not tests <= other), tests]
             if not is_held(name):
                 for rule in self._rules_of(name):
-                    work += self._reads(rule, tests)
+                    work += self._pushed_down_reads(rule, tests)
         self.needed = [
             Selection(name, tuple(tests))
             for name, seen in self._seen.items()
@@ -74,7 +74,9 @@ class Views:
             rules = self._rules[view] = [
                 rule
                 for rule in self._program.rules
-                if rule.head == view and rule.op != "<~" and not any(map(self._arrives, rule.body))
+                if rule.head == view
+                and rule.op != "<~"
+                and not any(map(self._reads_event, rule.body))
             ]
             if self._collections[view].kind == "table" or any(rule.op != "<=" for rule in rules):
                 raise BloomishError(
@@ -83,10 +85,10 @@ class Views:
                 )
         return self._rules[view]
 
-    def _arrives(self, literal: ir.Literal) -> bool:
+    def _reads_event(self, literal: ir.Literal) -> bool:
         return is_positive(literal) and self._collections[literal.collection].kind in SOURCES
 
-    def _reads(
+    def _pushed_down_reads(
         self, rule: ir.Rule, tests: set[Comparison]
     ) -> Iterator[tuple[str, set[Comparison]]]:
         """Yield each collection that `rule` reads, with the filters that can be pushed down to it.
@@ -95,7 +97,7 @@ class Views:
         """
         columns = self._collections[rule.head].columns
         merges = any(isinstance(column.type, ir.Lattice) for column in columns)
-        known = [*_compared(rule.body)]
+        known = [*_constant_comparisons(rule.body)]
         for place, op, value in tests:
             if place in group_by_columns(rule.args) and (columns[place].key or not merges):
                 known.append((rule.args[place], op, value))
@@ -103,7 +105,7 @@ class Views:
             given = [(arg, "==", arg.value) for arg in atom.args if isinstance(arg, ir.Const)]
             pairs = zip(atom.args, self._collections[atom.collection].columns, strict=True)
             found = {
-                comparison(place, column, op, value, self._values)
+                comparison_to_filter(place, column, op, value, self._values)
                 for place, (arg, column) in enumerate(pairs)
                 for compared, op, value in (*known, *given)
                 if compared == arg and isinstance(arg, (ir.Var, ir.Const))
@@ -113,7 +115,7 @@ class Views:
             if isinstance(part, ir.Size) and isinstance(part.of, str):
                 yield part.of, set()
 
-    def computed(
+    def compute_rows(
         self,
         rows: Sequence[Sequence[Row]],
         externals: Callable[[ir.Program], Externals],
@@ -167,13 +169,13 @@ class Views:
                 for selection in self._wanted
             ]
 
-        found = compute() if seconds is None else _within(seconds, compute)
+        found = compute() if seconds is None else _run_with_timeout(seconds, compute)
         if isinstance(found, BloomishError):
             raise found
         return found
 
 
-def _within(seconds: float, compute: Callable[[], Result]) -> Result:
+def _run_with_timeout(seconds: float, compute: Callable[[], Result]) -> Result:
     """Compute in a process of its own, because nothing can interrupt a tick of the engine."""
 
     def child() -> None:
@@ -193,13 +195,13 @@ def _within(seconds: float, compute: Callable[[], Result]) -> Result:
         try:
             return cast(Result, receiver.recv())
         except EOFError:
-            raise too_long(seconds) from None
+            raise timeout_error(seconds) from None
         finally:
             process.kill()
             process.join()
 
 
-def too_long(seconds: float) -> BloomishError:
+def timeout_error(seconds: float) -> BloomishError:
     """Return the error for a query that was given up."""
     return BloomishError(
         f"the query is too big: it was not computed within {seconds:g} s",
@@ -207,7 +209,7 @@ def too_long(seconds: float) -> BloomishError:
     )
 
 
-def too_big(limit: str) -> BloomishError:
+def too_big_error(limit: str) -> BloomishError:
     """Return the error for an answer above a limit."""
     return BloomishError(
         f"the query is too big: its answer has more than {limit}",
@@ -215,30 +217,30 @@ def too_big(limit: str) -> BloomishError:
     )
 
 
-def within_limit(rows: Iterable[Sequence[Any]]) -> list[Sequence[Any]]:
+def require_within_limit(rows: Iterable[Sequence[Any]]) -> list[Sequence[Any]]:
     """Return the rows of an answer.  Raise BloomishError as soon as they have too many bytes."""
     found = []
     size = 0
     for row in rows:
         found.append(row)
-        size += _size(row)
+        size += _size_in_bytes(row)
         if size > MOST_BYTES:
-            raise too_big(f"{MOST_BYTES // MIB} MiB")
+            raise too_big_error(f"{MOST_BYTES // MIB} MiB")
     return found
 
 
-def _size(cells: Iterable[Any]) -> int:
+def _size_in_bytes(cells: Iterable[Any]) -> int:
     size = 0
     for cell in cells:
         if isinstance(cell, (str, bytes)):
             size += len(cell)
         elif isinstance(cell, (tuple, list, frozenset, dict)):
-            size += _size(cell.items() if isinstance(cell, dict) else cell)
+            size += _size_in_bytes(cell.items() if isinstance(cell, dict) else cell)
         size += 8
     return size
 
 
-def comparison(
+def comparison_to_filter(
     place: int, column: ir.Column, op: str, value: object, values: Values
 ) -> Comparison | None:
     """Turn a rule's comparison into a filter on a column, or return None if that is unsafe.
@@ -248,7 +250,7 @@ def comparison(
     if not isinstance(column.type, ir.Plain) or value is None:
         return None
     if op == AMONG and isinstance(value, frozenset):
-        tests = [comparison(place, column, "==", item, values) for item in value]
+        tests = [comparison_to_filter(place, column, "==", item, values) for item in value]
         items = frozenset(test.value for test in tests if test)
         return Comparison(place, op, items) if all(tests) and not has_any(column.type) else None
     if column.type.name == "Any" and (op != "==" or not isinstance(value, str)):
@@ -260,7 +262,7 @@ def comparison(
     return Comparison(place, op, lifted) if lifted == value else None
 
 
-def _compared(body: Sequence[ir.Literal]) -> Iterator[tuple[ir.HeadArg, str, object]]:
+def _constant_comparisons(body: Sequence[ir.Literal]) -> Iterator[tuple[ir.HeadArg, str, object]]:
     """Yield the comparisons of a body with constants."""
     for literal in body:
         if not isinstance(literal, ir.Condition):

@@ -34,13 +34,13 @@ from bloomish.cli.main import run
 from bloomish.notation.elaborate import compiled
 from bloomish.programs.services import bank, feed, scheduler, shop, tickets
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.inspect.why.calls import After, Call
-from bloomish.runtime.inspect.why.explain import Explainer
-from bloomish.runtime.inspect.why.matching import Rules
-from bloomish.runtime.inspect.why.patterns import Budget, Fetched
-from bloomish.runtime.inspect.why.question import answer, question
-from bloomish.runtime.inspect.why.state import State
-from bloomish.runtime.inspect.why.steps import lines
+from bloomish.runtime.inspect.why.backward_matching import SourceRules
+from bloomish.runtime.inspect.why.call_dry_run import CallState, StateAfterCall
+from bloomish.runtime.inspect.why.explain import RowExplainer
+from bloomish.runtime.inspect.why.explanation_tree import render_lines
+from bloomish.runtime.inspect.why.question import answer_question, parse_question
+from bloomish.runtime.inspect.why.row_patterns import FetchingSource, WorkBudget
+from bloomish.runtime.inspect.why.state import DerivableState
 from bloomish.runtime.simulation.services import machine
 from tests.services.random_services import service as random_service
 from tests.services.test_columns import Cells
@@ -83,12 +83,12 @@ def value(type_: ir.Type, chance: random.Random) -> object:
     return chance.choice("abc") if type_.name == "str" else chance.randint(0, 3)
 
 
-def state_of(rules: Rules, tables: machine.State, now: float = 0.0) -> State:
+def state_of(rules: SourceRules, tables: machine.State, now: float = 0.0) -> DerivableState:
     def select(name: str, where: Mapping[int, object], limit: int) -> list[Row]:
         return tables.tables[name].ordered()
 
-    budget = Budget()
-    return State(rules, Fetched(select, tables.tables, budget), budget, now=now)
+    budget = WorkBudget()
+    return DerivableState(rules, FetchingSource(select, tables.tables, budget), budget, now=now)
 
 
 @pytest.mark.slow(quick=1)
@@ -100,24 +100,27 @@ def state_of(rules: Rules, tables: machine.State, now: float = 0.0) -> State:
 )
 def test_calls_end_as_on_one_machine(service: Any) -> None:
     made, chance = compiled(service), random.Random(1)
-    one, rules = machine.Machine(made.program, made.externals), Rules(made.program, made.externals)
+    one, rules = (
+        machine.Machine(made.program, made.externals),
+        SourceRules(made.program, made.externals),
+    )
     tables, seen = one.first, Counter[str]()
     for number in range(200):
         name = chance.choice(list(one.operations))
         args = one.schemas[name].row([value(type_, chance) for type_ in one.schemas[name].types])
         outcome = one.run(tables, machine.Call(name, args, f"id {number}", number / 10))
-        call = Call(state_of(rules, tables, number / 10), name, args, f"id {number}")
+        call = CallState(state_of(rules, tables, number / 10), name, args, f"id {number}")
         seen[outcome.kind] += 1
         if outcome.kind == "ok":
             assert call.verdict is None
             assert not outcome.rows or set(call.answers()) == set(outcome.rows)
-            after = After(call)
+            after = StateAfterCall(call)
             for held, rows in outcome.state.tables.items():
-                assert set(after.rows(held, rules.anything(held))) == set(rows)
+                assert set(after.rows(held, rules.wildcard_pattern(held))) == set(rows)
         else:
             reason = outcome.reason if outcome.kind == "refused" else "fails in"
             assert call.verdict is not None and reason in call.verdict.text
-        assert len(lines([Explainer().call(call)])) > 1
+        assert len(render_lines([RowExplainer().explain_call(call)])) > 1
         tables = outcome.state
     assert seen["ok"] and seen["refused"] + seen["failed"]
 
@@ -140,25 +143,29 @@ class Plans(Service):
 def test_a_key_conflict_in_its_scratch_fails_a_call(room) -> None:
     made = compiled(Plans)
     tables = machine.Machine(made.program, made.externals).first
-    call = Call(state_of(Rules(made.program, made.externals), tables), "plan", (room, (1, 2)))
-    told = lines([Explainer().call(call)])
+    call = CallState(
+        state_of(SourceRules(made.program, made.externals), tables), "plan", (room, (1, 2))
+    )
+    told = render_lines([RowExplainer().explain_call(call)])
     assert 'wanted("hall", 1) and wanted("hall", 2) have the same key' in told[0].step.note
     assert 1 < len(told) < 10
 
 
 def test_an_equal_value_of_another_type_is_a_change() -> None:
     made = compiled(Plans)
-    rules = Rules(made.program, made.externals)
+    rules = SourceRules(made.program, made.externals)
     tables = machine.Machine(made.program, made.externals).state({"notes": [("a", 0)]})
-    after = After(Call(state_of(rules, tables), "note", ("a", 0.0)))
-    assert repr([*after.rows("notes", rules.anything("notes"))]) == "[('a', 0.0)]"
+    after = StateAfterCall(CallState(state_of(rules, tables), "note", ("a", 0.0)))
+    assert repr([*after.rows("notes", rules.wildcard_pattern("notes"))]) == "[('a', 0.0)]"
 
 
 def test_an_answer_that_first_cuts_off_says_so() -> None:
     made = compiled(Rooms)
     tables = machine.Machine(made.program, made.externals).state({"rooms": [("a", 1), ("b", 2)]})
-    state = state_of(Rules(made.program, made.externals), tables)
-    found = answer(question('largest.answer("a", _)', state.rules), [state], Explainer())
+    state = state_of(SourceRules(made.program, made.externals), tables)
+    found = answer_question(
+        parse_question('largest.answer("a", _)', state.rules), [state], RowExplainer()
+    )
     assert not found.holds and "not among the first 1" in found.steps[0].note
 
 

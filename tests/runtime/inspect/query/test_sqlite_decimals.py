@@ -9,8 +9,8 @@ import pytest
 from bloomish import BloomishError, ir
 from bloomish.lattices.values import Values
 from bloomish.notation.columns import column_type
-from bloomish.runtime.inspect.query import views
-from bloomish.runtime.inspect.query.sql import Select
+from bloomish.runtime.inspect.query import view_evaluation
+from bloomish.runtime.inspect.query.sql_select import Select
 
 COLUMNS = {"id": int, "price": Decimal, "rebate": Decimal | None, "n": int, "weight": float}
 SALES = ir.Collection(
@@ -171,7 +171,7 @@ def test_what_cannot_be_exact_is_refused(text, said):
 
 
 def test_an_answer_has_a_limit_of_bytes(monkeypatch):
-    monkeypatch.setattr(views, "MOST_BYTES", 10_000)
+    monkeypatch.setattr(view_evaluation, "MOST_BYTES", 10_000)
     assert len(answer("SELECT hex(zeroblob(100)) FROM sales")) == len(ROWS)
     with pytest.raises(BloomishError, match="the query is too big"):
         answer("SELECT hex(zeroblob(100)) FROM sales AS a, sales AS b")

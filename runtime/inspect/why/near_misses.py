@@ -13,18 +13,23 @@ from bloomish.checks.ephemeral_collections import SOURCES
 from bloomish.ir.order import order_key
 from bloomish.ir.variable_binding import is_positive
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.inspect.why.matching import Derived, Match, Matcher, Stop
-from bloomish.runtime.inspect.why.patterns import (
+from bloomish.runtime.inspect.why.backward_matching import (
+    DerivedRow,
+    FailedMatch,
+    Match,
+    RuleMatcher,
+)
+from bloomish.runtime.inspect.why.row_patterns import (
     OPEN,
     SMALL,
     Pattern,
+    bound_columns,
     cell_text,
-    given_places,
-    key_of,
-    only,
-    same,
+    is_same_value,
+    pattern_key,
+    project_pattern,
 )
-from bloomish.runtime.inspect.why.state import State
+from bloomish.runtime.inspect.why.state import DerivableState
 
 SHOWN = 3
 """How many matches, attempts or near rows are shown."""
@@ -35,18 +40,18 @@ STATES = 5_000
 
 
 @dataclass
-class Attempt:
+class DerivationAttempt:
     """What a rule does in one state, given the row that it should derive."""
 
-    state: State
+    state: DerivableState
     assumed: Sequence[int]
     """The literals that are assumed to hold, because they read a call or a message that this state
     cannot have.
     """
     match: Match | None = None
     """A match of all other literals."""
-    derived: list[Derived] = field(default_factory=list)
-    stops: list[Stop] = field(default_factory=list)
+    derived: list[DerivedRow] = field(default_factory=list)
+    stops: list[FailedMatch] = field(default_factory=list)
     """The first few of the partial matches that got furthest before they failed."""
     more_stops: bool = False
     whole: bool = False
@@ -59,7 +64,7 @@ class Attempt:
         """A sort key: it is greater for an attempt that comes closer to the wanted row."""
         return self.agreement, len(self.stops[0].held) if self.stops else -1
 
-    def stopped(self, stop: Stop) -> None:
+    def record_failed_match(self, stop: FailedMatch) -> None:
         """Note a match that has failed."""
         furthest = len(self.stops[0].held) if self.stops else -1
         if len(stop.held) > furthest:
@@ -71,23 +76,29 @@ class Attempt:
             self.more_stops = True
 
 
-def best_attempts(matcher: Matcher, states: Sequence[State], pattern: Pattern) -> list[Attempt]:
+def best_attempts(
+    matcher: RuleMatcher, states: Sequence[DerivableState], pattern: Pattern
+) -> list[DerivationAttempt]:
     """Return the attempts that get furthest, the latest first; none if the head cannot match."""
-    if (table := matcher.rules.target(matcher.rule)) != matcher.rule.head:
-        pattern = only(pattern, matcher.rules.key_places(table))
-    start = matcher.start(pattern)
+    if (table := matcher.rules.target_collection(matcher.rule)) != matcher.rule.head:
+        pattern = project_pattern(pattern, matcher.rules.key_places(table))
+    start = matcher.bind_head(pattern)
     here = [
         value for arg, value in zip(matcher.rule.args, pattern, strict=True) if arg == ir.Here()
     ]
     states = [state for state in states if all(value in (OPEN, state.node) for value in here)]
     if start is None or not states:
         return []
-    attempts = [_attempt(matcher, state, start, pattern) for state in reversed(states[-STATES:])]
+    attempts = [
+        _attempt_derivation(matcher, state, start, pattern) for state in reversed(states[-STATES:])
+    ]
     best = max(attempt.progress for attempt in attempts)
     return [attempt for attempt in attempts if attempt.progress == best]
 
 
-def _attempt(matcher: Matcher, state: State, start: Match, pattern: Pattern) -> Attempt:
+def _attempt_derivation(
+    matcher: RuleMatcher, state: DerivableState, start: Match, pattern: Pattern
+) -> DerivationAttempt:
     rules = matcher.rules
     sees_arrivals = state.has_past or bool(rules.operations)
     assumed = [
@@ -97,15 +108,17 @@ def _attempt(matcher: Matcher, state: State, start: Match, pattern: Pattern) -> 
         and rules.kind(literal.collection) in SOURCES
         and not (sees_arrivals and state.source.has(literal.collection))
     ]
-    attempt = Attempt(state, assumed)
-    places = given_places(pattern)
-    with state.budget.at_most(EFFORT):
-        matches = matcher.matches(state, start, attempt.stopped, frozenset(assumed))
+    attempt = DerivationAttempt(state, assumed)
+    places = bound_columns(pattern)
+    with state.budget.limited_to(EFFORT):
+        matches = matcher.matches(state, start, attempt.record_failed_match, frozenset(assumed))
         if assumed:
             attempt.match = next(matches, None)
         if not assumed:
             for derived in matcher.derive(state, matches):
-                agreement = sum(same(derived.row[place], pattern[place]) for place in places)
+                agreement = sum(
+                    is_same_value(derived.row[place], pattern[place]) for place in places
+                )
                 if agreement > attempt.agreement:
                     attempt.derived = [derived]
                     attempt.agreement = agreement
@@ -117,18 +130,18 @@ def _attempt(matcher: Matcher, state: State, start: Match, pattern: Pattern) -> 
     return attempt
 
 
-def nearest(states: Sequence[State], name: str, pattern: Pattern) -> list[Row]:
+def nearest_rows(states: Sequence[DerivableState], name: str, pattern: Pattern) -> list[Row]:
     """Return the rows that differ least from a pattern.
 
     For a table, only its present rows count.  For other collections, the rows of all `states`
     count.
     """
     state = states[-1]
-    places = given_places(pattern)
+    places = bound_columns(pattern)
     states = [state] if state.rules.schemas[name].persists else states[::-1]
     found: dict[object, Row] = {}
     all_but_one = [[other for other in places if other != place] for place in places]
-    with state.budget.at_most(EFFORT):
+    with state.budget.limited_to(EFFORT):
         for choices in (all_but_one, [[place] for place in places], [list[int]()]):
             if found:
                 continue
@@ -136,21 +149,23 @@ def nearest(states: Sequence[State], name: str, pattern: Pattern) -> list[Row]:
                 rows = (
                     row
                     for other_state in states
-                    for row in other_state.rows(name, only(pattern, kept))
+                    for row in other_state.rows(name, project_pattern(pattern, kept))
                 )
                 for row in islice(rows, SMALL // 4):
-                    found[key_of(row)] = row
+                    found[pattern_key(row)] = row
 
     def distance(row: Row) -> tuple[object, ...]:
         differing = [
-            (row[place], pattern[place]) for place in places if not same(row[place], pattern[place])
+            (row[place], pattern[place])
+            for place in places
+            if not is_same_value(row[place], pattern[place])
         ]
-        return len(differing), sum(_distance(*pair) for pair in differing), order_key(row)
+        return len(differing), sum(_value_distance(*pair) for pair in differing), order_key(row)
 
     return sorted(found.values(), key=distance)[:SHOWN]
 
 
-def _distance(first: Any, second: Any) -> float:
+def _value_distance(first: Any, second: Any) -> float:
     """Return how much two values differ, from 0 to 1."""
     if type(first) is type(second) and isinstance(first, int | float):
         return 1 - 1 / (1 + float(abs(first - second)))

@@ -1,4 +1,7 @@
-"""Walks a query, and tracks which columns are in scope.  `typed.py` and `exact.py` use it."""
+"""Walks a query, and tracks which columns are in scope.
+
+`type_rewriting.py` and `decimal_rewriting.py` use it.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ ANY_COLUMNS = "*"
 _RESULTS = " results"
 
 
-class Walker(ABC, Generic[T]):
+class ScopeWalker(ABC, Generic[T]):
     """Rewrites a query in place, and computes a value of type `T` for each expression.
 
     `nothing` is the value for an expression about which nothing is known.  `unknown` has the
@@ -32,62 +35,66 @@ class Walker(ABC, Generic[T]):
         self._found: dict[int, tuple[exp.Expr, T]] = {}
 
     @abstractmethod
-    def _value(self, node: exp.Expr) -> exp.Expr:
+    def _visit_expression(self, node: exp.Expr) -> exp.Expr:
         """Rewrite an expression, and return what stands in its place."""
 
     @abstractmethod
-    def _recursion(self, table: exp.CTE) -> None:
+    def _visit_recursive_table(self, table: exp.CTE) -> None:
         """Register the columns of a recursive WITH table, so that it can read itself."""
 
     @abstractmethod
-    def _compound(self, node: exp.Expr) -> Columns[T]:
+    def _visit_compound(self, node: exp.Expr) -> Columns[T]:
         """Rewrite a query that is no SELECT, such as a UNION, and return its columns."""
 
-    def _result(self, cell: exp.Expr) -> T:
+    def _visit_result(self, cell: exp.Expr) -> T:
         """Rewrite a column of an answer."""
-        return self._of(self._value(cell))
+        return self._annotation_of(self._visit_expression(cell))
 
-    def _join(self, join: exp.Join, columns: Columns[T]) -> None:
+    def _visit_join(self, join: exp.Join, columns: Columns[T]) -> None:
         """Rewrite the condition of a join.  `columns` are those of all tables in its FROM."""
         if condition := join.args.get("on"):
-            self._value(condition)
+            self._visit_expression(condition)
 
     @abstractmethod
-    def _table_function(self, call: exp.Expr) -> Columns[T]:
+    def _visit_table_function(self, call: exp.Expr) -> Columns[T]:
         """Rewrite the arguments of a function in a FROM, and return its columns, if known."""
 
-    def _of(self, node: exp.Expr) -> T:
+    def _annotation_of(self, node: exp.Expr) -> T:
         return self._found.get(id(node), (node, self._nothing))[1]
 
-    def _note(self, node: exp.Expr, found: T) -> exp.Expr:
+    def _annotate(self, node: exp.Expr, found: T) -> exp.Expr:
         self._found[id(node)] = node, found
         return node
 
-    def query(self, node: exp.Expr) -> Columns[T]:
+    def visit_query(self, node: exp.Expr) -> Columns[T]:
         """Rewrite a query, and return its columns."""
         before = dict(self._tables)
         for table in getattr(node, "ctes", ()):
-            self._recursion(table)
-            self._tables[table.alias.lower()] = self._renamed(self.query(table.this), table)
+            self._visit_recursive_table(table)
+            self._tables[table.alias.lower()] = self._apply_column_aliases(
+                self.visit_query(table.this), table
+            )
         if isinstance(node, exp.Select):
-            found = self._select(node)
+            found = self._visit_select(node)
         else:
             found = (
-                self.query(node.this) if isinstance(node, exp.Subquery) else self._compound(node)
+                self.visit_query(node.this)
+                if isinstance(node, exp.Subquery)
+                else self._visit_compound(node)
             )
         self._tables = before
-        return self._renamed(found, node)
+        return self._apply_column_aliases(found, node)
 
-    def _select(self, node: exp.Select) -> Columns[T]:
+    def _visit_select(self, node: exp.Select) -> Columns[T]:
         own: dict[str, Columns[T]] = {}
-        for source in _sources(node):
+        for source in _from_clause_sources(node):
             if not isinstance(source, exp.Table):
-                columns = self.query(source)
+                columns = self.visit_query(source)
             else:
                 columns = self._tables.get(source.name.lower(), [])
                 if not isinstance(source.this, exp.Identifier):
                     self._in_sight.append(own)
-                    columns = self._table_function(source.this)
+                    columns = self._visit_table_function(source.this)
                     self._in_sight.pop()
             own[source.alias_or_name.lower() or f" {len(own)}"] = columns or self._unknown
         self._in_sight.append(own)
@@ -100,17 +107,17 @@ class Walker(ABC, Generic[T]):
             elif isinstance(cell, exp.Star):
                 found += every + self._unknown * any(map(merges_columns, joins))
             else:
-                found.append((_result_name(cell).lower(), self._result(cell)))
+                found.append((_result_name(cell).lower(), self._visit_result(cell)))
         own[_RESULTS] = found
         for join in joins:
-            self._join(join, every)
+            self._visit_join(join, every)
         for clause in [*node.iter_expressions()]:
             if clause.arg_key not in ("with_", "from_", "joins", "expressions"):
-                self._value(clause)
+                self._visit_expression(clause)
         self._in_sight.pop()
         return found
 
-    def _column(self, node: exp.Column) -> T:
+    def _resolve_column(self, node: exp.Column) -> T:
         table = node.table.lower()
         name = node.name.lower()
         # In ORDER BY, the name of a result column wins over that of a table's column.
@@ -125,12 +132,12 @@ class Walker(ABC, Generic[T]):
                 break
         return self._nothing
 
-    def _is_in_sight(self, name: str) -> bool:
+    def _is_in_scope(self, name: str) -> bool:
         """Return whether a table or a result of a surrounding query has a column of this name."""
         tables = (columns for own in self._in_sight for columns in own.values())
         return any(column == name for columns in tables for column, _ in columns)
 
-    def _renamed(self, columns: Columns[T], node: exp.Expr) -> Columns[T]:
+    def _apply_column_aliases(self, columns: Columns[T], node: exp.Expr) -> Columns[T]:
         names = [name.lower() for name in node.alias_column_names]
         if ANY_COLUMNS in dict(columns) and names:
             return [(name, self._nothing) for name in names]
@@ -149,7 +156,7 @@ def merges_columns(join: exp.Expr) -> bool:
     return bool(join.args.get("method") or join.args.get("using"))
 
 
-def _sources(node: exp.Expr) -> Iterator[exp.Expr]:
+def _from_clause_sources(node: exp.Expr) -> Iterator[exp.Expr]:
     """Yield the tables and the subqueries of a FROM, also from joins in brackets."""
     first = node.args.get("from_")
     for clause in [*([first] if first else ()), *(node.args.get("joins") or ())]:
@@ -158,4 +165,4 @@ def _sources(node: exp.Expr) -> Iterator[exp.Expr]:
             source = source.this
         yield source
         if isinstance(source, exp.Table):
-            yield from _sources(source)
+            yield from _from_clause_sources(source)

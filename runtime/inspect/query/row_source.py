@@ -17,14 +17,14 @@ from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.errors import NodeUnavailable, QueryTooBig, RequestFailed
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.selection import AMONG, SIZE, Comparison, Selection
-from bloomish.runtime.inspect.query.pending import (
+from bloomish.runtime.inspect.query.pending_writes import (
     UNLOGGED,
-    of_base,
+    apply_pending_writes,
+    base_selection,
+    pending_key_selection,
     pending_tables,
-    under_pending_keys,
-    with_pending,
 )
-from bloomish.runtime.inspect.query.views import Views
+from bloomish.runtime.inspect.query.view_evaluation import ViewPlan
 from bloomish.targets.external_lookup import find_external
 from bloomish.targets.load import Target
 
@@ -37,7 +37,7 @@ If there are more pending writes, it asks again.
 
 
 @dataclass(frozen=True)
-class Source:
+class RowSource:
     """A program, and the rows of its collections.  For a service, `program` is as it was written.
 
     `read` can select from the collections that are `held`.  All others are computed from these.
@@ -54,21 +54,21 @@ class Source:
     """The node, if it runs."""
 
     @staticmethod
-    async def of_node(node: RemoteNode, given: Callable[[], Externals] = Externals) -> Source:
+    async def of_node(node: RemoteNode, given: Callable[[], Externals] = Externals) -> RowSource:
         """Return the rows of a running node, with the program that it runs."""
         program = from_json(await node.program_text())
         values = Values(program.lattices)
         known = node.collections
 
         async def read(selections: Sequence[Selection]) -> list[list[Row]]:
-            found = await _selected(node, selections)
+            found = await _fetch_selections(node, selections)
             for name, _, _ in selections:
                 if node.collections.get(name) != known[name]:
                     raise BloomishError(
                         f"a new version of the program has changed {name}", cure="connect anew"
                     )
             return [
-                _conformed(rows, known[selection.collection].columns, values)
+                _conform_rows(rows, known[selection.collection].columns, values)
                 for selection, rows in zip(selections, found, strict=True)
             ]
 
@@ -81,7 +81,7 @@ class Source:
         rosters = {
             role: [str(row[0]) for row in rows] for role, rows in zip(roles, found, strict=True)
         }
-        return Source(program, node.address, read, known, given, rosters, node)
+        return RowSource(program, node.address, read, known, given, rosters, node)
 
     @cached_property
     def collections(self) -> dict[str, ir.Collection]:
@@ -91,11 +91,11 @@ class Source:
     def collection(self, name: str) -> ir.Collection:
         """Return a collection, or raise BloomishError."""
         if name not in self.collections:
-            known = ", ".join(collection.name for collection in self.listed()) or "none"
+            known = ", ".join(collection.name for collection in self.user_collections()) or "none"
             raise BloomishError(f"{self.program.name} has no collection {name!r}; it has: {known}")
         return self.collections[name]
 
-    def listed(self) -> list[ir.Collection]:
+    def user_collections(self) -> list[ir.Collection]:
         """Return the user's collections: none of embedded protocols, or of a service's calls."""
         if service := self._service:
             return [
@@ -146,12 +146,15 @@ class Source:
         self, collection: str, where: Mapping[str, object] | None = None, limit: int | None = None
     ) -> list[Row]:
         """Return the first rows that have these values in these columns, in value order."""
-        tests = (self.test(collection, name, "==", value) for name, value in (where or {}).items())
+        tests = (
+            self.make_comparison(collection, name, "==", value)
+            for name, value in (where or {}).items()
+        )
         self.collection(collection)
         (rows,) = await self.rows([Selection(collection, tuple(tests), limit)])
         return rows
 
-    def test(self, collection: str, column: str, op: str, value: object) -> Comparison:
+    def make_comparison(self, collection: str, column: str, op: str, value: object) -> Comparison:
         """Return the comparison of a column with a value, or raise BloomishError."""
         place, declared = self.column(collection, column)
         try:
@@ -175,30 +178,35 @@ class Source:
 
         Raise BloomishError if views take more than `seconds` to compute.
         """
-        direct = [selection for selection in wanted if self.holds(selection.collection)]
-        others = [selection for selection in wanted if not self.holds(selection.collection)]
+        direct = [selection for selection in wanted if self.is_materialized(selection.collection)]
+        others = [
+            selection for selection in wanted if not self.is_materialized(selection.collection)
+        ]
         if not others:
-            return await self._held_rows(direct)
-        views = Views(self.program, others, self.holds)
-        found = await self._held_rows([*direct, *views.needed])
+            return await self._stored_rows(direct)
+        views = ViewPlan(self.program, others, self.is_materialized)
+        found = await self._stored_rows([*direct, *views.needed])
         below = found[len(direct) :]
-        computed = iter(views.computed(below, self._externals_of, self.node, self.rosters, seconds))
+        computed = iter(
+            views.compute_rows(below, self._externals_of, self.node, self.rosters, seconds)
+        )
         held = iter(found)
         return [
-            next(held if self.holds(selection.collection) else computed) for selection in wanted
+            next(held if self.is_materialized(selection.collection) else computed)
+            for selection in wanted
         ]
 
     async def count(self, name: str) -> int | None:
         """Return the number of rows that a running node holds; None if it cannot count them."""
         node = self.remote
         service = self._service
-        if node is None or not self.holds(name):
+        if node is None or not self.is_materialized(name):
             return None
-        asked = [Selection(SIZE + self._held_name(name))]
+        asked = [Selection(SIZE + self._stored_name(name))]
         writes = list[Any]()
-        if service is not None and name in self._pending:
+        if service is not None and name in self._pending_tables:
             (writes,) = await self.read([UNLOGGED])
-            if (of_keys := under_pending_keys(service, name, writes)) is None:
+            if (of_keys := pending_key_selection(service, name, writes)) is None:
                 return None
             asked += (of_keys, UNLOGGED)
         try:
@@ -212,39 +220,43 @@ class Source:
             return size
         # Ignore pending writes that arrived later, because their keys were not fetched.  The result
         # is still a state that the replica had.
-        base = _conformed(more[0], self.collections[name].columns, self.values())
+        base = _conform_rows(more[0], self.collections[name].columns, self.values())
         known = {write[0] for write in writes}
         earlier = [write for write in more[1] if write[0] in known]
-        return size - len(base) + len(with_pending(service, name, base, earlier, self.values))
+        return (
+            size - len(base) + len(apply_pending_writes(service, name, base, earlier, self.values))
+        )
 
     @cached_property
     def _service(self) -> Written | None:
         return Written(self.program) if self.program.service is not None else None
 
     @cached_property
-    def _pending(self) -> set[str]:
+    def _pending_tables(self) -> set[str]:
         """The tables that may have pending writes."""
         return pending_tables(self._service) if self._service else set()
 
-    def holds(self, name: str) -> bool:
+    def is_materialized(self, name: str) -> bool:
         """Return whether a collection's rows can be read directly, and need not be computed."""
-        return self._held_name(name) in self.held
+        return self._stored_name(name) in self.held
 
-    def _held_name(self, name: str) -> str:
+    def _stored_name(self, name: str) -> str:
         """Return the name under which a node would keep a collection."""
         service = self._service
         if service is None or name in service.tables:
             return name
         if self.collections[name].kind == "input":
             return ""  # an input has rows only while a call runs
-        is_base = service.base_tables(name).isdisjoint(self._pending)
+        is_base = service.base_tables(name).isdisjoint(self._pending_tables)
         return name if is_base else f"{SERVING}.view.{name}"
 
-    async def _held_rows(self, wanted: Sequence[Selection], spare: int = SPARE) -> list[list[Row]]:
+    async def _stored_rows(
+        self, wanted: Sequence[Selection], spare: int = SPARE
+    ) -> list[list[Row]]:
         service = self._service
-        pending = self._pending
+        pending = self._pending_tables
         asked = [
-            selection._replace(collection=self._held_name(selection.collection))
+            selection._replace(collection=self._stored_name(selection.collection))
             for selection in wanted
         ]
         if service is None or pending.isdisjoint(selection.collection for selection in asked):
@@ -252,7 +264,7 @@ class Source:
         *found, unlogged = await self.read(
             [
                 *(
-                    of_base(service, selection, spare)
+                    base_selection(service, selection, spare)
                     if selection.collection in pending
                     else selection
                     for selection in asked
@@ -261,10 +273,10 @@ class Source:
             ]
         )
         if len(unlogged) > spare and any(selection.limit is not None for selection in asked):
-            return await self._held_rows(wanted, 2 * len(unlogged))
+            return await self._stored_rows(wanted, 2 * len(unlogged))
         return [
             selection.apply(
-                with_pending(service, selection.collection, rows, unlogged, self.values)
+                apply_pending_writes(service, selection.collection, rows, unlogged, self.values)
             )
             if selection.collection in pending
             else rows
@@ -277,7 +289,7 @@ class Source:
         return Values(self.program.lattices, lattices)
 
 
-async def _selected(node: RemoteNode, selections: Sequence[Selection]) -> list[list[Row]]:
+async def _fetch_selections(node: RemoteNode, selections: Sequence[Selection]) -> list[list[Row]]:
     """Return the rows of some selections, also from a node of 0.7.0, which knows no `in`."""
     try:
         return await node.selected(selections)
@@ -307,7 +319,7 @@ def externals_in(target: Target, name: str) -> Externals:
     )
 
 
-def _conformed(rows: list[Row], columns: Sequence[ir.Column], values: Values) -> list[Row]:
+def _conform_rows(rows: list[Row], columns: Sequence[ir.Column], values: Values) -> list[Row]:
     """Convert rows from the wire to their column types, which restores sets, for example."""
     if all(isinstance(column.type, ir.Plain) for column in columns):
         return rows

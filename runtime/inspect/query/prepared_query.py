@@ -25,8 +25,8 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.selection import Comparison, Selection
 from bloomish.runtime.input.cell_parsing import NumberParser, cell_parser
 from bloomish.runtime.input.json_values import json_value
-from bloomish.runtime.inspect.query.source import Source
-from bloomish.runtime.inspect.query.views import within_limit
+from bloomish.runtime.inspect.query.row_source import RowSource
+from bloomish.runtime.inspect.query.view_evaluation import require_within_limit
 
 SECONDS = 30.0
 """How long the process that asks may compute one answer."""
@@ -54,17 +54,17 @@ class QueryResult:
     """The type of each column, or None where it is not known."""
 
     @staticmethod
-    def of(
+    def from_rows(
         columns: Sequence[ir.Column], rows: Sequence[Sequence[Any]], tagged: bool = False
     ) -> QueryResult:
         """Return rows of the language as an answer.  See `json_value` for `tagged`."""
         types = [column.nullable or column.type for column in columns]
         if not all(getattr(type_, "name", "") in ("int", "str", "bool") for type_ in types):
-            rows = [tuple(map(_cell, row, types, repeat(tagged))) for row in rows]
+            rows = [tuple(map(_json_cell, row, types, repeat(tagged))) for row in rows]
         return QueryResult([column.name for column in columns], rows, declared=columns, types=types)
 
 
-def _cell(value: Any, type_: ir.Type | None = None, tagged: bool = False) -> Any:
+def _json_cell(value: Any, type_: ir.Type | None = None, tagged: bool = False) -> Any:
     cell = json_value(value, type_, tagged=tagged)
     return value if isinstance(value, Decimal) and isinstance(cell, str) else cell
 
@@ -74,7 +74,7 @@ class PreparedQuery:
 
     def __init__(
         self,
-        source: Source,
+        source: RowSource,
         text: str,
         filters: Sequence[str] = (),
         limit: int | None = None,
@@ -82,7 +82,7 @@ class PreparedQuery:
         tagged: bool = False,
         warn: Callable[[str], None] = lambda text: None,
     ) -> None:
-        self._answer_of = partial(QueryResult.of, tagged=tagged)
+        self._answer_of = partial(QueryResult.from_rows, tagged=tagged)
         self._source = source
         self._limit = limit
         self._seconds = seconds
@@ -92,15 +92,15 @@ class PreparedQuery:
         self._ask: Callable[[], Awaitable[QueryResult]]
         if re.fullmatch(r"[\w.]+", name := text.strip()):
             self._check_holds_rows(name)
-            tests = tuple(comparison(source, name, filter_text) for filter_text in filters)
+            tests = tuple(parse_comparison(source, name, filter_text) for filter_text in filters)
             self._selection = Selection(name, tests, self._asked)
-            self._ask = self._of_collection(self._selection)
+            self._ask = self._prepare_collection(self._selection)
         elif filters:
             raise BloomishError(
                 "`--where` filters a collection", cure="write the condition into the query"
             )
         else:
-            self._ask = self._of_sql(text) if SQL.match(text) else self._of_rule(text)
+            self._ask = self._prepare_sql(text) if SQL.match(text) else self._prepare_rule(text)
 
     def _check_holds_rows(self, name: str) -> None:
         kind = self._source.collection(name).kind
@@ -115,19 +115,23 @@ class PreparedQuery:
                     cure=f"`bloomish call {operation.name} ...` calls operations and queries",
                 )
 
-    def _of_collection(self, selection: Selection) -> Callable[[], Awaitable[QueryResult]]:
+    def _prepare_collection(self, selection: Selection) -> Callable[[], Awaitable[QueryResult]]:
         async def ask() -> QueryResult:
             (rows,) = await self._source.rows([selection], self._seconds)
             return self._answer_of(
-                self._source.collection(selection.collection).columns, within_limit(rows)
+                self._source.collection(selection.collection).columns, require_within_limit(rows)
             )
 
         return ask
 
-    def _of_rule(self, text: str) -> Callable[[], Awaitable[QueryResult]]:
-        from bloomish.runtime.inspect.query.rule_text import ANSWER, unwrapped, with_rule
+    def _prepare_rule(self, text: str) -> Callable[[], Awaitable[QueryResult]]:
+        from bloomish.runtime.inspect.query.rule_parser import (
+            ANSWER,
+            add_query_rule,
+            unwrap_lattices,
+        )
 
-        source = replace(self._source, program=with_rule(self._source.program, text))
+        source = replace(self._source, program=add_query_rule(self._source.program, text))
         for rule in source.program.rules[len(self._source.program.rules) :]:
             for atom in atoms_of(rule):
                 if atom.collection in self._source.collections:
@@ -135,12 +139,14 @@ class PreparedQuery:
 
         async def ask() -> QueryResult:
             (rows,) = await source.rows([Selection(ANSWER, (), self._asked)], self._seconds)
-            return self._answer_of(*unwrapped(source.collection(ANSWER), within_limit(rows)))
+            return self._answer_of(
+                *unwrap_lattices(source.collection(ANSWER), require_within_limit(rows))
+            )
 
         return ask
 
-    def _of_sql(self, text: str) -> Callable[[], Awaitable[QueryResult]]:
-        from bloomish.runtime.inspect.query.sql import Select  # sqlglot takes long to import
+    def _prepare_sql(self, text: str) -> Callable[[], Awaitable[QueryResult]]:
+        from bloomish.runtime.inspect.query.sql_select import Select  # sqlglot takes long to import
 
         source = self._source
         select = Select(text, source.collections, Values(source.program.lattices))
@@ -150,7 +156,10 @@ class PreparedQuery:
             self._warn(warning)
 
         async def ask() -> QueryResult:
-            if select.counted and (size := await source.count(select.counted)) is not None:
+            if (
+                select.counted_collection
+                and (size := await source.count(select.counted_collection)) is not None
+            ):
                 names, _ = select.answer([()], self._seconds)
                 return QueryResult(names, [[size]])
             names, rows = select.answer(
@@ -158,10 +167,10 @@ class PreparedQuery:
             )
             taken: set[str] = set()
             cells = [
-                [value if isinstance(value, (list, dict)) else _cell(value) for value in row]
+                [value if isinstance(value, (list, dict)) else _json_cell(value) for value in row]
                 for row in rows
             ]
-            types = select.types(names)
+            types = select.result_types(names)
             return QueryResult([unique_name(name, taken) for name in names], cells, types=types)
 
         return ask
@@ -184,21 +193,21 @@ class PreparedQuery:
             raise BloomishError("a stopped store never changes", cure="leave out `--follow`")
         if selection and source.program.service is None:
             if selection.collection in ephemeral_collections(source.program):
-                async for added in self._events(selection):
+                async for added in self._watch_events(selection):
                     yield replace(added, rows=[]), added
                 return
         before: Sequence[Sequence[Any]] | None = None
         while True:
             began = time.monotonic()
             now = await self.answer()
-            lost = _without(before or (), now.rows)
-            gained = _without(now.rows, before or ())
+            lost = _multiset_difference(before or (), now.rows)
+            gained = _multiset_difference(now.rows, before or ())
             if before is None or lost or gained:
                 yield replace(now, rows=lost), replace(now, rows=gained)
             before = now.rows
             await asyncio.sleep(max(PAUSE, 2 * (time.monotonic() - began)))
 
-    async def _events(self, selection: Selection) -> AsyncIterator[QueryResult]:
+    async def _watch_events(self, selection: Selection) -> AsyncIterator[QueryResult]:
         """Yield the events of an output, up to the limit."""
         node = self._source.remote
         name = selection.collection
@@ -213,7 +222,7 @@ class PreparedQuery:
         watch = node.watch(name)
         left = self._limit
         await node.why_not_ready()  # this answer proves that the node has begun the watch
-        yield QueryResult.of(collection.columns, [])
+        yield QueryResult.from_rows(collection.columns, [])
         async for cells in watch:
             row: Row = tuple(
                 map(values.lift, cells, (column.type for column in collection.columns))
@@ -226,7 +235,9 @@ class PreparedQuery:
                     return
 
 
-def _without(rows: Sequence[Sequence[Any]], others: Sequence[Sequence[Any]]) -> list[Sequence[Any]]:
+def _multiset_difference(
+    rows: Sequence[Sequence[Any]], others: Sequence[Sequence[Any]]
+) -> list[Sequence[Any]]:
     """Return `rows` minus `others`, counting repetitions, which an answer of SQL may have."""
     left = Counter(map(repr, others))
     found = []
@@ -237,7 +248,9 @@ def _without(rows: Sequence[Sequence[Any]], others: Sequence[Sequence[Any]]) -> 
     return found
 
 
-def comparison(source: Source, collection: str, text: str, option: str = "--where ") -> Comparison:
+def parse_comparison(
+    source: RowSource, collection: str, text: str, option: str = "--where "
+) -> Comparison:
     """Return the test that `price>=10` stands for.  An error begins with the `option`."""
     found = _FILTER.fullmatch(text)
     if found is None:
@@ -249,25 +262,27 @@ def comparison(source: Source, collection: str, text: str, option: str = "--wher
     op = {"=": "==", "<>": "!="}.get(op, op)
     _, column = source.column(collection, name)
     names = {declared_column.name for declared_column in source.collection(collection).columns}
-    if (quoted := _unquoted(cell)) is None and not names.isdisjoint(_SECOND_FILTER.findall(cell)):
+    if (quoted := _strip_quotes(cell)) is None and not names.isdisjoint(
+        _SECOND_FILTER.findall(cell)
+    ):
         raise BloomishError(
             f"{option}{text}: this looks like several comparisons",
             cure="give each its own `--where`, or put quotes around the value",
         )
     if quoted is None and cell in ("None", "null", "NULL"):
         with suppress(BloomishError):
-            return source.test(collection, name, op, None)
+            return source.make_comparison(collection, name, op, None)
     if quoted is not None:
         with suppress(BloomishError):
-            return source.test(collection, name, op, quoted)
+            return source.make_comparison(collection, name, op, quoted)
     try:
         value = cell_parser(column, NumberParser())(cell if quoted is None else quoted)
     except ValueError as fault:
         raise BloomishError(f"{option}{text}: {fault}") from None
-    return source.test(collection, name, op, value)
+    return source.make_comparison(collection, name, op, value)
 
 
-def _unquoted(cell: str) -> str | None:
+def _strip_quotes(cell: str) -> str | None:
     """Return the text inside quotes, if the cell is that."""
     if re.fullmatch(r"""(["']).*\1""", cell, re.DOTALL):
         with suppress(ValueError, SyntaxError):

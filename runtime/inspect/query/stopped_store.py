@@ -16,8 +16,8 @@ from bloomish.ir.service import SERVING
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.selection import Selection
-from bloomish.runtime.inspect.query.pending import UNLOGGED
-from bloomish.runtime.inspect.query.source import Source
+from bloomish.runtime.inspect.query.pending_writes import UNLOGGED
+from bloomish.runtime.inspect.query.row_source import RowSource
 from bloomish.runtime.node.clients.reading import as_written
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.errors import StoreError, StoreInUse
@@ -27,11 +27,11 @@ from bloomish.runtime.store.upgrade import saved_note, saved_program
 FILES = (".sqlite", ".sqlite-wal", ".sqlite-journal", ".1.journal", ".2.journal", ".mark")
 
 
-def stored(
+def open_stopped_store(
     path: Path,
     given: Callable[[], Externals] = Externals,
     rosters: Callable[[str], Mapping[str, Sequence[str]]] = lambda node: {},
-) -> Source:
+) -> RowSource:
     """Return the rows of a store, or raise BloomishError.
 
     `rosters` is called with the name of the stored node, and returns that node's rosters.
@@ -41,7 +41,7 @@ def stored(
     async def read(selections: Sequence[Selection]) -> list[list[Row]]:
         return [selection.apply(tables[selection.collection]) for selection in selections]
 
-    whole = Source(replace(program, service=None), node, read, tables, given, rosters(node))
+    whole = RowSource(replace(program, service=None), node, read, tables, given, rosters(node))
     if program.service is None:
         return whole
     held = {name for name in tables if not name.startswith(f"{SERVING}.")} | {UNLOGGED.collection}

@@ -28,7 +28,7 @@ def pending_tables(service: Written) -> set[str]:
     return {table for table, _ in filter(None, map(service.write_of, rules))}
 
 
-def of_base(service: Written, wanted: Selection, spare: int) -> Selection:
+def base_selection(service: Written, wanted: Selection, spare: int) -> Selection:
     """Return the selection of stored rows that `wanted` needs, before pending writes apply.
 
     A limit is raised by `spare`, because pending writes may delete that many rows.
@@ -41,7 +41,9 @@ def of_base(service: Written, wanted: Selection, spare: int) -> Selection:
     )
 
 
-def under_pending_keys(service: Written, table: str, unlogged: Sequence[Any]) -> Selection | None:
+def pending_key_selection(
+    service: Written, table: str, unlogged: Sequence[Any]
+) -> Selection | None:
     """Return a selection of stored rows that covers all keys of the pending writes.
 
     Return None if the types of the key columns allow no such selection.
@@ -57,7 +59,7 @@ def under_pending_keys(service: Written, table: str, unlogged: Sequence[Any]) ->
     return Selection(table, tests) if tests else None
 
 
-def with_pending(
+def apply_pending_writes(
     service: Written,
     table: str,
     base: list[Row],

@@ -10,24 +10,24 @@ from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.inspect.why.calls import Call
-from bloomish.runtime.inspect.why.explain import Explainer
-from bloomish.runtime.inspect.why.history import History
-from bloomish.runtime.inspect.why.matching import Rules
+from bloomish.runtime.inspect.why.backward_matching import SourceRules
+from bloomish.runtime.inspect.why.call_dry_run import CallState
+from bloomish.runtime.inspect.why.explain import RowExplainer
+from bloomish.runtime.inspect.why.explanation_tree import ExplanationNode
 from bloomish.runtime.inspect.why.question import (
     UnknownCollection,
     WhyAnswer,
     WhyQuestion,
-    answer,
-    question,
+    answer_question,
+    parse_question,
 )
-from bloomish.runtime.inspect.why.service_history import Replica, ServiceTick
-from bloomish.runtime.inspect.why.state import State
-from bloomish.runtime.inspect.why.steps import Step
+from bloomish.runtime.inspect.why.run_states import RunStates
+from bloomish.runtime.inspect.why.service_history import ReplicaHistory, ServiceTick
+from bloomish.runtime.inspect.why.state import DerivableState
 from bloomish.runtime.trace.trace import Record
 
 
-class Run:
+class TracedRun:
     """A trace, with the program of each node."""
 
     def __init__(
@@ -40,28 +40,28 @@ class Run:
         self._programs = programs
         made = {id(compiled.program): compiled for compiled in programs.values()}
         rules = {
-            key: Rules(compiled.program, compiled.externals, rosters, seed)
+            key: SourceRules(compiled.program, compiled.externals, rosters, seed)
             for key, compiled in made.items()
         }
-        self.history = History(
+        self.history = RunStates(
             records, {name: rules[id(compiled.program)] for name, compiled in programs.items()}
         )
-        self.explainer = Explainer()
+        self.explainer = RowExplainer()
 
     @cached_property
-    def states(self) -> dict[str, Sequence[State]]:
+    def states(self) -> dict[str, Sequence[DerivableState]]:
         """The ticks of each node that has ticks.  A service's ticks use the rules as written."""
-        found: dict[str, Sequence[State]] = {}
-        services: dict[Rules, tuple[Rules, list[Replica]]] = {}
+        found: dict[str, Sequence[DerivableState]] = {}
+        services: dict[SourceRules, tuple[SourceRules, list[ReplicaHistory]]] = {}
         for node, timeline in self.history.nodes.items():
             found[node] = timeline.ticks
             service = timeline.rules.program.service
             if service is not None and service.source is not None:
                 if timeline.rules not in services:
-                    written = Rules(service.source, self._programs[node].externals)
+                    written = SourceRules(service.source, self._programs[node].externals)
                     services[timeline.rules] = written, []
                 written, replicas = services[timeline.rules]
-                replicas.append(Replica(timeline, written, replicas))
+                replicas.append(ReplicaHistory(timeline, written, replicas))
                 found[node] = replicas[-1].ticks
         return {node: ticks for node, ticks in found.items() if ticks}
 
@@ -76,47 +76,49 @@ class Run:
         """Explain why a row is missing at the end, or why an event never happened."""
         return self._answer(text, node, tick, ever=False)
 
-    def at_time(self, node: str, time: float, name: str, row: Row | None) -> Sequence[Step]:
+    def why_at_time(
+        self, node: str, time: float, name: str, row: Row | None
+    ) -> Sequence[ExplanationNode]:
         """Explain a row that a node got at `time`.  If `row` is None, say why `name` was empty."""
         ticks = [tick for tick in self.history.nodes[node].ticks if tick.record.time <= time]
         if row is None:
-            anything = WhyQuestion(name, ticks[-1].rules.anything(name))
-            return self._at_node(anything, ticks, search=True, ever=False).steps
+            anything = WhyQuestion(name, ticks[-1].rules.wildcard_pattern(name))
+            return self._answer_at_node(anything, ticks, search=True, ever=False).steps
         having = (
-            tick for tick in ticks if tick.record.time == time and tick.first(name, row) == row
+            tick for tick in ticks if tick.record.time == time and tick.first_row(name, row) == row
         )
-        return [self.explainer.row(tick, name, row) for tick in islice(having, 1)]
+        return [self.explainer.explain_row(tick, name, row) for tick in islice(having, 1)]
 
     def _answer(self, text: str, node: str, tick: int | None, ever: bool) -> WhyAnswer:
         answers = []
-        for asked, states in self._asked(text, node, tick):
-            answers.append(self._at_node(asked, states, tick is None, ever))
+        for asked, states in self._questions_by_node(text, node, tick):
+            answers.append(self._answer_at_node(asked, states, tick is None, ever))
             if answers[-1].holds in (ever, None):
                 return answers[-1]
         return answers[0]
 
-    def _at_node(
-        self, asked: WhyQuestion, states: Sequence[State], search: bool, ever: bool
+    def _answer_at_node(
+        self, asked: WhyQuestion, states: Sequence[DerivableState], search: bool, ever: bool
     ) -> WhyAnswer:
         """Answer for the last state of a node.  With `search`, look in earlier states, too."""
         last = states[-1]
         if asked.call is not None:
             made = (
-                (call for call in _calls(states) if (call.name, call.args) == asked.call)
+                (call for call in _replica_calls(states) if (call.name, call.args) == asked.call)
                 if search
                 else ()
             )
-            return answer(asked, [next(iter(made), last)], self.explainer)
+            return answer_question(asked, [next(iter(made), last)], self.explainer)
         is_event = asked.name in ephemeral_collections(last.rules.program)
         if search and (ever or is_event):
             for state in reversed(states):
-                if state.first(asked.name, asked.pattern) is not None:
-                    return answer(asked, [state], self.explainer)
-        return answer(asked, states if search and is_event else [last], self.explainer)
+                if state.first_row(asked.name, asked.pattern) is not None:
+                    return answer_question(asked, [state], self.explainer)
+        return answer_question(asked, states if search and is_event else [last], self.explainer)
 
-    def _asked(
+    def _questions_by_node(
         self, text: str, node: str, tick: int | None
-    ) -> list[tuple[WhyQuestion, Sequence[State]]]:
+    ) -> list[tuple[WhyQuestion, Sequence[DerivableState]]]:
         """Return the question for each node that it may be about, with the ticks up to `tick`."""
         nodes = [
             address for address in self.states if node in ("", address, address.rpartition("-")[0])
@@ -129,7 +131,7 @@ class Run:
         for name in nodes:
             states = self.states[name]
             try:
-                asked = question(text, states[-1].rules)
+                asked = parse_question(text, states[-1].rules)
             except UnknownCollection as error:
                 unknown.append(error)
                 continue
@@ -145,11 +147,11 @@ class Run:
         return found
 
 
-def _calls(states: Sequence[State]) -> Iterator[Call]:
+def _replica_calls(states: Sequence[DerivableState]) -> Iterator[CallState]:
     """Yield the calls that a replica ran, the latest first, and then the calls that never ran."""
     last = states[-1]
     assert isinstance(last, ServiceTick)
     for state in reversed(last.replica.ticks):
         yield from state.calls
     for replica in last.replica.replicas:
-        yield from reversed(replica.asked.values())
+        yield from reversed(replica.client_calls.values())

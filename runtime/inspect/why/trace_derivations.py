@@ -10,21 +10,21 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.inspect.why.history import Tick
-from bloomish.runtime.inspect.why.patterns import WORK
-from bloomish.runtime.inspect.why.run import Run
-from bloomish.runtime.inspect.why.state import State
-from bloomish.runtime.inspect.why.steps import Step, lines
+from bloomish.runtime.inspect.why.explanation_tree import ExplanationNode, render_lines
+from bloomish.runtime.inspect.why.row_patterns import WORK
+from bloomish.runtime.inspect.why.run_states import TickState
+from bloomish.runtime.inspect.why.state import DerivableState
+from bloomish.runtime.inspect.why.traced_run import TracedRun
 from bloomish.runtime.trace.layout import Diagram, cells
 
 STEPS = 10_000
 """A page gets no more derivations once it has this many steps."""
 
 
-def add_derivations(diagram: Diagram, run: Run) -> None:
+def add_derivations(diagram: Diagram, run: TracedRun) -> None:
     """Explain the rows that tables and outputs get: violations first, then in the order of time."""
     moments = {time: moment for moment, time in enumerate(diagram.moments)}
-    numbers: dict[Step, int] = {}
+    numbers: dict[ExplanationNode, int] = {}
     run.history.budget.left = WORK // 4
     for is_harmless, time, state, tick, name, row in sorted(
         _new_rows(run), key=lambda new_row: new_row[:2]
@@ -32,20 +32,22 @@ def add_derivations(diagram: Diagram, run: Run) -> None:
         if len(numbers) >= STEPS or run.history.budget.left < 0:
             break
         with suppress(BloomishError):  # the page then shows the command, which says what is wrong
-            root = run.explainer.row(state, name, *tick.timeline.decoded(name, [row]))
-            for line in lines([root]):
+            root = run.explainer.explain_row(state, name, *tick.timeline.decode_rows(name, [row]))
+            for line in render_lines([root]):
                 numbers.setdefault(line.step, len(numbers))
             place = f"{moments[time]}/{diagram.nodes.index(tick.node)}"
             diagram.explained[f"{place}/{name}({cells(row)})"] = numbers[root]
             if not is_harmless:
                 diagram.explained.setdefault(place, numbers[root])
     for step in numbers:
-        below = [numbers[child] for child in step.opened if child in numbers]
+        below = [numbers[child] for child in step.expanded_children if child in numbers]
         remark = "" if below or step.is_leaf else "not followed further"
         diagram.steps.append([step.line(step.at, remark), step.at, below])
 
 
-def _new_rows(run: Run) -> Iterator[tuple[bool, float, State, Tick, str, Sequence[object]]]:
+def _new_rows(
+    run: TracedRun,
+) -> Iterator[tuple[bool, float, DerivableState, TickState, str, Sequence[object]]]:
     for node, states in run.states.items():
         for state, tick in zip(states, run.history.nodes[node].ticks, strict=True):
             rules = state.rules

@@ -59,14 +59,14 @@ _TYPES = {"int": int, "float": float, "str": str, "bytes": bytes, "bool": bool}
 _HELP = "write a rule body, such as `orders(id, user, n) & (n > 2) & notin(paid(id))`"
 
 
-def with_rule(program: ir.Program, text: str) -> ir.Program:
+def add_query_rule(program: ir.Program, text: str) -> ir.Program:
     """Return a program with the view ANSWER, or raise BloomishError.
 
     Without a head, its columns are the variables of the body.  A column of a lattice type is put
     into a tuple, so that rows do not merge.
     """
     try:
-        return _with_rule(program, ast.parse(f"({text.strip()}\n)", mode="eval").body)
+        return _add_parsed_rule(program, ast.parse(f"({text.strip()}\n)", mode="eval").body)
     except (SyntaxError, ValueError, TypeError) as fault:
         what = getattr(fault, "msg", fault)
         raise BloomishError(f"the query cannot be read: {what}", cure=_HELP) from None
@@ -76,7 +76,7 @@ def with_rule(program: ir.Program, text: str) -> ir.Program:
         raise ProgramError(ir.Span(), error.what, error.fix, error.notes, code=error.code) from None
 
 
-def unwrapped(view: ir.Collection, rows: list[Any]) -> tuple[list[ir.Column], list[Any]]:
+def unwrap_lattices(view: ir.Collection, rows: list[Any]) -> tuple[list[ir.Column], list[Any]]:
     """Return the columns and rows of ANSWER, with each lattice value out of its tuple."""
     columns = list(view.columns)
     for place, column in enumerate(view.columns):
@@ -86,13 +86,13 @@ def unwrapped(view: ir.Collection, rows: list[Any]) -> tuple[list[ir.Column], li
     return columns, rows
 
 
-def constant(node: ast.expr, program: ir.Program) -> object:
+def evaluate_constant(node: ast.expr, program: ir.Program) -> object:
     """Evaluate a part of the parsed text.  A result that is not a value fits no column."""
-    return _Reader(program).value(node)
+    return _RuleParser(program).value(node)
 
 
-def _with_rule(program: ir.Program, tree: ast.expr) -> ir.Program:
-    reader = _Reader(program)
+def _add_parsed_rule(program: ir.Program, tree: ast.expr) -> ir.Program:
+    reader = _RuleParser(program)
     parts = list(tree.elts) if isinstance(tree, ast.Tuple) and tree.elts else [tree]
     head: list[tuple[str, ast.expr]] | None = None
     match parts[0]:
@@ -118,7 +118,9 @@ def _with_rule(program: ir.Program, tree: ast.expr) -> ir.Program:
         given = [(name, _head_arg(reader.value(arg))) for name, arg in head]
     given = given or [("holds", ir.Const(True))]
     rule = ir.Rule("query", ANSWER, tuple(arg for _, arg in given), "<=", literals)
-    view, rule = _typed(program, [name or _name(arg) for name, arg in given], rule)
+    view, rule = _infer_head_types(
+        program, [name or _column_name(arg) for name, arg in given], rule
+    )
     stated = StatedRule(Collection(view), rule.args, "<=", literals, body._uses, ir.Span())
     views = [view]
     rules = [rule]
@@ -129,7 +131,7 @@ def _with_rule(program: ir.Program, tree: ast.expr) -> ir.Program:
                 f"query_{number}", stated_rule.head.name, stated_rule.args, "<=", stated_rule.body
             )
             rules.append(
-                _plain(replace(program, collections=(*program.collections, *views)), plain)
+                _desugar_rule(replace(program, collections=(*program.collections, *views)), plain)
             )
     asking = replace(program, collections=(*program.collections, *views), facts=())
     check(replace(asking, rules=tuple(rules)))
@@ -142,11 +144,11 @@ def _head_arg(value: object) -> ir.HeadArg:
     return terms.require_value(value, "the head")._expr
 
 
-def _name(arg: ir.HeadArg) -> str:
+def _column_name(arg: ir.HeadArg) -> str:
     return arg.name.lstrip(".") if isinstance(arg, (ir.Var, ir.Aggregate, ir.Method)) else "value"
 
 
-def _plain(program: ir.Program, rule: ir.Rule) -> ir.Rule:
+def _desugar_rule(program: ir.Program, rule: ir.Rule) -> ir.Rule:
     """Return a rule without patterns and without names of fields."""
     check_rule_size(rule)
     rule = without_patterns(
@@ -155,9 +157,11 @@ def _plain(program: ir.Program, rule: ir.Rule) -> ir.Rule:
     return resolve_field_names(rule, program, {}) if has_named_fields(rule) else rule
 
 
-def _typed(program: ir.Program, names: list[str], rule: ir.Rule) -> tuple[ir.Collection, ir.Rule]:
+def _infer_head_types(
+    program: ir.Program, names: list[str], rule: ir.Rule
+) -> tuple[ir.Collection, ir.Rule]:
     """Infer the column types of a rule's head.  Return that collection, and the adapted rule."""
-    rule = _plain(program, rule)
+    rule = _desugar_rule(program, rule)
     order_body(rule)
     checker = RuleChecker(Schema(program))
     taken = set[str]()
@@ -178,16 +182,16 @@ def _typed(program: ir.Program, names: list[str], rule: ir.Rule) -> tuple[ir.Col
     return ir.Collection(ANSWER, "scratch", tuple(columns)), replace(rule, args=tuple(args))
 
 
-def _members(type_: ir.Type) -> Iterator[tuple[tuple[str, str], object]]:
+def _enum_members(type_: ir.Type) -> Iterator[tuple[tuple[str, str], object]]:
     """Yield ((class name, member name), value) for each Enum member inside a type."""
     if isinstance(type_, ir.Plain):
         for name, value in zip(type_.members, type_.choices, strict=False):
             yield (type_.python, name), value
     for part in json_shape(type_)[1]:
-        yield from _members(part)
+        yield from _enum_members(part)
 
 
-class _Reader:
+class _RuleParser:
     """Turns the parts of a text into the terms and literals of the notation."""
 
     def __init__(self, program: ir.Program) -> None:
@@ -197,7 +201,7 @@ class _Reader:
         }
         self.functions = {function.name: function for function in program.functions}
         types = (column.type for collection in program.collections for column in collection.columns)
-        self._members = dict(chain.from_iterable(map(_members, types)))
+        self._members = dict(chain.from_iterable(map(_enum_members, types)))
 
     def value(self, node: ast.expr) -> Any:
         match node:
@@ -248,15 +252,15 @@ class _Reader:
             case ast.Attribute(of, name):
                 return terms.MethodRef(terms.require_value(self.value(of), f"`.{name}`"), name)
             case ast.Call():
-                return self._called(node)
+                return self._parse_call(node)
         raise BloomishError(f"`{ast.unparse(node)}` cannot be part of a query", cure=_HELP)
 
-    def _called(self, call: ast.Call) -> Any:
+    def _parse_call(self, call: ast.Call) -> Any:
         name = ast.unparse(call.func)
         if name in self.collections:
-            function: Callable[..., Any] = partial(self._atom, self.collections[name])
+            function: Callable[..., Any] = partial(self._make_atom, self.collections[name])
         elif name in self.functions:
-            function = partial(self._function, name)
+            function = partial(self._make_function_call, name)
         elif name in WORDS or name in BY_NAME:
             function = WORDS.get(name) or NAMES[name]
         elif isinstance(call.func, ast.Attribute):
@@ -277,7 +281,7 @@ class _Reader:
         except (TypeError, ValueError, ArithmeticError, AttributeError) as fault:
             raise BloomishError(f"`{ast.unparse(call)}`: {fault}") from None
 
-    def _atom(self, collection: Collection, /, *args: object, **named: object) -> Operand:
+    def _make_atom(self, collection: Collection, /, *args: object, **named: object) -> Operand:
         """Return an atom.  A date or a Decimal may be written as text."""
         types = {column.name: column.type for column in collection.columns}
 
@@ -289,7 +293,7 @@ class _Reader:
             *given, **{key: typed(value, types.get(key)) for key, value in named.items()}
         )
 
-    def _function(self, name: str, *args: object) -> terms.Term:
+    def _make_function_call(self, name: str, *args: object) -> terms.Term:
         if len(args) != len(self.functions[name].params):
             raise TypeError(f"it takes {pluralize(len(self.functions[name].params), 'argument')}")
         given = tuple(terms.require_value(arg, f"`{name}()`")._expr for arg in args)

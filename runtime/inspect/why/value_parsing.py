@@ -15,24 +15,24 @@ from bloomish.runtime.input.cell_parsing import json_to_typed_value
 _CALLABLE: dict[str, Any] = {**NAMES, "frozenset": frozenset, "set": frozenset, "float": float}
 
 
-def written_value(node: ast.expr) -> Any:
+def parse_constant(node: ast.expr) -> Any:
     """Return the value of a constant, such as `date(2026, 1, 2)`; raise ValueError.
 
     No code of the text is run.
     """
     match node:
         case ast.Tuple(items) | ast.List(items):
-            return [written_value(item) for item in items]
+            return [parse_constant(item) for item in items]
         case ast.Set(items):
-            return frozenset(_hashable(written_value(item)) for item in items)
+            return frozenset(_hashable(parse_constant(item)) for item in items)
         case ast.Dict(keys, values) if None not in keys:
             pairs = zip(filter(None, keys), values, strict=True)
-            return {_hashable(written_value(key)): written_value(value) for key, value in pairs}
+            return {_hashable(parse_constant(key)): parse_constant(value) for key, value in pairs}
         case ast.Name(name) if name in NAMES and not callable(NAMES[name]):
             return NAMES[name]
         case ast.Call(ast.Name(name), args, keywords) if name in _CALLABLE:
-            named = {str(keyword.arg): written_value(keyword.value) for keyword in keywords}
-            return _CALLABLE[name](*map(written_value, args), **named)
+            named = {str(keyword.arg): parse_constant(keyword.value) for keyword in keywords}
+            return _CALLABLE[name](*map(parse_constant, args), **named)
         case ast.Constant() | ast.UnaryOp(operand=ast.Constant()):
             return ast.literal_eval(node)
     raise ValueError(f"`{ast.unparse(node)}` is not a value")
@@ -42,7 +42,7 @@ def _hashable(value: Any) -> Any:
     return tuple(map(_hashable, value)) if isinstance(value, list) else value
 
 
-def recorded_row(schema: CollectionSchema, row: Sequence[object], node: str) -> Row:
+def decode_trace_row(schema: CollectionSchema, row: Sequence[object], node: str) -> Row:
     """Convert a row of a trace to its column types.
 
     A trace of `ldfi` omits the first column, the node, so that is added.

@@ -14,9 +14,14 @@ from typing import NamedTuple
 from bloomish.ir.order import order_key
 from bloomish.ir.variable_binding import is_positive
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.inspect.why.matching import PICKING, Match, Matcher
-from bloomish.runtime.inspect.why.patterns import fits, key_of, only, same
-from bloomish.runtime.inspect.why.state import State
+from bloomish.runtime.inspect.why.backward_matching import PICKING, Match, RuleMatcher
+from bloomish.runtime.inspect.why.row_patterns import (
+    is_same_value,
+    matches_pattern,
+    pattern_key,
+    project_pattern,
+)
+from bloomish.runtime.inspect.why.state import DerivableState
 
 MATCHES = 200
 """The limit on counting the matches of an aggregate, or the parts of a lattice value."""
@@ -25,45 +30,45 @@ MATCHES = 200
 class Fact(NamedTuple):
     """A row of a collection in a state."""
 
-    state: State
+    state: DerivableState
     name: str
     row: Row
 
     @property
     def key(self) -> Hashable:
         """A hashable key that is equal only for the same fact."""
-        return self.state, self.name, key_of(self.row)
+        return self.state, self.name, pattern_key(self.row)
 
 
-class Way(NamedTuple):
+class Derivation(NamedTuple):
     """One derivation of a row: a rule, its matches, and the state in which it ran.
 
     If `whole` is false, there are more matches than those listed.
     """
 
-    state: State
-    matcher: Matcher
+    state: DerivableState
+    matcher: RuleMatcher
     row: Row
     matches: Sequence[Match]
     whole: bool = True
 
 
-def fact_of(state: State, name: str, row: Row) -> Fact:
+def fact_of(state: DerivableState, name: str, row: Row) -> Fact:
     """Return a row as a `Fact` of the state in which the row first appeared."""
-    return Fact(state.since(name, row), name, row)
+    return Fact(state.state_when_added(name, row), name, row)
 
 
-def earlier(fact: Fact) -> Fact | None:
+def previous_value(fact: Fact) -> Fact | None:
     """Return the old row that a lattice merge or a counter's add turned into `fact`, if any."""
     state, name, row = fact
-    before = state.before(name)
+    before = state.previous_state(name)
     if before is None or not (state.rules.schemas[name].merged or name in state.rules.counters):
         return None
-    old = before.first(name, only(row, state.rules.key_places(name)))
+    old = before.first_row(name, project_pattern(row, state.rules.key_places(name)))
     return None if old is None else fact_of(before, name, old)
 
 
-def deciding(way: Way) -> Match | None:
+def deciding_match(way: Derivation) -> Match | None:
     """Return the match that gives an aggregate its value, if a single match does."""
     state, matcher, row, matches, whole = way
     if len(matcher.aggregates) != 1:
@@ -72,44 +77,50 @@ def deciding(way: Way) -> Match | None:
     if arg.name not in PICKING or arg.value is None:
         return None
     if not whole:
-        matches = list(islice(matcher.matches(state, matcher.start(row, exactly=True)), MATCHES))
+        matches = list(
+            islice(matcher.matches(state, matcher.bind_head(row, exactly=True)), MATCHES)
+        )
     winners = [
-        match for match in matches if same(matcher.value(state, arg.value, match), row[place])
+        match
+        for match in matches
+        if is_same_value(matcher.value(state, arg.value, match), row[place])
     ]
     by = arg.by or arg.value
     best = min if arg.name == "argmin" else max
     return best(winners, key=lambda match: order_key(matcher.value(state, by, match)), default=None)
 
 
-class Ways:
+class DerivationSearch:
     """The derivations that were chosen so far."""
 
     def __init__(self) -> None:
-        self._chosen: dict[Hashable, list[Way]] = {}
+        self._chosen: dict[Hashable, list[Derivation]] = {}
 
-    def of(self, fact: Fact) -> list[Way]:
+    def derivations_of(self, fact: Fact) -> list[Derivation]:
         """Return the ways that explain a fact: one, or several whose values merge or add up."""
         if fact.key not in self._chosen:
             if fact.name in fact.state.rules.cycles:
                 self._search(fact)
             else:
-                self._chosen[fact.key] = _needed(fact, _ways(fact))[0]
+                self._chosen[fact.key] = _minimal_derivations(fact, _all_derivations(fact))[0]
         return self._chosen[fact.key]
 
     def _search(self, goal: Fact) -> None:
         queue = deque([goal])
-        found: dict[Hashable, list[Way]] = {goal.key: []}
-        founded: dict[Hashable, list[Way]] = {}
-        waiting: dict[Hashable, list[tuple[Fact, Way, set[Hashable]]]] = {}
+        found: dict[Hashable, list[Derivation]] = {goal.key: []}
+        founded: dict[Hashable, list[Derivation]] = {}
+        waiting: dict[Hashable, list[tuple[Fact, Derivation, set[Hashable]]]] = {}
 
-        def offer(fact: Fact, ways: list[Way], stored: bool = False) -> None:
+        def offer(fact: Fact, ways: list[Derivation], stored: bool = False) -> None:
             """Accept derivations whose premises are explained, then any that waited for them."""
             work = deque([(fact, ways)])
             while work:
                 fact, ways = work.popleft()
                 if fact.key in self._chosen:
                     continue
-                founded[fact.key], enough = _needed(fact, [*founded.get(fact.key, ()), *ways])
+                founded[fact.key], enough = _minimal_derivations(
+                    fact, [*founded.get(fact.key, ()), *ways]
+                )
                 if enough or stored:
                     self._chosen[fact.key] = founded[fact.key]
                     stored = False
@@ -120,7 +131,7 @@ class Ways:
         while queue and goal.key not in self._chosen:
             fact = queue.popleft()
             offer(fact, [])
-            for way in _ways(fact):
+            for way in _all_derivations(fact):
                 if fact.key in self._chosen:
                     break
                 found[fact.key].append(way)
@@ -145,27 +156,29 @@ class Ways:
             # premises are gone.
             merges = goal.state.rules.schemas[goal.name].merged
             ways = [*founded[goal.key], *found[goal.key]] if merges else []
-            self._chosen[goal.key] = _needed(goal, ways)[0]
+            self._chosen[goal.key] = _minimal_derivations(goal, ways)[0]
 
 
-def _premises(fact: Fact, way: Way) -> Iterator[Fact]:
+def _premises(fact: Fact, way: Derivation) -> Iterator[Fact]:
     """Yield the premises of a derivation that are in the same recursion as `fact`."""
     cycle = fact.state.rules.cycles[fact.name]
     for place, literal in enumerate(way.matcher.rule.body):
         if way.state is fact.state and is_positive(literal) and literal.collection in cycle:
             for match in way.matches:
-                state = way.state.read_by(literal)
+                state = way.state.state_read_by(literal)
                 row = way.matcher.row_at(place, match)
                 if (premise := fact_of(state, literal.collection, row)).state is fact.state:
                     yield premise
 
 
-def _ways(fact: Fact) -> Iterator[Way]:
+def _all_derivations(fact: Fact) -> Iterator[Derivation]:
     """Yield each derivation of a row, or of a contribution to its lattice or counter value."""
     state, name, row = fact
     rules = state.rules
     merges = bool(state.rules.schemas[name].merged)
-    wanted = only(row, rules.key_places(name)) if merges or name in rules.counters else row
+    wanted = (
+        project_pattern(row, rules.key_places(name)) if merges or name in rules.counters else row
+    )
     # A view with a single rule gets all its rows from that rule, so its aggregates need not be
     # recomputed.
     sure = rules.kind(name) != "table" and len(rules.writers(name, "<=", "<+", "<~")) == 1
@@ -176,43 +189,43 @@ def _ways(fact: Fact) -> Iterator[Way]:
     for exactly in exactness_choices:
         for there, matcher in state.writers(name, row):
             names = {arg.name for arg in matcher.aggregates.values()}
-            start = matcher.start(row, exactly=True) if exactly else matcher.start(wanted)
+            start = matcher.bind_head(row, exactly=True) if exactly else matcher.bind_head(wanted)
             if exactly and names:
                 continue
             matches = matcher.matches(there, start)
             if sure and names and "index" not in names and matcher.names_its_group:
                 if some := list(islice(matches, MATCHES + 1)):
-                    yield Way(there, matcher, row, some[:MATCHES], len(some) <= MATCHES)
+                    yield Derivation(there, matcher, row, some[:MATCHES], len(some) <= MATCHES)
                 continue
             for derived in matcher.derive(there, matches):
-                if fits(derived.row, wanted):
-                    yield Way(there, matcher, *derived)
+                if matches_pattern(derived.row, wanted):
+                    yield Derivation(there, matcher, *derived)
 
 
-def _needed(fact: Fact, ways: Iterable[Way]) -> tuple[list[Way], bool]:
+def _minimal_derivations(fact: Fact, ways: Iterable[Derivation]) -> tuple[list[Derivation], bool]:
     """Return the fewest ways that explain a row, and whether they explain the whole row."""
     state, name, row = fact
     if name in state.rules.counters:
         return list(ways), True
-    key = only(row, state.rules.key_places(name))
-    given = [stated for stated, _ in state.stated(name) if fits(stated, key)]
+    key = project_pattern(row, state.rules.key_places(name))
+    given = [stated for stated, _ in state.stated_facts(name) if matches_pattern(stated, key)]
     if not state.rules.schemas[name].merged:
-        is_stated = any(fits(stated, row) for stated in given)
+        is_stated = any(matches_pattern(stated, row) for stated in given)
         first = [] if is_stated else list(islice(ways, 1))
         return first, is_stated or bool(first)
 
     def total(rows: Iterable[Row]) -> Hashable:
-        return tuple(map(key_of, state.rules.merged(name, (*given, *rows)).values()))
+        return tuple(map(pattern_key, state.rules.merge_rows(name, (*given, *rows)).values()))
 
-    old = earlier(fact)
-    goal = (key_of(row),)
+    old = previous_value(fact)
+    goal = (pattern_key(row),)
     if old is not None and total([old.row, row]) == goal:  # otherwise the old row was replaced
         given.append(old.row)
-    taken: list[Way] = []
-    reached = list(state.rules.merged(name, given).values())
+    taken: list[Derivation] = []
+    reached = list(state.rules.merge_rows(name, given).values())
     rest = iter(ways)
     while total(reached) != goal and len(taken) < MATCHES and (way := next(rest, None)):
-        more = list(state.rules.merged(name, (*reached, way.row)).values())
+        more = list(state.rules.merge_rows(name, (*reached, way.row)).values())
         if total(more) != total(reached) and total([*more, row]) == goal:
             taken = [*taken, way]
             reached = more

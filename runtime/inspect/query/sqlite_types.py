@@ -1,7 +1,7 @@
 """How SQLite holds the values of each column type.
 
 Values that SQLite lacks are text, and a collation gives them their order.  Decimals are the
-exception: see `decimals.py`.
+exception: see `sqlite_decimals.py`.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.cell_parsing import NumberParser, cell_parser
 from bloomish.runtime.input.json_values import json_shape, json_value
 from bloomish.runtime.input.postgresql_reader import parse_interval
-from bloomish.runtime.inspect.query import decimals
+from bloomish.runtime.inspect.query import sqlite_decimals
 from bloomish.runtime.store.tables import quoted
 
 _DECLARED = {
@@ -38,7 +38,7 @@ SECONDS = {"week": 604_800, "day": 86_400, "hour": 3600, "minute": 60, "second":
 """The lengths of the units of an `INTERVAL`."""
 
 
-class Typed(NamedTuple):
+class ExpressionType(NamedTuple):
     """The type of an expression.
 
     A `mixed` expression may also give values of another type, as `coalesce(day, 'never')` does.
@@ -67,20 +67,22 @@ sqlite3.register_converter(
 )
 
 
-def unless_none(type_: ir.Type) -> ir.Type:
+def non_null_type(type_: ir.Type) -> ir.Type:
     """Return the type of a column's values other than None."""
     kind, parts = json_shape(type_)
-    return unless_none(parts[0]) if kind == "optional" else type_
+    return non_null_type(parts[0]) if kind == "optional" else type_
 
 
 def sql_type(type_: ir.Type) -> str:
     """Return the name of the type that SQL sees, or "" for a value that it sees as JSON."""
-    type_ = unless_none(type_)
+    type_ = non_null_type(type_)
     name = "" if json_shape(type_)[0] != "plain" else getattr(type_, "name", "")
     return "bool" if name == "Bool" else name if name in _DECLARED else ""
 
 
-def fill(db: sqlite3.Connection, table: ir.Collection, parts: Sequence[Sequence[Row]]) -> None:
+def fill_table(
+    db: sqlite3.Connection, table: ir.Collection, parts: Sequence[Sequence[Row]]
+) -> None:
     """Create a table with the rows of some selections."""
     columns = [
         f"{quoted(column.name)} {_DECLARED.get(sql_type(column.type), _JSON)}"
@@ -90,7 +92,7 @@ def fill(db: sqlite3.Connection, table: ir.Collection, parts: Sequence[Sequence[
     rows = parts[0]
     if len(parts) > 1:  # the parts may overlap; `repr` tells 1 from True
         rows = [*{repr(row): row for part in parts for row in part}.values()]
-    forms = [storing(column.type) for column in table.columns]
+    forms = [sqlite_converter(column.type) for column in table.columns]
     cells = (
         map(form, column) if form else column
         for form, column in zip(forms, zip(*rows, strict=True), strict=False)
@@ -99,11 +101,11 @@ def fill(db: sqlite3.Connection, table: ir.Collection, parts: Sequence[Sequence[
     db.executemany(f"INSERT INTO {quoted(table.name)} VALUES ({marks})", zip(*cells, strict=True))
 
 
-def storing(type_: ir.Type) -> Callable[[Any], Any] | None:
+def sqlite_converter(type_: ir.Type) -> Callable[[Any], Any] | None:
     """Return the function that converts a value for SQLite, or None if none is needed."""
     kind = sql_type(type_)
     if kind == "Decimal":
-        return decimals.encoded
+        return sqlite_decimals.encode_decimal
     if kind and kind != "Any" and kind not in BY_NAME:
         return None
 
@@ -116,7 +118,7 @@ def storing(type_: ir.Type) -> Callable[[Any], Any] | None:
     return stored
 
 
-def shown(type_: ir.Type, cell: Any) -> Any:
+def display_value(type_: ir.Type, cell: Any) -> Any:
     """Convert a computed 0 or 1 to a bool, or JSON text to its value, if `type_` says so."""
     if sql_type(type_) == "bool" and type(cell) is int and cell in (0, 1):
         return bool(cell)
@@ -124,7 +126,7 @@ def shown(type_: ir.Type, cell: Any) -> Any:
 
 
 @lru_cache(1 << 16)
-def value_of(type_: str, text: str) -> Any:
+def parse_value(type_: str, text: str) -> Any:
     """Parse `text` as a value of `type_`, or return None.  A time without a zone is in UTC."""
     for attempt in (text, f"{text}Z", f"{text}T00:00Z"):
         with suppress(ValueError):
@@ -132,34 +134,34 @@ def value_of(type_: str, text: str) -> Any:
     return None
 
 
-def _collated(scalar: Scalar, left: str, right: str) -> int:
-    left_value, right_value = value_of(scalar.name, left), value_of(scalar.name, right)
+def _compare_collated(scalar: Scalar, left: str, right: str) -> int:
+    left_value, right_value = parse_value(scalar.name, left), parse_value(scalar.name, right)
     if left_value is None or right_value is None:
         left_value, right_value = left, right
     return int(left_value > right_value) - int(left_value < right_value)
 
 
-def _operand(type_: str, cell: Any) -> Any:
-    value = value_of(type_, str(cell)) if type_ in BY_NAME else cell
+def _parse_operand(type_: str, cell: Any) -> Any:
+    value = parse_value(type_, str(cell)) if type_ in BY_NAME else cell
     if value is None:
         raise ValueError(f"{cell!r} is not a {type_}")
     return value
 
 
-def _cell(value: Any) -> Any:
+def _to_sqlite_cell(value: Any) -> Any:
     scalar = BY_NAME.get(type(value).__name__)
     return scalar.text(value) if scalar else value
 
 
 def _time_arithmetic(op: str, left_type: str, left: Any, right_type: str, right: Any) -> Any:
-    operands = _operand(left_type, left), _operand(right_type, right)
-    return None if op in "/%" and not operands[1] else _cell(computed(op, operands))
+    operands = _parse_operand(left_type, left), _parse_operand(right_type, right)
+    return None if op in "/%" and not operands[1] else _to_sqlite_cell(computed(op, operands))
 
 
 def _time_total(name: str, durations: str) -> Any:
     """Return the sum or the average of `durations`, a text from SQLite's `group_concat`."""
-    return _cell(
-        total(name, [_operand("timedelta", duration) for duration in durations.split(",")])
+    return _to_sqlite_cell(
+        total(name, [_parse_operand("timedelta", duration) for duration in durations.split(",")])
     )
 
 
@@ -169,33 +171,37 @@ def _cast(type_: str, cell: Any) -> Any:
         return cell != 0
     if not isinstance(cell, str):
         raise ValueError(f"{cell!r} is not a {type_}")
-    if type_ == "date" and (moment := value_of("datetime", cell)):
-        return _cell(moment.date())
+    if type_ == "date" and (moment := parse_value("datetime", cell)):
+        return _to_sqlite_cell(moment.date())
     if type_ == "timedelta":
-        return _cell(value_of(type_, cell) or parse_interval(cell))
-    value = value_of(type_, cell) if type_ in BY_NAME else None
-    return _cell(value or cell_parser(ir.Column("", ir.Plain(type_)), NumberParser())(cell))
+        return _to_sqlite_cell(parse_value(type_, cell) or parse_interval(cell))
+    value = parse_value(type_, cell) if type_ in BY_NAME else None
+    return _to_sqlite_cell(
+        value or cell_parser(ir.Column("", ir.Plain(type_)), NumberParser())(cell)
+    )
 
 
 def _time_bound(type_: str, cell: Any) -> Any:
     """Return a computed text, after checking that times can be compared with it."""
     if type_ != "timedelta" and PREFIX.fullmatch(str(cell)):
         return cell
-    _operand("timedelta" if type_ == "timedelta" else "datetime", cell)
+    _parse_operand("timedelta" if type_ == "timedelta" else "datetime", cell)
     return cell
 
 
 def _time_shift(cell: Any, number: float, unit: str) -> Any:
     """Add an `INTERVAL`.  A month ends at its last day, and a date stays one if it can."""
-    is_date = value_of("date", str(cell)) and keeps_dates(number, unit)
-    moment: date | datetime = _operand("date" if is_date else "datetime", cell)
+    is_date = parse_value("date", str(cell)) and is_whole_days(number, unit)
+    moment: date | datetime = _parse_operand("date" if is_date else "datetime", cell)
     if unit in SECONDS:
-        return _cell(computed("+", (moment, timedelta(seconds=number * SECONDS[unit]))))
+        return _to_sqlite_cell(computed("+", (moment, timedelta(seconds=number * SECONDS[unit]))))
     year, month = divmod(moment.year * 12 + moment.month - 1 + int(number * MONTHS[unit]), 12)
-    return _cell(moment.replace(year, month + 1, min(moment.day, monthrange(year, month + 1)[1])))
+    return _to_sqlite_cell(
+        moment.replace(year, month + 1, min(moment.day, monthrange(year, month + 1)[1]))
+    )
 
 
-def keeps_dates(number: float, unit: str) -> bool:
+def is_whole_days(number: float, unit: str) -> bool:
     """Return whether an `INTERVAL` consists of whole days."""
     return unit in MONTHS or number * SECONDS[unit] % SECONDS["day"] == 0
 
@@ -203,8 +209,8 @@ def keeps_dates(number: float, unit: str) -> bool:
 def define(db: sqlite3.Connection) -> list[str]:
     """Add collations and functions.  Return a list that gets the errors of the functions."""
     for scalar in TABLE:
-        db.create_collation(scalar.name, partial(_collated, scalar))
+        db.create_collation(scalar.name, partial(_compare_collated, scalar))
     functions = _time_arithmetic, _time_total, _time_bound, _time_shift
-    return decimals.define(
+    return sqlite_decimals.register_decimal_functions(
         db, {function.__name__[1:]: function for function in functions} | {"cast_to": _cast}
     )

@@ -1,7 +1,7 @@
 """Answers a SQL SELECT with SQLite, in this process, over the rows that the statement needs.
 
-The node applies the comparisons with constants in each WHERE.  `typed.py` and `exact.py` rewrite a
-statement where SQLite alone would get one of our types wrong.
+The node applies the comparisons with constants in each WHERE.  `type_rewriting.py` and
+`rewrite_for_decimals.py` rewrite a statement where SQLite alone would get one of our types wrong.
 """
 
 from __future__ import annotations
@@ -23,23 +23,23 @@ from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import MIB, Row
 from bloomish.runtime.evaluate.selection import AMONG, Comparison, Selection
 from bloomish.runtime.input.cell_parsing import json_to_typed_value
-from bloomish.runtime.inspect.query import decimals
-from bloomish.runtime.inspect.query.column_types import define, fill, shown, sql_type
-from bloomish.runtime.inspect.query.dialect import (
+from bloomish.runtime.inspect.query import sqlite_decimals
+from bloomish.runtime.inspect.query.decimal_rewriting import rewrite_for_decimals
+from bloomish.runtime.inspect.query.sql_scopes import ANY_COLUMNS, merges_columns
+from bloomish.runtime.inspect.query.sqlite_dialect import (
     HELP,
     name_quoted_expressions,
-    statements_in,
-    text_of,
+    parse_statements,
+    statement_text,
 )
-from bloomish.runtime.inspect.query.exact import exact
-from bloomish.runtime.inspect.query.scopes import ANY_COLUMNS, merges_columns
-from bloomish.runtime.inspect.query.typed import Typing
-from bloomish.runtime.inspect.query.views import (
+from bloomish.runtime.inspect.query.sqlite_types import define, display_value, fill_table, sql_type
+from bloomish.runtime.inspect.query.type_rewriting import TypeRewriter
+from bloomish.runtime.inspect.query.view_evaluation import (
     MIRRORED,
-    comparison,
-    too_big,
-    too_long,
-    within_limit,
+    comparison_to_filter,
+    require_within_limit,
+    timeout_error,
+    too_big_error,
 )
 
 MOST_ROWS = 2_000_000
@@ -64,7 +64,7 @@ class Select:
     def __init__(self, text: str, collections: Mapping[str, ir.Collection], values: Values) -> None:
         self._text = text
         self._values = values
-        self._tree = _parsed(text)
+        self._tree = _parse_select(text)
         name_quoted_expressions(self._tree)
         by_name = {name.lower(): collection for name, collection in collections.items()}
         own = {cte.alias.lower() for cte in self._tree.find_all(exp.CTE)}
@@ -79,17 +79,17 @@ class Select:
             elif table.name and table.name.lower() not in own:
                 self.unknown.append(table.name)
         try:
-            self._typing = Typing(self._tree, self.tables, values)
+            self._typing = TypeRewriter(self._tree, self.tables, values)
         except RecursionError:
             raise BloomishError(
                 "the query is nested too deeply", cure="write `IN (...)` for a long list of `OR`"
             ) from None
         self.warnings = [*dict.fromkeys(self._typing.warnings)]
-        found = dict.fromkeys(self._selection(*place) for place in places)
+        found = dict.fromkeys(self._pushed_down_selection(*place) for place in places)
         self.needed = [*found] if len(found) <= SELECTIONS else [*map(Selection, self.tables)]
 
     @property
-    def counted(self) -> str | None:
+    def counted_collection(self) -> str | None:
         """The collection whose rows the statement counts, if it does nothing else."""
         tree = self._tree
         if {name for name, clause in tree.args.items() if clause} != {"expressions", "from_"}:
@@ -103,13 +103,13 @@ class Select:
                 return name
         return None
 
-    def _selection(self, table: exp.Table, collection: ir.Collection) -> Selection:
+    def _pushed_down_selection(self, table: exp.Table, collection: ir.Collection) -> Selection:
         """Return the rows to fetch for one use of a table, narrowed by its WHERE and LIMIT."""
-        select = _select_of(table)
-        conjuncts, names = _tests_of(table)
+        select = _enclosing_select(table)
+        conjuncts, names = _where_conditions(table)
         if select is None:
             return Selection(collection.name)
-        found = [self._test(expr, names, collection) for expr in conjuncts]
+        found = [self._as_comparison(expr, names, collection) for expr in conjuncts]
         tests = tuple(filter(None, found))
         limit = select.args.get("limit")
         clauses = {name for name, clause in select.args.items() if clause}
@@ -122,7 +122,9 @@ class Select:
                 return Selection(collection.name, tests, int(count.name))
         return Selection(collection.name, tests)
 
-    def _test(self, test: exp.Expr, names: set[str], table: ir.Collection) -> Comparison | None:
+    def _as_comparison(
+        self, test: exp.Expr, names: set[str], table: ir.Collection
+    ) -> Comparison | None:
         """Return the comparison of a table's column with constants, if the test is one."""
         if (op := _COMPARISONS.get(type(test))) is None:
             return None
@@ -143,7 +145,7 @@ class Select:
                 with suppress(ValueError):
                     found = [_value_of(constant, column) for constant in constants]
                     value = frozenset(found) if op == AMONG else found[0]
-                    return comparison(place, column, op, value, self._values)
+                    return comparison_to_filter(place, column, op, value, self._values)
         return None
 
     def answer(
@@ -163,15 +165,17 @@ class Select:
             # Run the statement as it was written, to get the column names, and errors in the user's
             # own words.
             names, _ = self._run(self._text, [()] * len(rows), seconds, 0)
-            text = exact(self._tree, types) if is_exact else text_of(self._tree)
+            text = (
+                rewrite_for_decimals(self._tree, types) if is_exact else statement_text(self._tree)
+            )
             _, found = self._run(text, rows, seconds, limit)
         else:
             names, found = self._run(self._text, rows, seconds, limit)
         if is_exact:
-            found = [[*map(decimals.decoded, row)] for row in found]
-        return names, self._in_their_types(found)
+            found = [[*map(sqlite_decimals.decode_decimal, row)] for row in found]
+        return names, self._restore_types(found)
 
-    def types(self, names: Sequence[str]) -> list[ir.Type | None]:
+    def result_types(self, names: Sequence[str]) -> list[ir.Type | None]:
         """Return the type of each column of the answer, where it is known."""
         columns = self._typing.columns
         found = [typed for _, typed in columns]
@@ -182,7 +186,7 @@ class Select:
             for typed_value in found
         ]
 
-    def _in_their_types(self, rows: list[Sequence[Any]]) -> list[Sequence[Any]]:
+    def _restore_types(self, rows: list[Sequence[Any]]) -> list[Sequence[Any]]:
         """Return an answer whose computed bools and JSON look like those of a column."""
         columns = self._typing.columns
         forms = {
@@ -193,7 +197,7 @@ class Select:
         if not forms or (ANY_COLUMNS, None) in columns:
             return rows
         return [
-            [shown(forms[at], cell) if at in forms else cell for at, cell in enumerate(row)]
+            [display_value(forms[at], cell) if at in forms else cell for at, cell in enumerate(row)]
             for row in rows
         ]
 
@@ -206,7 +210,7 @@ class Select:
             try:
                 for name, table in self.tables.items():
                     parts = zip(self.needed, rows, strict=True)
-                    fill(
+                    fill_table(
                         db,
                         table,
                         [found for selection, found in parts if selection.collection == name],
@@ -216,23 +220,23 @@ class Select:
                 end = time.monotonic() + seconds
                 db.set_progress_handler(lambda: time.monotonic() > end, 10_000)
                 db.setlimit(sqlite3.SQLITE_LIMIT_LENGTH, 64 * MIB)
-                db.set_authorizer(self._permission)
+                db.set_authorizer(self._authorize)
                 cursor = db.execute(text)
                 names = [column[0] for column in cursor.description]
-                found = within_limit(islice(islice(cursor, MOST_ROWS + 1), limit))
+                found = require_within_limit(islice(islice(cursor, MOST_ROWS + 1), limit))
             except (sqlite3.Error, ValueError) as fault:
                 if time.monotonic() > end:
-                    raise too_long(seconds) from None
+                    raise timeout_error(seconds) from None
                 tables = "".join(
-                    f"\n  it reads {_heading(table)}" for table in self.tables.values()
+                    f"\n  it reads {_table_signature(table)}" for table in self.tables.values()
                 )
                 why = faults[0] if faults else fault
                 raise BloomishError(f"the query fails: {why}{tables}\n  {HELP}") from None
         if len(found) > MOST_ROWS:
-            raise too_big(f"{MOST_ROWS:,} rows")
+            raise too_big_error(f"{MOST_ROWS:,} rows")
         return names, found
 
-    def _permission(self, action: int, table: str | None, column: str | None, *_: object) -> int:
+    def _authorize(self, action: int, table: str | None, column: str | None, *_: object) -> int:
         """Allow only reading.  Forbid `rowid`, which would count only the fetched rows."""
         collection = self.tables.get(table or "")
         is_rowid = (
@@ -252,22 +256,22 @@ def _value_of(constant: exp.Expr, column: ir.Column) -> object:
     return float(value) if isinstance(value, Decimal) else value
 
 
-def _parsed(text: str) -> exp.Query:
-    trees = statements_in(text)
+def _parse_select(text: str) -> exp.Query:
+    trees = parse_statements(text)
     if len(trees) != 1 or not isinstance(trees[0], exp.Query):
         raise BloomishError("a query is one SELECT", cure="`bloomish exec` changes rows")
     return trees[0]
 
 
-def _select_of(table: exp.Table) -> exp.Select | None:
+def _enclosing_select(table: exp.Table) -> exp.Select | None:
     """Return the SELECT whose FROM or JOIN has `table`; None if its columns are renamed there."""
     select = table.parent.parent if isinstance(table.parent, (exp.From, exp.Join)) else None
     return select if isinstance(select, exp.Select) and not table.alias_column_names else None
 
 
-def _tests_of(table: exp.Table) -> tuple[list[exp.Expr], set[str]]:
+def _where_conditions(table: exp.Table) -> tuple[list[exp.Expr], set[str]]:
     """Return the WHERE conditions of a table's SELECT, and the qualifiers that name the table."""
-    if (select := _select_of(table)) is None:
+    if (select := _enclosing_select(table)) is None:
         return [], set()
     joins = select.args.get("joins") or ()
     where = select.args.get("where")
@@ -290,5 +294,5 @@ def _conjuncts(test: exp.Expr | None) -> Iterator[exp.Expr]:
             yield test
 
 
-def _heading(table: ir.Collection) -> str:
+def _table_signature(table: ir.Collection) -> str:
     return f"{table.name}({', '.join(column.name for column in table.columns)})"

@@ -16,12 +16,12 @@ LINES = 200
 
 
 @dataclass(eq=False)
-class Step:
+class ExplanationNode:
     """One node of an explanation: a row, a rule or a literal, with a note about it."""
 
     text: str
     note: str = ""
-    more: Callable[[], Iterable[Step]] = tuple
+    more: Callable[[], Iterable[ExplanationNode]] = tuple
     span: ir.Span = field(default_factory=ir.Span)
     at: str = ""
     """The node and the tick, in a trace."""
@@ -29,17 +29,17 @@ class Step:
     """The name of the rule, if the step is one."""
 
     @cached_property
-    def children(self) -> list[Step]:
+    def children(self) -> list[ExplanationNode]:
         """The steps below this one."""
-        children: list[Step] = []
+        children: list[ExplanationNode] = []
         try:
             children.extend(self.more())
         except BloomishError as error:  # what was found so far is still worth reading
-            children.append(Step("...", Message.of(error).headline))
+            children.append(ExplanationNode("...", Message.of(error).headline))
         return children
 
     @property
-    def opened(self) -> list[Step]:
+    def expanded_children(self) -> list[ExplanationNode]:
         """The steps below this one, if somebody has looked at them."""
         return self.children if "children" in vars(self) else []
 
@@ -56,24 +56,24 @@ class Step:
         return f"{text}  [{'; '.join(filter(None, notes))}]" if any(notes) else text
 
 
-class Line(NamedTuple):
+class TreeLine(NamedTuple):
     """A step at its place in the tree."""
 
     depth: int
-    step: Step
+    step: ExplanationNode
     text: str
 
     def __str__(self) -> str:
         return "  " * self.depth + self.text
 
-    def data(self) -> dict[str, Any]:
+    def as_json(self) -> dict[str, Any]:
         """Return the line for JSON."""
         step = self.step
         named = {"text": step.text, "note": step.note, "at": step.at, "rule": step.rule}
         return {"depth": self.depth, **named, "file": step.span.file, "line": step.span.line}
 
 
-def lines(roots: Iterable[Step], limit: int = LINES) -> list[Line]:
+def render_lines(roots: Iterable[ExplanationNode], limit: int = LINES) -> list[TreeLine]:
     """Return trees as about `limit` lines.  The deepest steps are left out first."""
     stack = [(0, root, "") for root in reversed(list(roots))]
     queue = deque(root for _, root, _ in reversed(stack))
@@ -84,8 +84,8 @@ def lines(roots: Iterable[Step], limit: int = LINES) -> list[Line]:
             opened.add(step)
             queue += step.children
             count += len(step.children)
-    found: list[Line] = []
-    shown: set[Step] = set()
+    found: list[TreeLine] = []
+    shown: set[ExplanationNode] = set()
     while stack:
         depth, step, above = stack.pop()
         remark = ""
@@ -96,5 +96,5 @@ def lines(roots: Iterable[Step], limit: int = LINES) -> list[Line]:
         else:
             shown.add(step)
             stack += [(depth + 1, child, step.at or above) for child in reversed(step.children)]
-        found.append(Line(depth, step, step.line(above, remark)))
+        found.append(TreeLine(depth, step, step.line(above, remark)))
     return found
