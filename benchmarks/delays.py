@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 
-from bloomish.runtime.network.directory import Directory
+from bloomish.runtime.network.node_directory import Directory
 
 HOST = "127.0.0.1"
 

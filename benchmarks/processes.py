@@ -19,7 +19,7 @@ from benchmarks.bare_echo import played
 from benchmarks.row import Row, at_least, at_most, beside
 from bloomish import launch
 from bloomish.runtime.client.client import RemoteNode
-from bloomish.runtime.network.framing import PROTOCOL, Kind, framed, pack
+from bloomish.runtime.network.framing import PROTOCOL, MessageKind, add_length_prefix, pack
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 
 HERE = Path(__file__).parent
@@ -149,11 +149,14 @@ async def _memory(strings: int) -> Row:
         _, writer = await asyncio.open_connection(*cluster.directory.find("far-0"))
         hello = {"protocol": PROTOCOL, "cluster": cluster.directory.cluster, "from": "near-0"}
         hello |= {"to": "far-0", "incarnation": 99}
-        writer.write(framed(pack([Kind.HELLO, hello])) + framed(pack([Kind.START, 1])))
+        writer.write(
+            add_length_prefix(pack([MessageKind.HELLO, hello]))
+            + add_length_prefix(pack([MessageKind.START, 1]))
+        )
         first = 0
         for start in range(0, strings, STRINGS_FRAME):
             rows = [("far-0", f"word {n}") for n in range(start, start + STRINGS_FRAME)]
-            writer.write(framed(pack([Kind.ROWS, "near-0", {"Wire.word": rows}])))
+            writer.write(add_length_prefix(pack([MessageKind.ROWS, "near-0", {"Wire.word": rows}])))
             arrived = 0
             while arrived < STRINGS_FRAME:
                 ((words,),) = await read.take(1)

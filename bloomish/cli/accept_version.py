@@ -11,7 +11,7 @@ from bloomish.cli.operator_timeout import run_change_with_timeout
 from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
 from bloomish.ir.service import SERVING
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.operate.cluster.statuses import as_operator, ready_replicas
 
 REQUEST, RULES, MISSING = (

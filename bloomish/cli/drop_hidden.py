@@ -12,7 +12,7 @@ from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.service import SERVING
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.status.health import service_of
 from bloomish.runtime.operate.cluster.statuses import as_operator, ready_replicas
 

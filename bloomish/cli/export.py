@@ -18,7 +18,7 @@ from bloomish.files import NewFile, is_stream, make_folder, replace_file, replac
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.text_decoding import read_text
 from bloomish.runtime.network.cluster_file import BadClusterFile, ClusterFile
-from bloomish.runtime.network.directory import host_port_text
+from bloomish.runtime.network.node_directory import host_port_text
 from bloomish.runtime.node.group.keeper import on_processes
 from bloomish.runtime.operate.export.kubernetes import (
     APPLY,

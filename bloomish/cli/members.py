@@ -11,7 +11,7 @@ import click
 from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.operate.members import accept_loss, add_member, find_logs, remove_member
 
 

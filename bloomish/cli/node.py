@@ -16,7 +16,7 @@ import click
 from bloomish.cli.options import EVALUATOR, SEED
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import HostPort, parse_host_port
+from bloomish.runtime.network.node_directory import HostPort, parse_host_port
 from bloomish.runtime.node.listener import node_listener
 from bloomish.runtime.node.replica.versions import ChangedFunction
 from bloomish.runtime.node.start import NodeOptions, serve

@@ -13,7 +13,7 @@ from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import SERVING
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import ClockStatus
 from bloomish.runtime.node.status.clocks import CORRECT_CLOCK, NOTICED, duration, wrong_clocks
 from bloomish.runtime.operate.cluster.statuses import answering, as_operator

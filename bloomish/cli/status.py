@@ -19,7 +19,7 @@ from bloomish.cli.web_options import CONSOLE, wait_for_signal, web_server
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import pluralize
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import Statuses
 from bloomish.runtime.node.status.clocks import duration
 from bloomish.runtime.node.status.groups import hosted_nodes, members_of, primaries

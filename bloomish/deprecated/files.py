@@ -8,7 +8,7 @@ from typing import Any
 
 from bloomish.deprecated import warn
 from bloomish.files import replace_file
-from bloomish.runtime.network.directory import Directory, host_port_text
+from bloomish.runtime.network.node_directory import Directory, host_port_text
 
 
 class DirectoryFile(str):

@@ -44,10 +44,10 @@ from bloomish.runtime.client.watch import Change, Item, Watch
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, RejectedRow, Row, is_same_rejection
 from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.evaluate.selection import LIMIT, Comparison, Selection, sort_rows
-from bloomish.runtime.network.directory import Directory
+from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.network.framing import pack
+from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.node_status import Status, TrafficStatus
-from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.network.tls import Credentials
 
 if TYPE_CHECKING:

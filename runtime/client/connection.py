@@ -10,16 +10,16 @@ from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.network.framing import (
     TOO_SLOW,
     FramedConnection,
-    Kind,
-    Malformed,
-    hello,
+    MalformedMessage,
+    MessageKind,
+    hello_message,
     unpack,
 )
-from bloomish.runtime.network.tls import wrong_name
+from bloomish.runtime.network.tls import certificate_name_error
 
 # A member of an Enum takes long to look up.
-_REPLY = int(Kind.REPLY)
-_ANSWERS = int(Kind.ANSWERS)
+_REPLY = int(MessageKind.REPLY)
+_ANSWERS = int(MessageKind.ANSWERS)
 
 
 class Receiver(Protocol):
@@ -57,7 +57,7 @@ class NodeConnection(FramedConnection):
     ) -> None:
         super().__init__()
         self._options = options or {}
-        self._handle_hello = hello(cluster, "", node, 0, batches=True, **self._options)
+        self._handle_hello = hello_message(cluster, "", node, 0, batches=True, **self._options)
         self.node = node
         """The address that the node must have; "" if any node will do."""
         self._secured = secured
@@ -86,7 +86,7 @@ class NodeConnection(FramedConnection):
         """Check the node's certificate and send HELLO."""
         super().connection_made(transport)
         if self._secured and self.node:
-            wrong = wrong_name(self.transport.get_extra_info("peercert"), self.node)
+            wrong = certificate_name_error(self.transport.get_extra_info("peercert"), self.node)
             if wrong:
                 self.protocol_error(wrong)
                 return
@@ -128,21 +128,21 @@ class NodeConnection(FramedConnection):
                 self._receiver.on_reply(*message[1:])
             elif kind == _ANSWERS:
                 self._receiver.on_answers(*message[1:])
-            elif kind == Kind.WELCOME and not self.welcome.done():
+            elif kind == MessageKind.WELCOME and not self.welcome.done():
                 if self._options.get("checksums"):
                     self.check_welcome(self._handle_hello, body, message[1])
                 self.welcome.set_result(message[1])
-            elif kind == Kind.UPDATE:
+            elif kind == MessageKind.UPDATE:
                 self._receiver.on_update(*message[1:])
-            elif kind == Kind.REFUSED:
+            elif kind == MessageKind.REFUSED:
                 early = "" if self.welcome.done() else "the node refuses this client: "
                 self.reason = f"{early}{message[1]}"
                 self.lagged = message[2:] == (TOO_SLOW,)
                 self.refused = message[2:] != (True,) and not self.lagged
                 self.close()
             else:
-                raise Malformed(f"unexpected message of kind {kind}")
-        except (Malformed, TypeError, LookupError) as fault:
+                raise MalformedMessage(f"unexpected message of kind {kind}")
+        except (MalformedMessage, TypeError, LookupError) as fault:
             self.protocol_error(f"the node sent an invalid message: {fault}")
 
     def batch_done(self) -> None:

@@ -14,9 +14,14 @@ from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.client.parallel_dialing import best_connection
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import Directory, UnknownNode, parse_host_port, role_name
 from bloomish.runtime.network.native_tls import contexts_of
-from bloomish.runtime.network.reachability import unless_back
+from bloomish.runtime.network.node_directory import (
+    Directory,
+    UnknownNode,
+    parse_host_port,
+    role_name,
+)
+from bloomish.runtime.network.reachability import connect_unless_peer_returns
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing
 
 MISTAKES = (ValueError, UnknownNode, CredentialsMissing)
@@ -162,7 +167,11 @@ class Dialer:
             credentials = self._tls
             if credentials is not None and not isinstance(credentials, Credentials):
                 credentials = Credentials.of(credentials, "client")
-            tls = None if credentials is None else contexts_of(credentials).dialing(native=False)
+            tls = (
+                None
+                if credentials is None
+                else contexts_of(credentials).client_context(native=False)
+            )
             async with asyncio.timeout(seconds):
                 connecting = asyncio.get_running_loop().create_connection(
                     lambda: NodeConnection(cluster, name, tls is not None, receiver, options),
@@ -170,7 +179,7 @@ class Dialer:
                     port,
                     ssl=tls,
                 )
-                _, connection = await unless_back(connecting, host, port)
+                _, connection = await connect_unless_peer_returns(connecting, host, port)
                 assert connection is not None
                 await connection.welcome
                 return connection

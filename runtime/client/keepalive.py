@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from bloomish.runtime.client.connection import NodeConnection
-from bloomish.runtime.network.reachability import accepts, is_cut_off
+from bloomish.runtime.network.reachability import accepts_connections, is_cut_off
 
 CHECK = 1.0
 """Seconds between two checks of a connection."""
@@ -64,6 +64,8 @@ async def monitor_connection(
         if not connection.has_others and silent >= SUSPECT:
             silent = 0
             place = connection.transport.get_extra_info("peername")
-            is_there = not isinstance(place, tuple) or await accepts(place[0], place[1], PROBE)
+            is_there = not isinstance(place, tuple) or await accepts_connections(
+                place[0], place[1], PROBE
+            )
             if not (is_there or connection.heard):
                 return connection.give_up("the machine of the node does not answer")

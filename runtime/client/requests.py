@@ -11,7 +11,7 @@ from typing import Any
 from bloomish.ir.errors import Message
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, MIB
-from bloomish.runtime.network.framing import EFFECTS, Kind, pack
+from bloomish.runtime.network.framing import EFFECTS, MessageKind, pack
 
 USUAL = 10.0
 """The default time-out of a question, in seconds."""
@@ -26,7 +26,7 @@ QUESTION_MAXIMUM = MIB
 """How many bytes a question may have.  A much longer question would delay the log for all other
 clients.
 """
-_REQUEST = int(Kind.REQUEST)
+_REQUEST = int(MessageKind.REQUEST)
 
 
 @dataclass(slots=True)

@@ -45,8 +45,8 @@ from bloomish.runtime.client.requests import (
 )
 from bloomish.runtime.client.watch import ToItems, Watch
 from bloomish.runtime.evaluate.evaluator import MIB, Row
+from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.network.framing import EFFECTS, TOO_BIG
-from bloomish.runtime.network.origin import Origin
 
 if TYPE_CHECKING:
     from bloomish.runtime.client.fast_path import FastPathRequests

@@ -1,5 +1,23 @@
 """Connections between nodes, and between nodes and clients.
 
+- `transport.py`: all connections of one node.
+- `connection_context.py`: the limits, counters and callbacks that these connections share.
+- `inbound.py`: accepts connections, and checks everything that arrives.
+- `outbound.py`: the queue of frames to one peer, with retransmission.
+- `framing.py`: splits a stream of bytes into messages, and packs messages.
+- `reachability.py`: tells a machine that is cut off from one that is busy.
+- `fork_safety.py`: keeps the sockets of a node out of forked children.
+- `cluster_file.py`: reads and writes the cluster file.
+- `node_directory.py`: the host and port of each node.
+- `cluster_identity.py`: tells the nodes of different clusters apart.
+- `tls.py`: the TLS settings of a node or a client.
+- `certificates.py`: creates a certificate authority and the certificates of a cluster.
+- `native_tls.py`: lets the engine encrypt connections.
+- `certificate_chains.py`: the checks of a certificate chain that the engine's TLS library omits.
+- `tls_records.py`: encrypts for a connection of asyncio while the native loop has its socket.
+- `counters.py`: the counters and the throttled warnings of a node.
+- `node_status.py`: the types of the status that a node reports.
+
 Nodes open a connection with HELLO and WELCOME, as clients do (docs/reference/wire.md).  Two
 replicas refuse each other if their `identity` differs, or if they have adopted different names.
 Rows flow in one direction, from the node that has opened the connection:

@@ -28,10 +28,12 @@ its node."""
 def add_certificates(folder: Path, names: Iterable[str]) -> list[str]:
     """Create the authority and any missing certificates for `names`.  Return the new ones."""
     wanted = list(dict.fromkeys(names))
-    missing = [name for name in wanted if not _is_there(folder, name)]
+    missing = [name for name in wanted if not _has_certificate(folder, name)]
     if not missing:
         return []
-    has_authority = _path(folder, AUTHORITY, "pem").exists() or _is_there(folder, AUTHORITY)
+    has_authority = _file_path(folder, AUTHORITY, "pem").exists() or _has_certificate(
+        folder, AUTHORITY
+    )
     if missing == wanted and not has_authority:
         make_folder(folder)
         authority = _Authority.create()
@@ -50,13 +52,17 @@ def renew_certificates(folder: Path, names: Iterable[str]) -> list[str]:
     authority = _Authority.create(_Authority.read(folder))
     renewed = {AUTHORITY: authority.certificate}
     for name in names:
-        if _is_there(folder, name):
-            key = serialization.load_pem_private_key(_path(folder, name, "key").read_bytes(), None)
+        if _has_certificate(folder, name):
+            key = serialization.load_pem_private_key(
+                _file_path(folder, name, "key").read_bytes(), None
+            )
             if not isinstance(key, ec.EllipticCurvePrivateKey):
                 raise BloomishError(f"another tool has made the key of {name}, and must renew it")
             renewed[name] = authority.sign(key, name)
     replace_files(
-        NewFile(_path(folder, name, "pem"), certificate.public_bytes(serialization.Encoding.PEM))
+        NewFile(
+            _file_path(folder, name, "pem"), certificate.public_bytes(serialization.Encoding.PEM)
+        )
         for name, certificate in renewed.items()
     )
     return list(renewed)
@@ -72,7 +78,7 @@ class _Authority:
     @staticmethod
     def create(old: _Authority | None = None) -> _Authority:
         key = old.key if old else ec.generate_private_key(ec.SECP256R1())
-        name = old.certificate.subject if old else _name("bloomish development authority")
+        name = old.certificate.subject if old else _x509_name("bloomish development authority")
         may_sign = x509.BasicConstraints(ca=True, path_length=0)
         only_certificates = x509.KeyUsage(
             digital_signature=False,
@@ -86,7 +92,7 @@ class _Authority:
             decipher_only=False,
         )
         builder = (
-            _builder(name, name, key)
+            _certificate_builder(name, name, key)
             .add_extension(may_sign, critical=True)
             .add_extension(only_certificates, critical=True)
         )
@@ -95,8 +101,8 @@ class _Authority:
     @staticmethod
     def read(folder: Path) -> _Authority:
         try:
-            private = _path(folder, AUTHORITY, "key").read_bytes()
-            certificate = _path(folder, AUTHORITY, "pem").read_bytes()
+            private = _file_path(folder, AUTHORITY, "key").read_bytes()
+            certificate = _file_path(folder, AUTHORITY, "pem").read_bytes()
         except FileNotFoundError as fault:
             raise BloomishError(
                 f"{fault.filename} is missing: the other certificates here need its signature",
@@ -112,7 +118,7 @@ class _Authority:
         names = x509.SubjectAlternativeName([x509.DNSName(name)])
         signer = x509.AuthorityKeyIdentifier.from_issuer_public_key(self.key.public_key())
         return (
-            _builder(_name(name), self.certificate.subject, key)
+            _certificate_builder(_x509_name(name), self.certificate.subject, key)
             .add_extension(names, critical=False)
             .add_extension(signer, critical=False)
             .sign(self.key, hashes.SHA256())
@@ -129,14 +135,14 @@ def _new_pairs(folder: Path, authority: _Authority, names: list[str]) -> Iterato
         yield from _pair(folder, name, key, certificate)
 
 
-def _path(folder: Path, name: str, kind: str) -> Path:
+def _file_path(folder: Path, name: str, kind: str) -> Path:
     return folder / f"{name}.{kind}"
 
 
-def _is_there(folder: Path, name: str) -> bool:
+def _has_certificate(folder: Path, name: str) -> bool:
     """Tell whether a certificate and its key exist.  Raise BloomishError if only one does."""
-    certificate = _path(folder, name, "pem")
-    key = _path(folder, name, "key")
+    certificate = _file_path(folder, name, "pem")
+    key = _file_path(folder, name, "key")
     if certificate.exists() == key.exists():
         return key.exists()
     there, gone = (certificate, key) if certificate.exists() else (key, certificate)
@@ -155,16 +161,16 @@ def _pair(
         pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
     return [
-        NewFile(_path(folder, name, "key"), private, 0o600),
-        NewFile(_path(folder, name, "pem"), certificate.public_bytes(pem), 0o644),
+        NewFile(_file_path(folder, name, "key"), private, 0o600),
+        NewFile(_file_path(folder, name, "pem"), certificate.public_bytes(pem), 0o644),
     ]
 
 
-def _name(text: str) -> x509.Name:
+def _x509_name(text: str) -> x509.Name:
     return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, text)])
 
 
-def _builder(
+def _certificate_builder(
     subject: x509.Name, issuer: x509.Name, key: ec.EllipticCurvePrivateKey
 ) -> x509.CertificateBuilder:
     now = datetime.datetime.now(datetime.UTC)

@@ -30,8 +30,8 @@ from bloomish.deprecated.files import directory_as_cluster_file
 from bloomish.files import replace_file
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.text_decoding import BadText, read_text
-from bloomish.runtime.network.context import Limits
-from bloomish.runtime.network.directory import (
+from bloomish.runtime.network.connection_context import ConnectionLimits
+from bloomish.runtime.network.node_directory import (
     Directory,
     HostPort,
     host_port_text,
@@ -54,7 +54,7 @@ KEYS = {
     "limits": dict,
 }
 """The keys of a cluster file and their types."""
-LIMITS = frozenset(limit.name for limit in fields(Limits))
+LIMITS = frozenset(limit.name for limit in fields(ConnectionLimits))
 
 
 class BadClusterFile(BloomishError):
@@ -72,7 +72,7 @@ class ClusterFile:
     tls: str | None = None
     """Folder of the certificates."""
     limits: Mapping[str, float] = field(default_factory=dict)
-    """Values that override the defaults of `Limits`."""
+    """Values that override the defaults of `ConnectionLimits`."""
     path: Path | None = field(default=None, compare=False)
     """The file that has been read."""
 
@@ -102,9 +102,9 @@ class ClusterFile:
 
     def text(self) -> str:
         """Return the content as TOML."""
-        return "\n".join(self._lines()) + "\n"
+        return "\n".join(self._toml_lines()) + "\n"
 
-    def _lines(self) -> Iterator[str]:
+    def _toml_lines(self) -> Iterator[str]:
         spec = self.spec
         top = {
             "name": self.name,
@@ -113,7 +113,7 @@ class ClusterFile:
             "with": spec.mechanism,
             "shards": spec.shards if spec.shards != 1 else None,
         }
-        yield from (_line(key, value) for key, value in top.items() if value)
+        yield from (_toml_line(key, value) for key, value in top.items() if value)
         nodes = {name: host_port_text(host_port) for name, host_port in self.nodes.items()}
         tables: dict[str, Mapping[str, object]] = {
             "nodes": nodes,
@@ -121,7 +121,7 @@ class ClusterFile:
             "limits": self.limits,
         }
         for name, values in tables.items():
-            lines = [_line(key, value) for key, value in values.items() if value is not None]
+            lines = [_toml_line(key, value) for key, value in values.items() if value is not None]
             if lines:
                 yield from ("", f"[{name}]", *lines)
 
@@ -158,7 +158,7 @@ class LiveDirectory(Directory):
             log.warning("the cluster file cannot be read again: %s", fault)
 
 
-def _line(key: str, value: object) -> str:
+def _toml_line(key: str, value: object) -> str:
     """Return a line of TOML, whose strings and numbers look like those of JSON."""
     return f"{json.dumps(key) if not key.isidentifier() else key} = " + json.dumps(
         value, ensure_ascii=False
@@ -168,7 +168,7 @@ def _line(key: str, value: object) -> str:
 def _parse(data: Mapping[str, Any], path: Path, needs_nodes: bool) -> ClusterFile:
     """Check the content of a cluster file.  Raise ValueError if something is wrong."""
     folder = path.parent
-    _refuse_unknown(data, KEYS, "")
+    _refuse_unknown_keys(data, KEYS, "")
     for key, value in data.items():
         if type(value) is not KEYS[key]:
             raise ValueError(f"`{key}` must be a {KEYS[key].__name__}, not {value!r}")
@@ -177,22 +177,22 @@ def _parse(data: Mapping[str, Any], path: Path, needs_nodes: bool) -> ClusterFil
             'it lists no nodes\n  help: write `replica-0 = "10.0.0.1:7000"` below `[nodes]`'
         )
     tls = data.get("tls", {})
-    _refuse_unknown(tls, ("folder",), "tls.")
+    _refuse_unknown_keys(tls, ("folder",), "tls.")
     limits = data.get("limits", {})
-    _refuse_unknown(limits, LIMITS, "limits.")
+    _refuse_unknown_keys(limits, LIMITS, "limits.")
     for key, value in limits.items():
         if type(value) not in (int, float):
             raise ValueError(f"`limits.{key}` must be a number, not {value!r}")
     program = data.get("program", SHARED_STATE)
     spec = TargetSpec(
-        located(program, folder),
+        absolute_target(program, folder),
         data.get("coordinate", program == SHARED_STATE),
         data.get("with", ""),
         data.get("shards", 1),
     )
     return ClusterFile(
         spec,
-        {name: _address(name, text) for name, text in data.get("nodes", {}).items()},
+        {name: _parse_address(name, text) for name, text in data.get("nodes", {}).items()},
         data.get("name", program),
         str(folder / tls["folder"]) if "folder" in tls else None,
         limits,
@@ -200,19 +200,19 @@ def _parse(data: Mapping[str, Any], path: Path, needs_nodes: bool) -> ClusterFil
     )
 
 
-def _refuse_unknown(data: Mapping[str, Any], known: Any, where: str) -> None:
+def _refuse_unknown_keys(data: Mapping[str, Any], known: Any, where: str) -> None:
     if unknown := sorted(data.keys() - set(known)):
         names = ", ".join(f"{where}{name}" for name in sorted(known))
         raise ValueError(f"unknown key `{where}{unknown[0]}`; the keys are: {names}")
 
 
-def located(text: str, folder: Path) -> str:
+def absolute_target(text: str, folder: Path) -> str:
     """Return a TARGET with the path of a program file made absolute; a module keeps its name."""
     path = text.rpartition(":")[0] if ":" in text else text
     return str(folder / text) if (folder / path).is_file() else text
 
 
-def _address(name: str, text: object) -> HostPort:
+def _parse_address(name: str, text: object) -> HostPort:
     if not isinstance(text, str):
         raise ValueError(f'the address of {name} must be text, such as "10.0.0.1:7000"')
     try:

@@ -30,7 +30,7 @@ from bloomish.ir.order import bare, order_key
 from bloomish.ir.scalars import BY_CLASS, from_extension, to_extension
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, MIB
 from bloomish.runtime.evaluate.evaluators import is_engine_built
-from bloomish.runtime.network.records import Records
+from bloomish.runtime.network.tls_records import TlsRecords
 
 REQUEST = "request"
 """The column that connects a question with its answer."""
@@ -51,7 +51,7 @@ TOO_BIG = "too big"
 GARBLED = "the network has garbled a frame: its checksum is wrong"
 
 
-class Kind(IntEnum):
+class MessageKind(IntEnum):
     """The kinds of messages."""
 
     HELLO = 0  # [0, {protocol, cluster, from, to, incarnation}]: sent first, by the dialer
@@ -79,30 +79,30 @@ START_OF_DURABLE = (b"\x95\x0a", b"\x94\x0b")
 """The first bytes of KEPT and COMMITTED messages."""
 
 
-class Malformed(ValueError):
+class MalformedMessage(ValueError):
     """These bytes are not a valid message."""
 
 
-def _packable(value: object) -> object:
+def _encode_extension(value: object) -> object:
     if type(value) in BY_CLASS:  # the checks of `bare` and of `ExtType` would take most of the time
         return tuple.__new__(msgpack.ExtType, to_extension(value))
     if isinstance(value, (frozenset, set)):
         return sorted(value, key=order_key)
     if (inside := bare(value)) is not value:
-        return inside if isinstance(inside, (tuple, str, int)) else _packable(inside)
+        return inside if isinstance(inside, (tuple, str, int)) else _encode_extension(inside)
     return msgpack.ExtType(*to_extension(value))
 
 
-def packer() -> Callable[[object], bytes]:
+def make_packer() -> Callable[[object], bytes]:
     """Return a function like `pack`, for use in one thread.  Its buffer never shrinks."""
-    return msgpack.Packer(default=_packable, use_bin_type=True).pack  # type: ignore[no-any-return]
+    return msgpack.Packer(default=_encode_extension, use_bin_type=True).pack  # type: ignore[no-any-return]
 
 
 class _Packer(threading.local):
     """Keeps one packer per thread, because creating a packer takes longer than using it."""
 
     def __init__(self) -> None:
-        self.pack = packer()
+        self.pack = make_packer()
 
 
 _PACKER = _Packer()
@@ -112,11 +112,11 @@ def pack(message: object) -> bytes:
     """Pack a message into the body of a frame.  Sets become sorted arrays."""
     body = _PACKER.pack(message)
     if len(body) > MIB:
-        _PACKER.pack = packer()
+        _PACKER.pack = make_packer()
     return body
 
 
-def _extension(code: int, data: bytes) -> object:
+def _decode_extension(code: int, data: bytes) -> object:
     try:
         return from_extension(code, data)
     except ValueError:
@@ -130,26 +130,26 @@ def unpack_value(packed: bytes, strict: bool = True) -> Any:
     """
     try:
         return msgpack.unpackb(
-            packed, use_list=False, raw=False, strict_map_key=strict, ext_hook=_extension
+            packed, use_list=False, raw=False, strict_map_key=strict, ext_hook=_decode_extension
         )
     except (ValueError, TypeError, OverflowError, RecursionError) as fault:
-        raise Malformed(f"not MessagePack: {fault}") from fault
+        raise MalformedMessage(f"not MessagePack: {fault}") from fault
 
 
 def unpack(body: bytes, strict: bool = True) -> tuple[Any, ...]:
     """Unpack the message in the body of a frame, as `unpack_value` does."""
     message = unpack_value(body, strict)
     if not isinstance(message, tuple) or not message or type(message[0]) is not int:
-        raise Malformed("not an array that starts with the kind of the message")
+        raise MalformedMessage("not an array that starts with the kind of the message")
     return message
 
 
-def framed(body: bytes) -> bytes:
+def add_length_prefix(body: bytes) -> bytes:
     """Return the frame of a body: its length, then the body."""
     return LENGTH.pack(len(body)) + body
 
 
-def hello(
+def hello_message(
     cluster: str,
     sender: str,
     receiver: str,
@@ -160,7 +160,7 @@ def hello(
     """Return a HELLO message.  A client has no address, so its `sender` is empty."""
     return pack(
         [
-            Kind.HELLO,
+            MessageKind.HELLO,
             {
                 "protocol": PROTOCOL,
                 "cluster": cluster,
@@ -182,12 +182,12 @@ def frame_of_rows(sender: str, packed: bytes) -> bytes:
 def rows_in_frame(body: bytes) -> dict[str, tuple[tuple[object, ...], ...]]:
     """Return the rows of a frame between nodes, without checking them against a program."""
     message = unpack(body)
-    if message[0] == Kind.COMMITTED:
+    if message[0] == MessageKind.COMMITTED:
         return {}
-    if message[0] == Kind.KEPT and len(message) == 5 and isinstance(message[4], bytes):
+    if message[0] == MessageKind.KEPT and len(message) == 5 and isinstance(message[4], bytes):
         return rows_in_frame(frame_of_rows("", message[4]))
-    if message[0] != Kind.ROWS or len(message) != 3 or not isinstance(message[2], dict):
-        raise Malformed("not a frame of rows")
+    if message[0] != MessageKind.ROWS or len(message) != 3 or not isinstance(message[2], dict):
+        raise MalformedMessage("not a frame of rows")
     return message[2]
 
 
@@ -296,9 +296,9 @@ class FramedConnection(asyncio.BufferedProtocol):
         """Remove this reason to wait.  Resume reading soon if no other reason is left."""
         if reason in self.holds:
             self.holds.remove(reason)
-            asyncio.get_running_loop().call_soon(self._continue)
+            asyncio.get_running_loop().call_soon(self._resume_frames)
 
-    def _continue(self) -> None:
+    def _resume_frames(self) -> None:
         if self.open and not self.holds:
             self._handle_frames()
         if self.open and not self.holds:
@@ -312,7 +312,9 @@ class FramedConnection(asyncio.BufferedProtocol):
 
     def send_checked_welcome(self, hello: bytes, fields: Mapping[str, object]) -> None:
         """Answer a HELLO that asks for checksums, with a checksum over both HELLO and WELCOME."""
-        start = pack([Kind.WELCOME, {**fields, "checksum": bytes(CHECKSUM.size)}])[: -CHECKSUM.size]
+        start = pack([MessageKind.WELCOME, {**fields, "checksum": bytes(CHECKSUM.size)}])[
+            : -CHECKSUM.size
+        ]
         self.send(start + CHECKSUM.pack(zlib.crc32(hello + start)))
         self._use_checksums()
 
@@ -325,7 +327,7 @@ class FramedConnection(asyncio.BufferedProtocol):
         if "checksum" in fields or ("checksums" in fields and fields["checksums"]):
             expected = CHECKSUM.pack(zlib.crc32(hello + welcome[: -CHECKSUM.size]))
             if "checksum" not in fields or fields["checksum"] != expected:
-                raise Malformed(GARBLED)
+                raise MalformedMessage(GARBLED)
             self._use_checksums()
 
     def _use_checksums(self) -> None:
@@ -336,7 +338,7 @@ class FramedConnection(asyncio.BufferedProtocol):
 
             self._crc32 = crc32
 
-    def _checked_frame(self, body: bytes) -> bytes:
+    def _checksummed_frame(self, body: bytes) -> bytes:
         checksum = CHECKSUM.pack(self._crc32(body))
         return b"".join((LENGTH.pack(len(body) + CHECKSUM.size), body, checksum))
 
@@ -357,7 +359,7 @@ class FramedConnection(asyncio.BufferedProtocol):
         if not self.has_checksums:
             self._gathered += (LENGTH.pack(len(body)), body)
         else:
-            self._gathered.append(self._checked_frame(body))
+            self._gathered.append(self._checksummed_frame(body))
         self._gathered_bytes += len(body)
         if self._gathered_bytes > BUFFER:
             self.flush()
@@ -368,7 +370,7 @@ class FramedConnection(asyncio.BufferedProtocol):
         if not self.has_checksums:
             self.transport.write(LENGTH.pack(len(body)) + body)
         else:
-            self.transport.write(self._checked_frame(body))
+            self.transport.write(self._checksummed_frame(body))
 
     def send_all(self, bodies: Sequence[bytes]) -> None:
         """Write several frames now."""
@@ -381,7 +383,7 @@ class FramedConnection(asyncio.BufferedProtocol):
                 zip(map(LENGTH.pack, map(len, bodies)), bodies, strict=True)
             )
         else:
-            self._gathered += map(self._checked_frame, bodies)
+            self._gathered += map(self._checksummed_frame, bodies)
         self.flush()
 
     def flush(self) -> None:
@@ -418,10 +420,10 @@ class FramedConnection(asyncio.BufferedProtocol):
         return not (self.transport.get_write_buffer_size() or below.get_write_buffer_size())
 
     @cached_property
-    def records(self) -> Records | None:
+    def records(self) -> TlsRecords | None:
         """The object that encrypts the connection, or None without TLS."""
         protocol = getattr(self.transport, "_ssl_protocol", None)
-        return None if protocol is None else Records(protocol)
+        return None if protocol is None else TlsRecords(protocol)
 
     def write_rest(self, data: bytes) -> None:
         """Write bytes that the socket has not taken.  They are encrypted already."""

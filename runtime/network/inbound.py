@@ -20,22 +20,22 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from bloomish.runtime.network.context import Context
-from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.cluster_identity import Origin
+from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.framing import (
     PEER_BUFFER,
     PROTOCOL,
     START_OF_ROWS,
     TOO_SLOW,
     FramedConnection,
-    Kind,
-    Malformed,
+    MalformedMessage,
+    MessageKind,
     keep_freed_memory,
     pack,
     unpack,
 )
-from bloomish.runtime.network.origin import Origin
-from bloomish.runtime.network.tls import wrong_name
+from bloomish.runtime.network.node_directory import role_name
+from bloomish.runtime.network.tls import certificate_name_error
 
 UNIDENTIFIED = 1024
 """How many connections may be open without having sent HELLO.  Beyond that, the oldest is closed.
@@ -54,7 +54,7 @@ ACK_BYTES = 1 << 18
 """An ACK is sent after this many bytes of rows, or after `ACK_FRAMES`."""
 
 
-def most_unidentified() -> int:
+def max_pending_handshakes() -> int:
     """Return how many connections may be in their handshake, given the file descriptors."""
     return min(UNIDENTIFIED, resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 8)
 
@@ -73,7 +73,7 @@ class PeerPosition:
 class Inbound:
     """What all inbound connections of a node share."""
 
-    context: Context
+    context: ConnectionContext
     positions: dict[str, PeerPosition] = field(default_factory=dict)
     """The position of each peer.  It outlives connections, so that a peer continues where it was
     cut off.
@@ -91,7 +91,7 @@ class Inbound:
     """Clients that want to send a long frame, too."""
 
     @property
-    def most_clients(self) -> int:
+    def max_clients(self) -> int:
         """Number of clients to accept.  Peers and files need file descriptors, too."""
         descriptors, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
         return min(self.context.limits.clients, descriptors // 2)
@@ -126,7 +126,7 @@ class InboundConnection(FramedConnection):
         self._sent = 0
         """How many bytes have been written to this connection."""
         self._gate: Callable[[Callable[[], None]], None] | None = None
-        """`Context.gate`, once a client has been welcomed."""
+        """`ConnectionContext.gate`, once a client has been welcomed."""
         self._batch: Iterator[tuple[Any, ...]] | None = None
         """The questions of the last message that the node has not taken yet."""
 
@@ -135,17 +135,17 @@ class InboundConnection(FramedConnection):
         super().connection_made(transport)
         self.inbound.connections.add(self)
         self.inbound.unidentified[self] = None
-        if len(self.inbound.unidentified) > most_unidentified():
+        if len(self.inbound.unidentified) > max_pending_handshakes():
             # Peers say HELLO at once, so this cannot lock them out.
             next(iter(self.inbound.unidentified))._refuse("too many others wait to say HELLO", True)
         name = self.transport.get_extra_info("peername")
         if isinstance(name, tuple):
             self.name = f"{name[0]}:{name[1]}"
         self._timer = asyncio.get_running_loop().call_later(
-            self.context.limits.handshake, self._hello_overdue
+            self.context.limits.handshake, self._on_hello_timeout
         )
 
-    def _hello_overdue(self) -> None:
+    def _on_hello_timeout(self) -> None:
         self._refuse(f"no HELLO message within {self.context.limits.handshake:g} s", True)
 
     def _refuse(self, reason: str, *more: object) -> None:
@@ -155,7 +155,7 @@ class InboundConnection(FramedConnection):
         self.inbound.unidentified.pop(self, None)
         self.context.counters.connections_refused += 1
         self.context.warn("connection", f"refused the connection from {self.name}: {reason}")
-        self.send(pack([Kind.REFUSED, reason, *more]))
+        self.send(pack([MessageKind.REFUSED, reason, *more]))
         self.close()
 
     def protocol_error(self, reason: str) -> None:
@@ -165,7 +165,7 @@ class InboundConnection(FramedConnection):
             self._refuse(reason)
             return
         self.context.warn("protocol", f"closed the connection from {self.name}: {reason}")
-        self.send(pack([Kind.REFUSED, reason]))
+        self.send(pack([MessageKind.REFUSED, reason]))
         self.close()
 
     # -- messages
@@ -180,32 +180,32 @@ class InboundConnection(FramedConnection):
             message = unpack(body, not self.is_client)
             self._heard = True
             if self.peer:
-                self._peer_message(message, body)
+                self._handle_peer_message(message, body)
             elif self.is_client:
-                if message[0] != Kind.REQUEST:
-                    raise Malformed(f"a client cannot send a message of kind {message[0]}")
-                self._request(message)
+                if message[0] != MessageKind.REQUEST:
+                    raise MalformedMessage(f"a client cannot send a message of kind {message[0]}")
+                self._dispatch_request(message)
             else:
-                self._hello(message, body)
-        except (Malformed, LookupError, TypeError, ValueError) as fault:
+                self._handle_hello(message, body)
+        except (MalformedMessage, LookupError, TypeError, ValueError) as fault:
             self.protocol_error(f"invalid message: {fault}")
 
-    def _request(self, message: tuple[Any, ...]) -> None:
+    def _dispatch_request(self, message: tuple[Any, ...]) -> None:
         """Pass on a request, or each question of a batch that `take_frames` did not handle."""
         if self in self.inbound.sending:
-            self._long_frame_ends()
+            self._on_long_frame_done()
         if message[2:3] != ("ask_all",):
             self.context.clients.request(self, message)
             return
         kind, first, _, questions = message
         if type(first) is not int or not isinstance(questions, tuple):
-            raise Malformed("a request is [7, id, verb, arguments]")
+            raise MalformedMessage("a request is [7, id, verb, arguments]")
         self._batch = (
             (kind, number, "ask", question) for number, question in enumerate(questions, first)
         )
-        self._go_on_with_batch()
+        self._continue_batch()
 
-    def _go_on_with_batch(self) -> None:
+    def _continue_batch(self) -> None:
         while self._batch and self.open and not self.holds:
             if (request := next(self._batch, None)) is None:
                 self._batch = None
@@ -214,8 +214,8 @@ class InboundConnection(FramedConnection):
 
     def _handle_frames(self) -> None:
         try:
-            self._go_on_with_batch()
-        except (Malformed, LookupError, TypeError, ValueError) as fault:
+            self._continue_batch()
+        except (MalformedMessage, LookupError, TypeError, ValueError) as fault:
             self.protocol_error(f"invalid message: {fault}")
         if self.open and not self.holds:
             super()._handle_frames()
@@ -223,7 +223,7 @@ class InboundConnection(FramedConnection):
     def take_frames(self, buffer: bytearray, span: tuple[int, int]) -> int:
         """Let the node take many questions of a client at once."""
         if self in self.inbound.sending:
-            self._long_frame_ends()
+            self._on_long_frame_done()
         return self.context.clients.take_questions(self, buffer, span)
 
     def frame_announced(self, size: int) -> None:
@@ -233,12 +233,12 @@ class InboundConnection(FramedConnection):
             return
         if len(inbound.sending) < LONG_FRAMES:
             inbound.sending.add(self)
-            self._expect_progress()
+            self._schedule_progress_check()
         else:
             inbound.waiting.append(self)
             self.hold("long frames")
 
-    def _long_frame_ends(self) -> None:
+    def _on_long_frame_done(self) -> None:
         self.inbound.sending.remove(self)
         waiting, self.inbound.waiting = self.inbound.waiting, []
         for connection in waiting:  # a connection that finds no room waits again
@@ -267,36 +267,36 @@ class InboundConnection(FramedConnection):
     def _acknowledge(self) -> None:
         assert self._position is not None
         self._unacknowledged_frames = self._unacknowledged_bytes = 0
-        self.send(pack([Kind.ACK, self._position.position]))
+        self.send(pack([MessageKind.ACK, self._position.position]))
 
-    def _peer_message(self, message: tuple[Any, ...], body: bytes) -> None:
+    def _handle_peer_message(self, message: tuple[Any, ...], body: bytes) -> None:
         assert self._position is not None
         kind = message[0]
-        if kind == Kind.PING:
+        if kind == MessageKind.PING:
             self._acknowledge()
-        elif kind == Kind.START:
+        elif kind == MessageKind.START:
             missed = int(message[1]) - 1 - self._position.position
             if missed > 0 and self._position.position > 0:
                 self.context.counters.frames_missed += missed
             self._position.position = int(message[1]) - 1
-        elif kind == Kind.ROWS and len(message) == 3 and message[1] == self.peer:
+        elif kind == MessageKind.ROWS and len(message) == 3 and message[1] == self.peer:
             self._rows_received(body)  # valid, but not in the shortest encoding
-        elif kind == Kind.ROWS and len(message) == 3:
-            raise Malformed(f"{self.peer} sent rows in the name of {message[1]!r}")
-        elif kind in (Kind.KEPT, Kind.COMMITTED):
+        elif kind == MessageKind.ROWS and len(message) == 3:
+            raise MalformedMessage(f"{self.peer} sent rows in the name of {message[1]!r}")
+        elif kind in (MessageKind.KEPT, MessageKind.COMMITTED):
             self._rows_received(body)
         else:
-            raise Malformed(f"a peer cannot send a message of kind {kind} here")
+            raise MalformedMessage(f"a peer cannot send a message of kind {kind} here")
 
     # -- identification
 
-    def _hello(self, message: tuple[Any, ...], body: bytes) -> None:
-        if message[0] != Kind.HELLO or len(message) != 2 or not isinstance(message[1], dict):
-            raise Malformed("expected a HELLO message")
+    def _handle_hello(self, message: tuple[Any, ...], body: bytes) -> None:
+        if message[0] != MessageKind.HELLO or len(message) != 2 or not isinstance(message[1], dict):
+            raise MalformedMessage("expected a HELLO message")
         hello = message[1]
         if hello.get("hosted") is True and self.context.hosted is not None:
             if hello["to"] == self.context.address:
-                return self._pass_on(self.context.hosted(), hello, body)
+                return self._hand_to_hosted_node(self.context.hosted(), hello, body)
         context = self.context
         directory = self.context.directory
         if hello.get("checksums") is True and self.records is None:
@@ -314,49 +314,49 @@ class InboundConnection(FramedConnection):
             self._refuse(f"it belongs to another cluster ({hello['cluster']!r})")
         elif claimed and not directory.knows(claimed):
             self._refuse(f"this cluster has no node {claimed!r}")
-        elif claimed and (wrong := self._wrong_certificate(claimed, hello.get("member"))):
+        elif claimed and (wrong := self._certificate_mismatch(claimed, hello.get("member"))):
             self._refuse(f"it claims to be {claimed}, but {wrong}")
         elif self.is_foreign:
             self._refuse(
                 f"{claimed} and {context.address} have disks of different clusters\n"
                 "  help: `bloomish status` says which replica has the wrong one"
             )
-        elif claimed and (why := context.greeted(claimed, hello.get("greeting"))):
-            self._refuse(why, False, context.greeting(claimed))
+        elif claimed and (why := context.on_handshake(claimed, hello.get("greeting"))):
+            self._refuse(why, False, context.handshake_fields(claimed))
         elif claimed:
             self._welcome_peer(claimed, int(hello["incarnation"]))
         else:
             self.reads_batches = hello.get("batches") is True
             self._welcome_client(hello.get("brief") is True, hello.get("operator") is True)
 
-    def _pass_on(self, hosted: object, hello: dict[str, Any], body: bytes) -> None:
+    def _hand_to_hosted_node(self, hosted: object, hello: dict[str, Any], body: bytes) -> None:
         """Give this connection to the node that a keeper hosts, or say why that is impossible."""
         self.inbound.unidentified.pop(self, None)
         if not isinstance(hosted, Inbound):  # that is usual, so it is not counted
-            self.send(pack([Kind.REFUSED, hosted, True]))
+            self.send(pack([MessageKind.REFUSED, hosted, True]))
             self.close()
             return
         self.inbound.connections.remove(self)
         self.inbound = hosted
         self.context = hosted.context
         hosted.connections.add(self)
-        self._hello((Kind.HELLO, hello | {"to": ""}), body)
+        self._handle_hello((MessageKind.HELLO, hello | {"to": ""}), body)
 
     @property
     def is_foreign(self) -> bool:
         """Whether the peer is a replica of another cluster."""
         return self.origin.is_foreign_to(self.context.origin)
 
-    def _wrong_certificate(self, claimed: str, member: object) -> str:
+    def _certificate_mismatch(self, claimed: str, member: object) -> str:
         if self.context.credentials is None:
             return ""
         if claimed in self.context.directory.groups:  # any of its members may speak for a group
             if role_name(str(member)) != claimed or not self.context.directory.knows(str(member)):
                 return f"{member!r} is no member of that group"
             claimed = str(member)
-        return wrong_name(self.transport.get_extra_info("peercert"), claimed)
+        return certificate_name_error(self.transport.get_extra_info("peercert"), claimed)
 
-    def _welcome(self, **more: object) -> None:
+    def _send_welcome(self, **more: object) -> None:
         if self._timer is not None:
             self._timer.cancel()
         self.inbound.unidentified.pop(self, None)
@@ -374,7 +374,7 @@ class InboundConnection(FramedConnection):
         if self._checked_hello:
             self.send_checked_welcome(self._checked_hello, message | more)
         else:
-            self.send(pack([Kind.WELCOME, message | more]))
+            self.send(pack([MessageKind.WELCOME, message | more]))
 
     def _welcome_peer(self, peer: str, incarnation: int) -> None:
         position = self.inbound.positions.get(peer)
@@ -389,7 +389,7 @@ class InboundConnection(FramedConnection):
         self.spare = PEER_BUFFER
         keep_freed_memory()
         self.rows_prefix = START_OF_ROWS + pack(peer)
-        self._welcome(position=position.position, greeting=self.context.greeting(peer))
+        self._send_welcome(position=position.position, greeting=self.context.handshake_fields(peer))
         self._check_for_silence_later()
 
     def _check_for_silence_later(self) -> None:
@@ -408,7 +408,7 @@ class InboundConnection(FramedConnection):
         self.abort()
 
     def _welcome_client(self, brief: bool, is_operator: bool) -> None:
-        most = self.inbound.most_clients
+        most = self.inbound.max_clients
         if self.inbound.clients >= most + OPERATORS * is_operator:
             self._refuse(f"{self.context.address} has {most:,} clients, and accepts no more")
             return
@@ -416,8 +416,8 @@ class InboundConnection(FramedConnection):
         self.is_client = self.gathers = self.takes_frames = True
         self.transport.set_write_buffer_limits(high=UNREAD)
         self.name = f"client {self.name}"
-        about = self.context.clients.connected(self)
-        self._welcome(batches=True, **about | ({"collections": {}} if brief else {}))
+        about = self.context.clients.on_connect(self)
+        self._send_welcome(batches=True, **about | ({"collections": {}} if brief else {}))
         self._gate = self.context.gate
 
     # -- writing
@@ -426,7 +426,7 @@ class InboundConnection(FramedConnection):
         """Handle no more requests of a client that does not read the answers."""
         if self.is_client:
             self.hold("answers")
-            self._expect_progress()
+            self._schedule_progress_check()
 
     def resume_writing(self) -> None:
         """Handle the next request."""
@@ -435,14 +435,14 @@ class InboundConnection(FramedConnection):
             self.release("answers")
             self.context.clients.congestion_changed()
 
-    def _expect_progress(self) -> None:
+    def _schedule_progress_check(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
         self._timer = asyncio.get_running_loop().call_later(
-            3 * self.context.limits.keepalive, self._check_progress, self._moved()
+            3 * self.context.limits.keepalive, self._check_progress, self._transfer_progress()
         )
 
-    def _moved(self) -> tuple[int, int]:
+    def _transfer_progress(self) -> tuple[int, int]:
         """Return how much the client has read, and how much of its next frame has arrived."""
         return self._sent - self.transport.get_write_buffer_size(), self.unhandled
 
@@ -451,8 +451,8 @@ class InboundConnection(FramedConnection):
         is_sending = self in self.inbound.sending
         if not self.open or not (is_sending or "answers" in self.holds):
             return
-        if self._moved() != before or (is_sending and not self.inbound.waiting):
-            self._expect_progress()
+        if self._transfer_progress() != before or (is_sending and not self.inbound.waiting):
+            self._schedule_progress_check()
         elif is_sending:
             self.protocol_error("others wait while it sends a part of a message, and then nothing")
         else:
@@ -463,7 +463,7 @@ class InboundConnection(FramedConnection):
 
         A peer asks again when it reconnects, and a client notices the disconnect.
         """
-        if self._gate is not None and body[1] != Kind.REFUSED:
+        if self._gate is not None and body[1] != MessageKind.REFUSED:
             self.send_all([body])
         else:
             super().send(body)
@@ -495,7 +495,7 @@ class InboundConnection(FramedConnection):
         self.context.counters.clients_disconnected += 1
         self.context.warn("slow client", f"{self.name} reads too slowly: disconnected")
         reason = f"this client reads too slowly: {waiting:,} bytes were waiting for it"
-        super().send(pack([Kind.REFUSED, reason, TOO_SLOW]))
+        super().send(pack([MessageKind.REFUSED, reason, TOO_SLOW]))
         self.close()
         # Give the client some time to read what was sent, but do not hold that memory forever.
         self._timer = asyncio.get_running_loop().call_later(
@@ -513,7 +513,7 @@ class InboundConnection(FramedConnection):
         self.inbound.unidentified.pop(self, None)
         self.inbound.clients -= self.is_client
         if self in self.inbound.sending:
-            self._long_frame_ends()
+            self._on_long_frame_done()
         if self in self.inbound.waiting:
             self.inbound.waiting.remove(self)
         if self._timer is not None:
@@ -521,4 +521,4 @@ class InboundConnection(FramedConnection):
         if self._position is not None and self._position.connection is self:
             self._position.connection = None
         if self.is_client:
-            self.context.clients.disconnected(self)
+            self.context.clients.on_disconnect(self)

@@ -46,7 +46,9 @@ class NativeContext(ssl.SSLContext):
         if not is_engine_built():
             return None
         from bloomish._engine import TlsSettings
-        from bloomish.runtime.network.chains import proved_names  # takes long to import
+        from bloomish.runtime.network.certificate_chains import (
+            verified_dns_names,  # takes long to import
+        )
 
         context = cls(ssl.PROTOCOL_TLS_CLIENT)
         roots = dict(_valid_roots(usual))
@@ -56,7 +58,7 @@ class NativeContext(ssl.SSLContext):
                 Path(file).read_bytes() for file in (credentials.certificate, credentials.key)
             )
             context.settings = TlsSettings(context.roots, chain, key, OFFER)
-            proved_names(context.settings.chain, context.roots, is_client=True)
+            verified_dns_names(context.settings.chain, context.roots, is_client=True)
         except (OSError, ValueError):
             return None
         context.expires = min(roots.values())
@@ -74,7 +76,7 @@ class NativeContext(ssl.SSLContext):
         return NativeSession(self, server_side, incoming, outgoing)
 
 
-class Contexts:
+class TlsContexts:
     """The settings of both libraries, for one version of the files of a node or client."""
 
     def __init__(self, credentials: Credentials) -> None:
@@ -84,28 +86,30 @@ class Contexts:
         if self._native is not None:
             self._client.set_alpn_protocols([OFFER])
 
-    def accepting(self, first_message: bytes) -> ssl.SSLContext:
+    def server_context(self, first_message: bytes) -> ssl.SSLContext:
         """Return the settings for a connection that begins with these bytes."""
-        return self._native_or(self._server) if OFFER.encode() in first_message else self._server
+        return (
+            self._prefer_native(self._server) if OFFER.encode() in first_message else self._server
+        )
 
-    def dialing(self, native: bool) -> ssl.SSLContext:
+    def client_context(self, native: bool) -> ssl.SSLContext:
         """Return the settings for an outgoing connection.  With `native`, prefer rustls."""
-        return self._native_or(self._client) if native else self._client
+        return self._prefer_native(self._client) if native else self._client
 
-    def _native_or(self, usual: ssl.SSLContext) -> ssl.SSLContext:
+    def _prefer_native(self, usual: ssl.SSLContext) -> ssl.SSLContext:
         native = self._native
         return native if native is not None and time.time() < native.expires else usual
 
 
-def contexts_of(credentials: Credentials) -> Contexts:
+def contexts_of(credentials: Credentials) -> TlsContexts:
     """Return the settings for the files as they are now.  Raise OSError if they cannot be used."""
     files = credentials.authority, credentials.certificate, credentials.key
-    return _contexts(credentials, hash(tuple(Path(file).read_bytes() for file in files)))
+    return _cached_contexts(credentials, hash(tuple(Path(file).read_bytes() for file in files)))
 
 
 @lru_cache(64)
-def _contexts(credentials: Credentials, version: int) -> Contexts:
-    return Contexts(credentials)
+def _cached_contexts(credentials: Credentials, version: int) -> TlsContexts:
+    return TlsContexts(credentials)
 
 
 def _valid_roots(usual: ssl.SSLContext) -> Iterator[tuple[bytes, float]]:
@@ -155,13 +159,13 @@ class NativeSession:
 
     def do_handshake(self) -> None:
         """Go on with the handshake."""
-        from bloomish.runtime.network.chains import proved_names
+        from bloomish.runtime.network.certificate_chains import verified_dns_names
 
         self._decrypt()
         if (chain := self.engine.chain()) is None:
             raise ssl.SSLWantReadError
         try:
-            self._names = proved_names(chain, self._roots, is_client=self._server_side)
+            self._names = verified_dns_names(chain, self._roots, is_client=self._server_side)
         except ValueError as fault:
             raise ssl.SSLError(ssl.SSL_ERROR_SSL, str(fault)) from None
 

@@ -21,22 +21,22 @@ import ssl
 from collections import deque
 from collections.abc import Mapping, Sequence
 
-from bloomish.runtime.network.context import NOT_PRIMARY, Context
-from bloomish.runtime.network.directory import UnknownNode
+from bloomish.runtime.network.connection_context import NOT_PRIMARY, ConnectionContext
 from bloomish.runtime.network.framing import (
     FramedConnection,
-    Kind,
-    Malformed,
+    MalformedMessage,
+    MessageKind,
     count_rows,
-    hello,
+    hello_message,
     pack,
     unpack,
 )
 from bloomish.runtime.network.native_tls import contexts_of
-from bloomish.runtime.network.reachability import give_up_early, unless_back
-from bloomish.runtime.network.tls import wrong_name
+from bloomish.runtime.network.node_directory import UnknownNode
+from bloomish.runtime.network.reachability import connect_unless_peer_returns, set_send_timeout
+from bloomish.runtime.network.tls import certificate_name_error
 
-PING = pack([Kind.PING])
+PING = pack([MessageKind.PING])
 ROOM_WHILE_SILENT = 4
 """How many times longer the queue may be while a peer is silent, but perhaps only busy."""
 ONE_MEMBER = 2.0
@@ -64,7 +64,7 @@ class OutboundConnection(FramedConnection):
         self.heard = 0
         """Number of messages that have arrived."""
         self.writable = True
-        self._hello = b""
+        self._handle_hello = b""
 
     def cancel(self) -> None:
         """Close the connection because nobody waits for its WELCOME any more."""
@@ -81,24 +81,26 @@ class OutboundConnection(FramedConnection):
         super().connection_made(transport)
         # Frames that the kernel does not take wait in the queue, whose size is known and bounded.
         self.transport.set_write_buffer_limits(high=1)
-        give_up_early(self.transport.get_extra_info("socket"))
+        set_send_timeout(self.transport.get_extra_info("socket"))
         context = self.outbound.context
         peer = self.outbound.peer
         process = self.outbound.process
         if context.credentials is not None:
-            wrong = wrong_name(self.transport.get_extra_info("peercert"), process)
+            wrong = certificate_name_error(self.transport.get_extra_info("peercert"), process)
             if wrong:
                 self._fail(wrong)
                 return
         cluster = context.directory.cluster
         more = context.origin._asdict() | {"checksums": True}
-        more["greeting"] = context.greeting(peer)
+        more["greeting"] = context.handshake_fields(peer)
         if process != peer:
             more["hosted"] = True
         if context.primary is not None:
             more["member"] = context.primary.member
-        self._hello = hello(cluster, context.address, process, context.incarnation, **more)
-        self.send(self._hello)
+        self._handle_hello = hello_message(
+            cluster, context.address, process, context.incarnation, **more
+        )
+        self.send(self._handle_hello)
 
     def frame_received(self, body: bytes) -> None:
         """Handle a message of the peer: WELCOME, ACK or REFUSED."""
@@ -108,24 +110,24 @@ class OutboundConnection(FramedConnection):
         try:
             message = unpack(body)
             kind = message[0]
-            if kind == Kind.ACK and self.welcome.done():
-                self.outbound.acknowledged(int(message[1]))
-            elif kind == Kind.WELCOME and not self.welcome.done():
+            if kind == MessageKind.ACK and self.welcome.done():
+                self.outbound.on_ack(int(message[1]))
+            elif kind == MessageKind.WELCOME and not self.welcome.done():
                 self.allow_large_frames()
-                self.check_welcome(self._hello, body, message[1])
+                self.check_welcome(self._handle_hello, body, message[1])
                 if message[1]["node"] != peer:
-                    raise Malformed(f"this is {message[1]['node']!r}")
-                if why := context.greeted(peer, message[1].get("greeting")):
+                    raise MalformedMessage(f"this is {message[1]['node']!r}")
+                if why := context.on_handshake(peer, message[1].get("greeting")):
                     self._fail(why)
                 else:
                     self.welcome.set_result(int(message[1]["position"]))
-            elif kind == Kind.REFUSED:
+            elif kind == MessageKind.REFUSED:
                 if len(message) > 3:
-                    context.greeted(peer, message[3])
+                    context.on_handshake(peer, message[3])
                 self._fail(f"it refuses the connection: {message[1]}")
             else:
-                raise Malformed(f"unexpected message of kind {kind}")
-        except (Malformed, LookupError, TypeError, ValueError) as fault:
+                raise MalformedMessage(f"unexpected message of kind {kind}")
+        except (MalformedMessage, LookupError, TypeError, ValueError) as fault:
             self.protocol_error(f"invalid message: {fault}")
 
     def protocol_error(self, reason: str) -> None:
@@ -160,7 +162,7 @@ class OutboundConnection(FramedConnection):
 class Outbound:
     """The queue of frames for one peer, and the current connection to it."""
 
-    def __init__(self, context: Context, peer: str) -> None:
+    def __init__(self, context: ConnectionContext, peer: str) -> None:
         self.context = context
         self.peer = peer
         self.process = peer
@@ -218,7 +220,7 @@ class Outbound:
             else None
         )
 
-    def has_written(self, bodies: Sequence[bytes]) -> None:
+    def record_written(self, bodies: Sequence[bytes]) -> None:
         """Keep frames that have gone to the free connection, until the peer acknowledges them."""
         self.last_number += len(bodies)
         self.unacknowledged += bodies
@@ -226,7 +228,7 @@ class Outbound:
     def send(self, body: bytes) -> None:
         """Write a frame at once if possible, or queue it."""
         if (connection := self.free_connection) is not None:
-            self.has_written((body,))
+            self.record_written((body,))
             connection.write(body)
             return
         self.last_number += 1
@@ -235,13 +237,13 @@ class Outbound:
         if self._connection is None:
             self._dial()
             if self.unreachable:
-                self._trim()
+                self._trim_queue()
         self._update_congestion()
 
     def send_all(self, bodies: Sequence[bytes]) -> None:
         """Write some frames with one system call if possible, or queue them."""
         if (connection := self.free_connection) is not None:
-            self.has_written(bodies)
+            self.record_written(bodies)
             connection.send_all(bodies)
         else:
             for body in bodies:
@@ -267,7 +269,7 @@ class Outbound:
         """Whether the time of the next acknowledgement matters."""
         return self._ping is not None
 
-    def acknowledged(self, number: int) -> None:
+    def on_ack(self, number: int) -> None:
         """Forget all frames up to this number, because the peer has received them."""
         first = self.last_number - len(self.queue) - len(self.unacknowledged) + 1
         for _ in range(min(number - first + 1, len(self.unacknowledged))):
@@ -301,7 +303,7 @@ class Outbound:
                 failures += 1
                 if self.peer in context.departed:
                     self.unreachable = True
-                    self._drop(len(self.queue))
+                    self._drop_oldest(len(self.queue))
                     self._update_congestion()
                     return
                 # A single failure is normal when a cluster stops.
@@ -311,7 +313,7 @@ class Outbound:
                     context.warn("dial", f"cannot reach {self.peer}, retrying: {reason}")
                 self.unreachable = True
                 self._silent = False
-                self._trim()
+                self._trim_queue()
                 self._update_congestion()
             await self._back_off()
         reconnected = self.unreachable or self._connected_at is not None
@@ -329,12 +331,12 @@ class Outbound:
             self.queued_bytes -= len(self.queue.popleft())  # it has arrived
         context.counters.connections_made += 1
         self._connection = connection
-        connection.send(pack([Kind.START, self.last_number - len(self.queue) + 1]))
+        connection.send(pack([MessageKind.START, self.last_number - len(self.queue) + 1]))
         self._unanswered_pings = self._heard_before = 0
         self._keep_alive(connection)
         self.write_queue()
         if reconnected:
-            context.loop.repeat_to(self.peer)
+            context.loop.resend_to(self.peer)
 
     async def _back_off(self) -> None:
         """Wait before the next attempt to connect, longer each time."""
@@ -365,7 +367,7 @@ class Outbound:
                     raise ConnectionError(_why_no_primary(faults)) from fault
                 del others[0]
 
-    def turn_to(self, member: str) -> None:
+    def switch_to_member(self, member: str) -> None:
         """Give up the connection or the attempt that is under way, unless it leads to `member`."""
         if member == self.process and not self._is_resting:
             return
@@ -384,10 +386,10 @@ class Outbound:
         try:
             host, port = context.directory.find(self.process)
             own = context.credentials
-            tls = None if own is None else contexts_of(own).dialing(self._tries_native)
+            tls = None if own is None else contexts_of(own).client_context(self._tries_native)
             started = loop.time()
             connecting = loop.create_connection(lambda: connection, host, port, ssl=tls)
-            await unless_back(connecting, host, port)
+            await connect_unless_peer_returns(connecting, host, port)
             # The peer's kernel answers this, even if the peer itself is busy or still starting.
             self.round_trip = loop.time() - started
             return await connection.welcome
@@ -404,7 +406,7 @@ class Outbound:
         if self.queue:
             self._dial()
         else:
-            self.context.loop.repeat_to(self.peer)
+            self.context.loop.resend_to(self.peer)
         self._update_congestion()
 
     def disconnect(self) -> None:
@@ -427,23 +429,23 @@ class Outbound:
     def _update_congestion(self) -> None:
         """Compare the queue with its limit, and tell the node if inserts must wait."""
         over = self.queued_bytes > self.context.limits.queue_limit
-        congested = over and self.worth_waiting_for()
+        congested = over and self.is_responsive()
         if congested != self.congested:
             self.congested = congested
             self.context.clients.congestion_changed()
 
-    def worth_waiting_for(self) -> bool:
+    def is_responsive(self) -> bool:
         """Return whether the peer seems to work.  Also start a check of whether it has stalled."""
         if not self.unreachable and self._stall_timer is None:
             if self._connection is not None:
                 self._connection.send(PING)
-            self._last_progress = self._progress()
+            self._last_progress = self._progress_counters()
             self._stall_timer = asyncio.get_running_loop().call_later(
                 self.context.limits.stall, self._check_for_stall
             )
         return not self.unreachable
 
-    def _progress(self) -> tuple[int, int, int]:
+    def _progress_counters(self) -> tuple[int, int, int]:
         """Return a few counters.  If none of them changes, the peer shows no sign of life."""
         connection = self._connection
         if connection is None:
@@ -455,7 +457,7 @@ class Outbound:
         """Give up the connection to a peer that has shown no sign of life."""
         self._stall_timer = None
         connection = self._connection
-        if self.unreachable or self._progress() != self._last_progress:
+        if self.unreachable or self._progress_counters() != self._last_progress:
             self._update_congestion()
             # Inserts that still wait start the next check.
             self.context.clients.congestion_changed()
@@ -471,11 +473,11 @@ class Outbound:
             f"{self.peer} does nothing for {self.context.limits.stall:g} s: "
             "disconnected, and nobody waits for it",
         )
-        self._trim()
+        self._trim_queue()
         self._update_congestion()
         self.context.clients.congestion_changed()
 
-    def _trim(self) -> None:
+    def _trim_queue(self) -> None:
         """Drop the oldest frames over the limit, because the peer cannot be reached."""
         room = ROOM_WHILE_SILENT if self._silent else 1
         excess = self.queued_bytes - room * self.context.limits.queue_limit
@@ -484,13 +486,13 @@ class Outbound:
             excess -= len(self.queue[frames])
             frames += 1
         if frames:
-            rows = self._drop(frames)
+            rows = self._drop_oldest(frames)
             self.context.warn(
                 "unreachable",
                 f"cannot reach {self.peer}, and its queue is full: {rows:,} rows lost",
             )
 
-    def _drop(self, frames: int) -> int:
+    def _drop_oldest(self, frames: int) -> int:
         """Drop the oldest frames of the queue.  Return how many rows they held."""
         first = self.last_number - len(self.queue) + 1
         rows = 0

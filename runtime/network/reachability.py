@@ -38,7 +38,7 @@ one in microseconds.
 Result = TypeVar("Result")
 
 
-async def accepts(host: str, port: int, seconds: float) -> bool:
+async def accepts_connections(host: str, port: int, seconds: float) -> bool:
     """Return whether a machine accepts a connection in time."""
     try:
         async with asyncio.timeout(seconds):
@@ -50,7 +50,9 @@ async def accepts(host: str, port: int, seconds: float) -> bool:
     return True
 
 
-async def unless_back(connecting: Awaitable[Result], host: str, port: int) -> Result:
+async def connect_unless_peer_returns(
+    connecting: Awaitable[Result], host: str, port: int
+) -> Result:
     """Wait for an attempt to connect.
 
     If the host was unreachable and is back, raise ConnectionError: a new attempt is then faster
@@ -61,7 +63,7 @@ async def unless_back(connecting: Awaitable[Result], host: str, port: int) -> Re
     async def probe() -> None:
         await asyncio.sleep(SLOW_CONNECT)
         failures = 0
-        while not await accepts(host, port, PROBE):
+        while not await accepts_connections(host, port, PROBE):
             failures += 1
             await asyncio.sleep(PROBE / 5)
         if failures:
@@ -80,15 +82,15 @@ async def unless_back(connecting: Awaitable[Result], host: str, port: int) -> Re
         raise
 
 
-def give_up_early(connection: Any) -> None:
+def set_send_timeout(connection: Any) -> None:
     """Make a socket fail when its data does not get through, if the system supports that."""
-    _set(connection, "TCP_USER_TIMEOUT", int(UNACKNOWLEDGED * 1000))
+    _set_tcp_option(connection, "TCP_USER_TIMEOUT", int(UNACKNOWLEDGED * 1000))
 
 
 def is_cut_off(connection: Any) -> bool:
     """Return whether TCP keeps retransmitting the data of a socket.  Only Linux reports that.
 
-    Unlike `give_up_early`, this tolerates a peer that is only slow to read.
+    Unlike `set_send_timeout`, this tolerates a peer that is only slow to read.
     """
     if connection is None or sys.platform != "linux":
         return False
@@ -100,15 +102,15 @@ def is_cut_off(connection: Any) -> bool:
     return bool(repetitions and pause >= LONG_PAUSE * 1e6)
 
 
-def keep_alive(connection: socket.socket) -> None:
+def enable_tcp_keepalive(connection: socket.socket) -> None:
     """Let a socket fail within ten seconds after the other machine has died."""
     with suppress(OSError):
         connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for option, value in (("KEEPIDLE", IDLE), ("KEEPINTVL", INTERVAL), ("KEEPCNT", PROBES)):
-        _set(connection, f"TCP_{option}", value)
+        _set_tcp_option(connection, f"TCP_{option}", value)
 
 
-def _set(connection: Any, option: str, value: int) -> None:
+def _set_tcp_option(connection: Any, option: str, value: int) -> None:
     if connection is not None and hasattr(socket, option):
         with suppress(OSError):
             connection.setsockopt(socket.IPPROTO_TCP, getattr(socket, option), value)

@@ -72,7 +72,7 @@ class Credentials:
 
     def _context(self, protocol: int) -> ssl.SSLContext:
         context = ssl.SSLContext(protocol)
-        # Certificates carry node addresses, not host names; `wrong_name` compares them.
+        # Certificates carry node addresses, not host names; `certificate_name_error` compares them.
         context.check_hostname = False
         context.verify_mode = ssl.CERT_REQUIRED
         context.minimum_version = ssl.TLSVersion.TLSv1_2
@@ -88,7 +88,7 @@ def expiry_warning(days: float | None) -> str:
     return f"a certificate expires in {days:.0f} days" if days > 0 else "a certificate has expired"
 
 
-def wrong_name(certificate: dict[str, Any] | None, address: str) -> str:
+def certificate_name_error(certificate: dict[str, Any] | None, address: str) -> str:
     """Explain why a certificate does not prove an address; return "" if it does."""
     names = {
         value for kind, value in (certificate or {}).get("subjectAltName", ()) if kind == "DNS"

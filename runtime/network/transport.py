@@ -9,16 +9,16 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
-from bloomish.runtime.network.context import Context, Primary
-from bloomish.runtime.network.directory import role_name
-from bloomish.runtime.network.forks import not_inherited
+from bloomish.runtime.network.connection_context import ConnectionContext, Primary
+from bloomish.runtime.network.fork_safety import close_on_fork
 from bloomish.runtime.network.framing import FramedConnection
-from bloomish.runtime.network.inbound import Inbound, InboundConnection, most_unidentified
+from bloomish.runtime.network.inbound import Inbound, InboundConnection, max_pending_handshakes
 from bloomish.runtime.network.native_tls import contexts_of
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.outbound import Outbound
-from bloomish.runtime.network.reachability import keep_alive
-from bloomish.runtime.network.records import RECORD
+from bloomish.runtime.network.reachability import enable_tcp_keepalive
 from bloomish.runtime.network.tls import Credentials
+from bloomish.runtime.network.tls_records import RECORD
 
 BACKLOG = 2048
 """Connections that the kernel may hold until the node accepts them."""
@@ -26,7 +26,7 @@ ACCEPT_AGAIN = 0.5
 """Wait, in seconds, after a connection could not be accepted."""
 
 
-class AcceptedTls:
+class ServerTls:
     """The TLS settings of the listening side, which are reloaded when the files change."""
 
     def __init__(self, credentials: Credentials, warn: Callable[[str, str], None]) -> None:
@@ -40,7 +40,7 @@ class AcceptedTls:
             self._contexts = contexts_of(self._credentials)
         except OSError as fault:
             self._warn("certificate", f"keeps its old certificate; the new one fails: {fault}")
-        return self._contexts.accepting(first_message)
+        return self._contexts.server_context(first_message)
 
 
 def open_listener(host: str, port: int) -> socket.socket:
@@ -49,7 +49,7 @@ def open_listener(host: str, port: int) -> socket.socket:
     return socket.create_server(name[:2], family=family, backlog=BACKLOG)
 
 
-async def _readable(sock: socket.socket) -> None:
+async def _wait_until_readable(sock: socket.socket) -> None:
     loop = asyncio.get_running_loop()
     ready = asyncio.Event()
     loop.add_reader(sock, ready.set)
@@ -59,11 +59,11 @@ async def _readable(sock: socket.socket) -> None:
         loop.remove_reader(sock)
 
 
-async def _first_bytes(connection: socket.socket, seconds: float) -> bytes:
+async def _peek_first_bytes(connection: socket.socket, seconds: float) -> bytes:
     """Peek at the first bytes, without consuming them.  Close the connection if that fails."""
     try:
         async with asyncio.timeout(seconds):
-            await _readable(connection)
+            await _wait_until_readable(connection)
         return connection.recv(RECORD, socket.MSG_PEEK | socket.MSG_DONTWAIT)
     except BaseException:
         connection.close()
@@ -73,7 +73,7 @@ async def _first_bytes(connection: socket.socket, seconds: float) -> bytes:
 class Transport:
     """All connections of a node."""
 
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: ConnectionContext) -> None:
         self.context = context
         self.inbound = Inbound(context)
         self.outbound: dict[str, Outbound] = {}
@@ -85,13 +85,13 @@ class Transport:
 
     async def listen(self, listener: socket.socket) -> None:
         """Accept the connections of a socket that listens.  A node can have several."""
-        not_inherited(listener).setblocking(False)
+        close_on_fork(listener).setblocking(False)
         credentials = self.context.credentials
-        tls = AcceptedTls(credentials, self.context.warn) if credentials is not None else None
+        tls = ServerTls(credentials, self.context.warn) if credentials is not None else None
         loop = asyncio.get_running_loop()
         self._accepting.append(loop.create_task(self._accept(listener, tls)))
 
-    async def _accept(self, listener: socket.socket, tls: AcceptedTls | None) -> None:
+    async def _accept(self, listener: socket.socket, tls: ServerTls | None) -> None:
         """Accept connections, and go on after any failure.
 
         asyncio's own server drops a connection silently if its TLS handshake fails.
@@ -104,7 +104,7 @@ class Transport:
                     # Not `sock_accept`: if that is cancelled, it may keep a connection open.
                     connection, name = listener.accept()
                 except BlockingIOError:
-                    await _readable(listener)
+                    await _wait_until_readable(listener)
                     continue
                 except OSError as fault:
                     # Most often, the process has no file descriptors left.  Nothing tells when
@@ -112,25 +112,23 @@ class Transport:
                     self.context.warn("accept", f"cannot accept a connection, retrying: {fault}")
                     await asyncio.sleep(ACCEPT_AGAIN)
                     continue
-                if len(self._handshakes) >= most_unidentified():
+                if len(self._handshakes) >= max_pending_handshakes():
                     next(iter(self._handshakes)).cancel()
-                keep_alive(not_inherited(connection))
+                enable_tcp_keepalive(close_on_fork(connection))
                 with suppress(OSError):  # asyncio sets this option only on its own sockets
                     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 task = loop.create_task(self._handshake(connection, str(name), tls))
                 self._handshakes[task] = None
-                task.add_done_callback(partial(self._handshake_ends, connection))
+                task.add_done_callback(partial(self._on_handshake_done, connection))
                 await asyncio.sleep(0)  # existing connections have their turn, too
 
-    def _handshake_ends(self, connection: socket.socket, task: asyncio.Task[None]) -> None:
+    def _on_handshake_done(self, connection: socket.socket, task: asyncio.Task[None]) -> None:
         del self._handshakes[task]
         if task.cancelled():  # perhaps before the task began; the other side would wait for ever
             with suppress(OSError):
                 connection.shutdown(socket.SHUT_RDWR)
 
-    async def _handshake(
-        self, connection: socket.socket, name: str, tls: AcceptedTls | None
-    ) -> None:
+    async def _handshake(self, connection: socket.socket, name: str, tls: ServerTls | None) -> None:
         protocol = InboundConnection(self.inbound)
         seconds = self.context.limits.handshake
         try:
@@ -138,7 +136,7 @@ class Transport:
             settings = None
             end = loop.time() + seconds
             if tls is not None:
-                if not (first := await _first_bytes(connection, seconds)):
+                if not (first := await _peek_first_bytes(connection, seconds)):
                     connection.close()  # only a probe of whether the port is open
                     return
                 settings = tls.context_for(first)
@@ -176,16 +174,16 @@ class Transport:
         for outbound in self.outbound.values():
             outbound.disconnect()
 
-    def follow(self, peer: str, primary: Primary) -> None:
+    def follow_primary(self, peer: str, primary: Primary) -> None:
         """Send to the new primary of a replicated peer, even if the old one stays connected."""
         context = self.context
         is_member = role_name(primary.member) == peer and context.directory.knows(primary.member)
         if is_member and primary > context.primaries.get(peer, (0,)):
             context.primaries[peer] = primary
             if (outbound := self.outbound.get(peer)) is not None:
-                outbound.turn_to(primary.member)
+                outbound.switch_to_member(primary.member)
 
-    def connection_with(self, socket: int) -> FramedConnection | None:
+    def connection_for_socket(self, socket: int) -> FramedConnection | None:
         """Return the connection that has a socket, if it is past its handshake."""
         if (welcomed := self.inbound.welcomed.get(socket)) is not None and welcomed.works():
             return welcomed
@@ -213,7 +211,7 @@ class Transport:
         """How many seconds the slowest connected peer takes to answer."""
         return max((outbound.round_trip for outbound in self.outbound.values()), default=0.0)
 
-    def received(self) -> dict[str, list[int]]:
+    def peer_positions(self) -> dict[str, list[int]]:
         """Return the incarnation of each peer, and the number of its last frame."""
         positions = self.inbound.positions.items()
         return {peer: [last.incarnation, last.position] for peer, last in positions}

@@ -28,7 +28,7 @@ from bloomish.runtime.client.dialer import Dialer
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.client.local_connection import local_connection
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import parse_host_port
+from bloomish.runtime.network.node_directory import parse_host_port
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.listener import node_listener

@@ -9,8 +9,8 @@ import socket
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import host_port_text, parse_host_port
-from bloomish.runtime.network.forks import not_inherited
+from bloomish.runtime.network.fork_safety import close_on_fork
+from bloomish.runtime.network.node_directory import host_port_text, parse_host_port
 from bloomish.runtime.network.transport import open_listener
 
 OWN_NAME = "127.0.1.1"
@@ -62,4 +62,4 @@ def node_listener(
             "  help: delete that line from /etc/hosts, or add `--listen 0.0.0.0:%s`",
             named, host, file.nodes[name][1],
         )  # fmt: skip
-    return not_inherited(listener)
+    return close_on_fork(listener)

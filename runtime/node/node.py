@@ -20,7 +20,7 @@ from bloomish.checks.ephemeral_collections import has_standing_sends
 from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import STALL
 from bloomish.runtime.evaluate.evaluator import Evaluator
-from bloomish.runtime.network.context import NodeTransport
+from bloomish.runtime.network.connection_context import NodeTransport
 from bloomish.runtime.node.clients.administration import Administration
 from bloomish.runtime.node.clients.copies import Copies
 from bloomish.runtime.node.clients.holds import Holds

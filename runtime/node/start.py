@@ -43,8 +43,8 @@ from bloomish.runtime.evaluate.evaluators import make_evaluator, why_slow
 from bloomish.runtime.evaluate.garbage_collection import collect_regularly
 from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.context import Context, Limits, Primary
-from bloomish.runtime.network.directory import HostPort
+from bloomish.runtime.network.connection_context import ConnectionContext, ConnectionLimits, Primary
+from bloomish.runtime.network.node_directory import HostPort
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.group.disk import GroupDisk
@@ -191,11 +191,11 @@ def make_node(
     program = version.program
     handover.running = version
     process = name if disk is None else disk.path.stem
-    context = Context(
+    context = ConnectionContext(
         name,
         replace(file.directory, groups=needs.groups if needs else frozenset()),
         time.time_ns() // 1_000_000,
-        Limits(**file.limits),  # type: ignore[arg-type]
+        ConnectionLimits(**file.limits),  # type: ignore[arg-type]
         Credentials.of(file.tls, process) if file.tls else None,
         log_rows=options.log_rows,
     )
@@ -253,7 +253,7 @@ def make_node(
         expected = portable_name(version) if waits else ""
         context.greeter = greetings = Greetings(context, store, needs, has_log, waits, expected)
         greetings.on_loss = transport.disconnect_peers
-        greetings.on_primary = transport.follow
+        greetings.on_primary = transport.follow_primary
     node = Node(
         program,
         evaluator,
@@ -622,7 +622,7 @@ async def _announce_loading(file: ClusterFile, name: str, data: Path) -> None:
             size += (data / f"{name}{ending}").stat().st_size
     if size >= loading.LARGE:
         credentials = Credentials.of(file.tls, name) if file.tls else None
-        context = Context(name, file.directory, 0, Limits(), credentials)
+        context = ConnectionContext(name, file.directory, 0, ConnectionLimits(), credentials)
         await loading.announce(context, loading.STORE, size)
 
 

@@ -14,7 +14,7 @@ from bloomish.runtime.client.client import RemoteNode, connect
 from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
 from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.waiting import SENT
 from bloomish.runtime.store.copies import PIECE
 

@@ -24,9 +24,9 @@ from bloomish.runtime.client.dialer import group_of_node
 from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import HostPort, role_name
+from bloomish.runtime.network.node_directory import HostPort, role_name
 from bloomish.runtime.network.node_status import LogStatus, SnapshotStatus
-from bloomish.runtime.network.reachability import accepts
+from bloomish.runtime.network.reachability import accepts_connections
 from bloomish.runtime.node.group.keeper import PROGRAM as HOSTED_PROGRAM
 from bloomish.runtime.node.replica.learners import INVITE
 from bloomish.runtime.node.status.health import foreign_disk_cure, snapshot_text, stale_disk_cure
@@ -302,7 +302,7 @@ class _Progress:
             if 3 * POLL < silence < LOADING:
                 # Probe rarely, because each probe waits in the node's backlog.
                 if time.monotonic() > probed + START:
-                    is_open = await accepts(*self.address, START)
+                    is_open = await accepts_connections(*self.address, START)
                     probed = time.monotonic()
                 if is_open:
                     self.advances()

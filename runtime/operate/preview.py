@@ -37,7 +37,7 @@ from bloomish.runtime.client.store_download import fetch_store
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.group.single import as_single, is_of_a_member
 from bloomish.runtime.node.pipes.rules import with_pipes
 from bloomish.runtime.node.reloading import is_reloading

@@ -19,7 +19,7 @@ from bloomish.notation.program import compile
 from bloomish.readers.text_decoding import stream_lines
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.input.row_reader import RowReader
-from bloomish.runtime.network.framing import Malformed, rows_in_frame
+from bloomish.runtime.network.framing import MalformedMessage, rows_in_frame
 from bloomish.runtime.simulation.linearizability.history import parse_history
 from bloomish.runtime.simulation.story.story import parse_story
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
@@ -80,7 +80,7 @@ class Receiver(Program):
 
 def frame(data):
     """Both evaluators must take the same rows, too."""
-    with suppress(Malformed):
+    with suppress(MalformedMessage):
         rows_in_frame(data)
     compiled, taken = compile(Receiver), []
     for which in ("auto", "reference"):

@@ -28,8 +28,8 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.evaluate.machine_faults import NOTE_BYTES
 from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
+from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.network.framing import START_OF_DURABLE, rows_in_frame
-from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.node.replica import logs, membership
 from bloomish.runtime.node.replica.checksums import PERIOD
 from bloomish.runtime.node.replica.file_snapshots import FileSnapshots

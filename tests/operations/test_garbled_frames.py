@@ -10,7 +10,7 @@ import pytest
 
 from benchmarks.embedded import free_ports
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.framing import LENGTH, framed
+from bloomish.runtime.network.framing import LENGTH, add_length_prefix
 from bloomish.runtime.node.status.health import health, is_unknown
 from bloomish.runtime.operate.cluster.statuses import statuses_of
 from tests.operations import guests
@@ -52,7 +52,7 @@ class Noise:
                     if flips and self._chance.random() < self.share:
                         body[self._chance.randrange(size)] ^= 1 << self._chance.randrange(8)
                         self.flipped[flips.pop()] += 1
-                    writer.write(framed(body))
+                    writer.write(add_length_prefix(body))
         finally:
             writer.close()
 

@@ -11,7 +11,7 @@ import pytest
 
 from bloomish import ir
 from bloomish.runtime.evaluate.machine_faults import FunctionMonitor
-from bloomish.runtime.network.origin import Origin
+from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.node.replica.checksums import Checksums
 from bloomish.runtime.node.replica.stalls import Stalls
 from bloomish.runtime.node.status.clocks import TrustedClock

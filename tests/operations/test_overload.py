@@ -17,7 +17,7 @@ import pytest
 from benchmarks.embedded import free_ports
 from bloomish import NodeUnavailable, connect
 from bloomish.cli.main import run
-from bloomish.runtime.network.framing import framed, hello
+from bloomish.runtime.network.framing import add_length_prefix, hello_message
 from tests.operations import guests
 from tests.runtime.node.replicas import REPLICAS
 
@@ -73,7 +73,7 @@ def test_a_hundred_answers_have_no_false_statement(tmp_path, capsys, many_seeds)
             replica.rlimit(resource.RLIMIT_NOFILE, (FILES, FILES))
             for _ in range(FILES // 2):
                 idle = stack.enter_context(socket.create_connection(("127.0.0.1", port)))
-                idle.sendall(framed(hello("", "", "", 0, brief=True)))
+                idle.sendall(add_length_prefix(hello_message("", "", "", 0, brief=True)))
                 idle.recv(1)
         with ThreadPoolExecutor(2 * len(ports)) as pool:
             pauses = [

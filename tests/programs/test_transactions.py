@@ -11,7 +11,7 @@ from bloomish import check
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.network.framing import Kind, pack
+from bloomish.runtime.network.framing import MessageKind, pack
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import (
     SECOND,
@@ -183,7 +183,9 @@ def test_a_submission_that_arrives_during_a_restart_is_new(simulated: SimulatedC
     ((number, low, _, parts),) = run.rows("teller-0", "waiting")
     row = ("keeper-0", "teller-0", number, low, parts)
     run._restart(coordinator, disk_lost=False)
-    coordinator.receive("teller-0", pack([Kind.ROWS, "teller-0", {"Transactions.begin": [row]}]))
+    coordinator.receive(
+        "teller-0", pack([MessageKind.ROWS, "teller-0", {"Transactions.begin": [row]}])
+    )
     run.run(run.now + 3 * SECOND)
     assert changed(run) == {"a": 60, "c": 140}
 

@@ -11,8 +11,8 @@ from contextlib import suppress
 import pytest
 
 from bloomish import connect
-from bloomish.runtime.network.context import Context, Limits
-from bloomish.runtime.network.directory import Directory
+from bloomish.runtime.network.connection_context import ConnectionContext, ConnectionLimits
+from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
 from tests.releases.record import RELEASES, check_out
 from tests.releases.scenarios import SCENARIOS
@@ -25,7 +25,9 @@ def test_who_connects_while_a_node_switches_is_not_left_waiting(local, turns):
     """The old node closes after so many turns of the event loop.  Its objects stay in memory."""
 
     async def main():
-        transport = Transport(Context("node", Directory("cluster"), 1, Limits(), None))
+        transport = Transport(
+            ConnectionContext("node", Directory("cluster"), 1, ConnectionLimits(), None)
+        )
         if local:
             client, served = socket.socketpair()
         else:
@@ -37,7 +39,7 @@ def test_who_connects_while_a_node_switches_is_not_left_waiting(local, turns):
         await transport.close()
         await accepting
         with client, served, suppress(ConnectionResetError):
-            client.settimeout(Limits().handshake / 2)
+            client.settimeout(ConnectionLimits().handshake / 2)
             if turns == 1 and not local:
                 served.close()  # nobody has accepted it, so the next node would
             assert await asyncio.to_thread(client.recv, 1) == b""

@@ -8,7 +8,7 @@ import pytest
 
 from bloomish.runtime.client.service.call_encoding import CallAttempts
 from bloomish.runtime.evaluate.evaluators import is_engine_built
-from bloomish.runtime.network.framing import Kind, pack, unpack
+from bloomish.runtime.network.framing import MessageKind, pack, unpack
 
 
 def twin_of(attempts, reply, loop):
@@ -25,7 +25,7 @@ def twin_of(attempts, reply, loop):
     first = CallAttempts(signature, attempts.arguments, attempts.token, id)
     assert pack(question) == pack((signature.name, first.row(), False))
 
-    message = pack([Kind.REPLY, number, None, ["serving.reply", reply]])
+    message = pack([MessageKind.REPLY, number, None, ["serving.reply", reply]])
     if calls.complete_fast_path_calls(message) == message:
         assert [pack(one.arguments) for one in calls.requests(None)] == [pack(question)]
         return None

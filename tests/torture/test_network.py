@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from bloomish.runtime.network.directory import Directory
+from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.simulation.torture.proxy_network import ProxyNetwork
 from bloomish.runtime.simulation.world.fault_schedule import LinkFault
 from tests.runtime.node.support import async_test

@@ -13,7 +13,7 @@ from bloomish.deprecated import json_keys
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.network.framing import pack
 from bloomish.runtime.network.node_status import (
     GroupStatus,
@@ -134,7 +134,7 @@ class Administration:
             "queues": {peer: [len(out.queue), out.queued_bytes] for peer, out in peers},
             "unreachable": [peer for peer, out in peers if out.unreachable],
             "outstanding": {peer: out.outstanding for peer, out in peers},
-            "received": transport.received(),
+            "received": transport.peer_positions(),
             "unacknowledged": list(core.delivery.unacknowledged()),
             "pending": self._loop.tick_wanted or self._clients.unanswered_inserts > 0,
             "settled": self._loop.settled,
@@ -290,8 +290,8 @@ class Administration:
         """Exchange greetings with a peer that may have no rows to send."""
         context = self._node.transport.context
         if context.directory.knows(peer):  # any other node learns from the reply what differs
-            context.greeted(peer, greeting)
-        reply(client, request, context.greeting(peer))
+            context.on_handshake(peer, greeting)
+        reply(client, request, context.handshake_fields(peer))
 
     def _accept_loss(self, client: ClientConnection, request: int) -> None:
         """Let the node go on without its lost disk.  Reply whether it had lost one."""

@@ -10,8 +10,8 @@ from collections import deque
 from collections.abc import Callable, Sequence
 
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, MIB, Row
-from bloomish.runtime.network.context import ClientConnection
-from bloomish.runtime.network.framing import Kind, pack
+from bloomish.runtime.network.connection_context import ClientConnection
+from bloomish.runtime.network.framing import MessageKind, pack
 from bloomish.runtime.node.clients.intake import OpenQuestions, Quota
 
 UNCONFIRMED = 32 << 20
@@ -25,8 +25,8 @@ _KEEPING = 48
 _NUMBER = 9
 """The size in bytes of a request's number in a message."""
 # A member of an Enum takes long to look up.
-_REPLY = int(Kind.REPLY)
-_ANSWERS = int(Kind.ANSWERS)
+_REPLY = int(MessageKind.REPLY)
+_ANSWERS = int(MessageKind.ANSWERS)
 
 
 class ClientSession:
@@ -182,4 +182,4 @@ def _reply(output: str, number: int, row: bytes) -> bytes:
         f"{output}: an answer of {len(body):,} bytes; {FRAME_MAXIMUM:,} are "
         "accepted\n  help: ask for less at once"
     )
-    return pack([Kind.REPLY, number, reason, None])
+    return pack([MessageKind.REPLY, number, reason, None])

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from secrets import token_hex
 from zlib import crc32
 
-from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.node.clients.reading import UNREAD, RequestError
 from bloomish.runtime.node.clients.replies import Replies, reply
 from bloomish.runtime.node.step.life import Life

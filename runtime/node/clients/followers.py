@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from bloomish.programs.log.interface import CONFIGURATION, Configuration
-from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.network.node_status import BackupStatus
 from bloomish.runtime.node.clients.replies import reply
 from bloomish.runtime.node.clients.requests import Host

@@ -16,7 +16,7 @@ import asyncio
 import time
 from collections.abc import Callable
 
-from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.node.clients.reading import RequestError
 
 FIRST_QUOTA = 128

@@ -18,8 +18,8 @@ from bloomish import ir
 from bloomish.ir.service import REPLY
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, Tick
 from bloomish.runtime.evaluate.evaluators import is_engine_built
-from bloomish.runtime.network.context import Span
-from bloomish.runtime.network.framing import REQUEST, Kind, pack
+from bloomish.runtime.network.connection_context import Span
+from bloomish.runtime.network.framing import REQUEST, MessageKind, pack
 from bloomish.runtime.node.clients.client_session import LONGEST, ClientSession
 from bloomish.runtime.node.status.latencies import Histogram
 from bloomish.runtime.node.status.traffic import Traffic
@@ -158,7 +158,7 @@ class Questions:
         """Tell the client that there will be no answer."""
         session, number, since = self.asked.pop(name)
         self._traffic.unanswered(name, time.monotonic() - since)
-        session.send(pack([Kind.REPLY, number, reason, None]))
+        session.send(pack([MessageKind.REPLY, number, reason, None]))
 
     def find_answers(self, ticks: Sequence[Tick]) -> None:
         """Send the answers that these ticks have output."""

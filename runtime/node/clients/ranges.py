@@ -30,8 +30,8 @@ from bloomish.ir.order import Key, order_key
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import MIB, Evaluator, Row
 from bloomish.runtime.evaluate.selection import LIMIT, Comparison, Selection
-from bloomish.runtime.network.context import ClientConnection
-from bloomish.runtime.network.framing import Kind, pack
+from bloomish.runtime.network.connection_context import ClientConnection
+from bloomish.runtime.network.framing import MessageKind, pack
 from bloomish.runtime.node.clients.reading import AT_ONCE, Reading, RequestError
 from bloomish.runtime.node.clients.replies import Replies
 from bloomish.runtime.node.clients.sorted_rows import SortedRows
@@ -400,7 +400,9 @@ class Ranges:
         match cursor:
             case None if self._clients.commit():
                 followed = self._follow(asked)
-                client.send(pack([Kind.REPLY, request, None, (followed.name, followed.last)]))
+                client.send(
+                    pack([MessageKind.REPLY, request, None, (followed.name, followed.last)])
+                )
             case (str(of), int(after)) if followed is not None and of == followed.name:
                 followed.used = now = time.monotonic()
                 wait = wait and len(followed.questions) < WAITING
@@ -411,7 +413,7 @@ class Ranges:
                 if after != followed.last or not wait:
                     self._answer_soon(followed)
             case _:
-                client.send(pack([Kind.REPLY, request, None, None]))
+                client.send(pack([MessageKind.REPLY, request, None, None]))
 
     def changed(self, view: str, added: Sequence[Row], removed: Sequence[Row]) -> None:
         """Record the rows that a committed tick has added to a followed view or removed from it."""
@@ -466,7 +468,7 @@ class Ranges:
                 rows = [known[place][1] for place in sorted(own)]
                 rows.append(((followed.name, followed.last),))
                 self._clients.replies.send_rows(question.client, question.request, rows)
-            question.client.send(pack([Kind.REPLY, question.request, None, None]))
+            question.client.send(pack([MessageKind.REPLY, question.request, None, None]))
 
 
 def _source(program: ir.Program, view: str) -> str:

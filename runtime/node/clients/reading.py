@@ -22,7 +22,7 @@ from bloomish.lattices.composed_types import has_any
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import MIB, Row
 from bloomish.runtime.evaluate.selection import AMONG, HOLDS, LIMIT, SIZE, Comparison, Selection
-from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.network.framing import TOO_BIG
 
 AT_ONCE = 4

@@ -7,8 +7,8 @@ from collections.abc import Coroutine, Iterator, Sequence
 from typing import Any
 
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, Row
-from bloomish.runtime.network.context import ClientConnection
-from bloomish.runtime.network.framing import Kind, pack
+from bloomish.runtime.network.connection_context import ClientConnection
+from bloomish.runtime.network.framing import MessageKind, pack
 from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.clients.reading import RequestError
 from bloomish.runtime.node.step.core import Core
@@ -23,14 +23,14 @@ WORKING = 1_000
 
 def reply(to: ClientConnection | ClientSession, request: int, result: object) -> None:
     """Send the result of a request."""
-    to.send(pack([Kind.REPLY, request, None, result]))
+    to.send(pack([MessageKind.REPLY, request, None, result]))
 
 
 def refuse(
     to: ClientConnection | ClientSession, request: int, why: str, kind: str | None = None
 ) -> None:
     """Say why a request has no result."""
-    to.send(pack([Kind.REPLY, request, why, kind]))
+    to.send(pack([MessageKind.REPLY, request, why, kind]))
 
 
 class Replies:
@@ -83,7 +83,7 @@ class Replies:
 
 def update(watch: int, tick: int, rest: bytes) -> bytes:
     """Return an UPDATE message: an array of six elements, which ends with the three of `rest`."""
-    return b"\x96" + pack([Kind.UPDATE, watch, tick])[1:] + rest
+    return b"\x96" + pack([MessageKind.UPDATE, watch, tick])[1:] + rest
 
 
 def packed_rows(added: Sequence[Row], removed: Sequence[Row], first: bool) -> Iterator[bytes]:

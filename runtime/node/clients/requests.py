@@ -35,8 +35,8 @@ from bloomish.runtime.evaluate.evaluator import (
     Tick,
 )
 from bloomish.runtime.evaluate.selection import SelectionTooBig
-from bloomish.runtime.network.context import ClientConnection, NodeTransport, Span
-from bloomish.runtime.network.framing import EFFECTS, REQUEST, Kind, Malformed, pack
+from bloomish.runtime.network.connection_context import ClientConnection, NodeTransport, Span
+from bloomish.runtime.network.framing import EFFECTS, REQUEST, MalformedMessage, MessageKind, pack
 from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.clients.description import Description
 from bloomish.runtime.node.clients.questions import Questions
@@ -260,7 +260,7 @@ class ClientRequests:
 
     # -- clients come and go
 
-    def connected(self, client: ClientConnection) -> dict[str, Any]:
+    def on_connect(self, client: ClientConnection) -> dict[str, Any]:
         """Return the data for a new client: the program, its collections and their columns."""
         self._clients[client] = ClientSession(client, self.questions.count_of)
         self._connections[client] = token_hex(8)
@@ -274,7 +274,7 @@ class ClientRequests:
             **self._description.as_dict,
         }
 
-    def disconnected(self, client: ClientConnection) -> None:
+    def on_disconnect(self, client: ClientConnection) -> None:
         """Forget a client's watches, and keep its other requests for a while."""
         session = self._clients.pop(client)
         del self._connections[client], self._early_bytes[client]
@@ -306,7 +306,7 @@ class ClientRequests:
     def node_stops(self, reason: str) -> None:
         """Tell all clients why the node stops."""
         for client in tuple(self._clients):
-            client.send(pack([Kind.REFUSED, reason, True]))
+            client.send(pack([MessageKind.REFUSED, reason, True]))
 
     # -- requests
 
@@ -334,7 +334,7 @@ class ClientRequests:
 
     def _answer(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
         if len(message) != 4 or type(message[1]) is not int or not isinstance(message[3], tuple):
-            raise Malformed("a request is [7, id, verb, arguments]")
+            raise MalformedMessage("a request is [7, id, verb, arguments]")
         _, request, verb, arguments = message
         if self._must_wait(verb):
             client.hold("postponed")
@@ -353,7 +353,7 @@ class ClientRequests:
                 raise RequestError(f"unknown request {verb!r}; known requests: {known}")
             answer(to, request, *arguments)
         except TypeError as fault:
-            raise Malformed(f"wrong arguments of {verb}: {fault}") from fault
+            raise MalformedMessage(f"wrong arguments of {verb}: {fault}") from fault
         except (RequestError, RowRefused) as fault:
             refuse(to, request, str(fault))
 
@@ -396,7 +396,7 @@ class ClientRequests:
         """Whether inserts must wait because some peer takes rows too slowly."""
         transport = self._node.transport
         return transport.congested or any(
-            peer not in transport.outbound or transport.outbound[peer].worth_waiting_for()
+            peer not in transport.outbound or transport.outbound[peer].is_responsive()
             for peer in self._core.delivery.behind()
         )
 
@@ -677,7 +677,7 @@ class ClientRequests:
         if client.open:
             try:
                 self.request(client, message)
-            except Malformed as fault:
+            except MalformedMessage as fault:
                 client.protocol_error(str(fault))
 
     # -- after a tick

@@ -23,7 +23,7 @@ from bloomish.ir.service import LAPSED, SERVING, Written
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.programs.serving.records import Pending
 from bloomish.runtime.evaluate.changes import join_changes, unpack_changes
-from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.network.framing import pack
 
 PENDING = f"{SERVING}.pending"

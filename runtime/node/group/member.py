@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import parse_stored_program
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.network.context import NOT_PRIMARY
+from bloomish.runtime.network.connection_context import NOT_PRIMARY
 from bloomish.runtime.network.inbound import Inbound
 from bloomish.runtime.network.node_status import GroupStatus
 from bloomish.runtime.network.transport import Transport

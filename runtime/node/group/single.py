@@ -9,7 +9,7 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import parse_stored_program
 from bloomish.lattices.values import Values
-from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.group.cells import Stored, stored_in
 from bloomish.runtime.node.group.disk import BEGUN
 from bloomish.runtime.node.group.keeper import STORED, hosted_text

@@ -29,7 +29,7 @@ from secrets import token_hex
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.network.context import Context, Primary
+from bloomish.runtime.network.connection_context import ConnectionContext, Primary
 from bloomish.runtime.network.node_status import GuardsStatus
 from bloomish.runtime.node.guards.needs import Rosters
 from bloomish.runtime.node.guards.rosters import SAME_NODES, difference, keep_rosters
@@ -89,7 +89,7 @@ class Greetings:
 
     def __init__(
         self,
-        context: Context,
+        context: ConnectionContext,
         store: Store | None,
         needs: Needs,
         has_log: bool,
@@ -184,14 +184,14 @@ class Greetings:
 
     # -- greetings
 
-    def greeting(self, peer: str) -> dict[str, Any]:
+    def handshake_fields(self, peer: str) -> dict[str, Any]:
         """Return this node's greeting for a peer."""
         more = {"lost": bool(self._lost), "yours": self._known.get(peer, "")}
         if self.waiting.is_taking or self.waiting.restored:  # no peer may remember this disk
             more["disk"] = ""
         return self._own() | more | {"primary": self._context.primary}
 
-    def greeted(self, peer: str, greeting: Mapping[str, Any] | None) -> str:
+    def on_handshake(self, peer: str, greeting: Mapping[str, Any] | None) -> str:
         """Take note of a peer's greeting.  Return why no rows may flow between the two, or "".
 
         Earlier releases send no greeting.  Raise ValueError, TypeError or LookupError if the
@@ -272,8 +272,9 @@ class Greetings:
             own = self._context.address
             peer = node.address
             try:
-                self.greeted(
-                    peer, await request_if_supported(node, "greet", own, self.greeting(peer))
+                self.on_handshake(
+                    peer,
+                    await request_if_supported(node, "greet", own, self.handshake_fields(peer)),
                 )
             except UnknownRequest:  # an earlier release knows no disks
                 return

@@ -18,7 +18,7 @@ from bloomish import ir
 from bloomish.ir.inserted_waits import ORDER
 from bloomish.ir.sink_collections import outbox_path
 from bloomish.runtime.evaluate.selection import Comparison, Selection
-from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.network.framing import pack
 from bloomish.runtime.network.node_status import SinkStatus
 from bloomish.runtime.node.clients.reading import RequestError

@@ -30,7 +30,7 @@ from bloomish.runtime.input.source_partitions import (
     Span,
     partition_name,
 )
-from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.network.framing import unpack_value
 from bloomish.runtime.network.node_status import SourceStatus
 from bloomish.runtime.node.clients.client_session import ClientSession

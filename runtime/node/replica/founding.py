@@ -31,8 +31,8 @@ from hashlib import blake2b
 from secrets import token_hex
 from typing import TYPE_CHECKING
 
-from bloomish.runtime.network.context import Context
-from bloomish.runtime.network.origin import Origin
+from bloomish.runtime.network.cluster_identity import Origin
+from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.node.replica.peers import REACH, Unreachable, ask_all, dialled
 from bloomish.runtime.node.replica.waiting import Waiting
 from bloomish.runtime.store.store import Store
@@ -70,7 +70,7 @@ class Founding:
 
     def __init__(
         self,
-        context: Context,
+        context: ConnectionContext,
         replicas: tuple[str, ...],
         store: Store | None,
         version: str,

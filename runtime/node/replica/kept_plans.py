@@ -27,7 +27,7 @@ from bloomish.ir.sink_collections import PIPES
 from bloomish.ir.walk import atoms_of, walk
 from bloomish.programs.log.interface import FOUNDERS, LOCAL_ORDER
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.versions import Version, saved_version, version_of
 from bloomish.runtime.store.format2 import read_format_2
 from bloomish.runtime.store.upgrade import is_format_2, saved_program

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from typing import TYPE_CHECKING, TypeVar
 
-from bloomish.runtime.network.context import Context
+from bloomish.runtime.network.connection_context import ConnectionContext
 
 if TYPE_CHECKING:
     from bloomish.runtime.client.client import RemoteNode
@@ -24,7 +24,7 @@ class Unreachable(Exception):
 
 @asynccontextmanager
 async def dialled(
-    context: Context, other: str, timeout: float = REACH
+    context: ConnectionContext, other: str, timeout: float = REACH
 ) -> AsyncIterator[RemoteNode]:
     """Connect briefly to a node.  Raise Unreachable if the connection or a request fails."""
     from bloomish.runtime.client.client import RemoteNode, RequestFailed  # takes long to import
@@ -43,7 +43,9 @@ async def dialled(
 
 
 @asynccontextmanager
-async def all_dialled(context: Context, others: Sequence[str]) -> AsyncIterator[list[RemoteNode]]:
+async def all_dialled(
+    context: ConnectionContext, others: Sequence[str]
+) -> AsyncIterator[list[RemoteNode]]:
     """Connect to some nodes at the same time.  Leave out those that do not answer in time."""
     nodes: list[RemoteNode] = []
 
@@ -58,7 +60,9 @@ async def all_dialled(context: Context, others: Sequence[str]) -> AsyncIterator[
 
 
 async def ask_all(
-    context: Context, others: Sequence[str], question: Callable[[RemoteNode], Awaitable[Answer]]
+    context: ConnectionContext,
+    others: Sequence[str],
+    question: Callable[[RemoteNode], Awaitable[Answer]],
 ) -> dict[str, Answer]:
     """Ask the nodes concurrently.  Return the timely answers, in the order of the given nodes."""
     answers: dict[str, Answer] = {}
@@ -72,7 +76,7 @@ async def ask_all(
     return {other: answers[other] for other in others if other in answers}
 
 
-async def why_unreachable(context: Context, other: str) -> str:
+async def why_unreachable(context: ConnectionContext, other: str) -> str:
     """Return why a node cannot connect to another one, or ""."""
     try:
         async with dialled(context, other):

@@ -23,7 +23,7 @@ from bloomish.programs.log.interface import (
     Reached,
 )
 from bloomish.runtime.evaluate.evaluator import TickFailed
-from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.node.clients.reading import RequestError
 from bloomish.runtime.node.clients.replies import reply
 from bloomish.runtime.node.node import Node

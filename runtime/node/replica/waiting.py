@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.network.context import Context
+from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.node.replica.peers import ask_all
 from bloomish.runtime.store.copies import ENDINGS, put_in_place, sync_file
 from bloomish.runtime.store.disk import make_private, sync_folder
@@ -48,7 +48,7 @@ class Waiting:
 
     def __init__(
         self,
-        context: Context,
+        context: ConnectionContext,
         others: Sequence[str],
         neighbours: Sequence[str],
         path: Path | None,

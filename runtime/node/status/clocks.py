@@ -21,7 +21,7 @@ from bloomish import ir
 from bloomish.ir.service import SERVING
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluate.evaluator import Evaluator
-from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import ClockStatus, Status
 from bloomish.runtime.node.status.service_status import serving_rows
 

@@ -21,7 +21,8 @@ from rich.filesize import decimal
 from bloomish.ir.errors import HELP, Message, pluralize
 from bloomish.ir.service import SERVING
 from bloomish.runtime.client.dialer import declared_roles
-from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.cluster_identity import Origin
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import (
     BackupStatus,
     GuardsStatus,
@@ -32,7 +33,6 @@ from bloomish.runtime.network.node_status import (
     Status,
     Statuses,
 )
-from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.network.tls import RENEW, expiry_warning
 from bloomish.runtime.node.guards.greetings import ONE_HISTORY, history_text, loss_cure, loss_text
 from bloomish.runtime.node.guards.rosters import SAME_NODES, difference

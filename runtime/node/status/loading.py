@@ -12,7 +12,7 @@ import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from bloomish.runtime.network.context import ClientConnection, Context
+from bloomish.runtime.network.connection_context import ClientConnection, ConnectionContext
 from bloomish.runtime.network.node_status import LoadingStatus
 from bloomish.runtime.node.clients.reading import RequestError
 from bloomish.runtime.node.clients.replies import reply
@@ -35,7 +35,7 @@ DELAY = 0.5
 """A notice delays the work by at most this many seconds, because the others may be loading, too."""
 
 
-async def announce(context: Context, what: str, size: int) -> None:
+async def announce(context: ConnectionContext, what: str, size: int) -> None:
     """Tell the other nodes that this one begins to check and load `size` bytes, or is DONE."""
     if size < LARGE:
         return

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from bloomish import ir
 from bloomish.ir.service import SERVING, Written
-from bloomish.runtime.network.context import ClientConnection, Context
+from bloomish.runtime.network.connection_context import ClientConnection, ConnectionContext
 from bloomish.runtime.node.clients.replies import reply
 from bloomish.runtime.node.replica.admission import DIRE_SHORTAGE, SHORTAGE
 from bloomish.runtime.node.replica.peers import ask_all
@@ -59,7 +59,7 @@ class MemoryWatch:
         program: ir.Program,
         life: Life,
         core: Core,
-        context: Context,
+        context: ConnectionContext,
         wake: Callable[[], None],
     ) -> None:
         self._life = life

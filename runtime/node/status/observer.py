@@ -17,7 +17,7 @@ from bloomish.ir.service import EDITED, SCANNING, TIMED
 from bloomish.ir.text import row_text
 from bloomish.programs.log.interface import SKIP, SWITCH
 from bloomish.runtime.evaluate.evaluator import Refusal, RejectedRow, Series, Tick, TickFailed
-from bloomish.runtime.network.context import Context
+from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.node.replica.logs import SAME_VERSION, demanded_version
 from bloomish.runtime.node.replica.membership import membership_inputs
 from bloomish.runtime.node.replica.repairs import Repaired, RepairFiles
@@ -39,7 +39,7 @@ class Observer:
     def __init__(
         self,
         program: ir.Program,
-        context: Context,
+        context: ConnectionContext,
         core: Core,
         recorder: Recorder | None,
         repair_files: RepairFiles,

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 
 from bloomish import ir
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, Tick
-from bloomish.runtime.network.context import Context
-from bloomish.runtime.network.framing import Malformed, rows_in_frame
+from bloomish.runtime.network.connection_context import ConnectionContext
+from bloomish.runtime.network.framing import MalformedMessage, rows_in_frame
 from bloomish.runtime.trace import trace as tracing
 from bloomish.runtime.trace.tables import TableChanges
 
@@ -17,7 +17,11 @@ class Recorder:
     """Collects what happens between two ticks of one node."""
 
     def __init__(
-        self, file: tracing.TraceFile, program: ir.Program, evaluator: Evaluator, context: Context
+        self,
+        file: tracing.TraceFile,
+        program: ir.Program,
+        evaluator: Evaluator,
+        context: ConnectionContext,
     ) -> None:
         self.file = file
         self.tick_number = 0
@@ -38,7 +42,7 @@ class Recorder:
         """Note a frame of a peer."""
         try:
             rows = rows_in_frame(body)
-        except Malformed:
+        except MalformedMessage:
             rows = {}  # the frame was refused and counted; the diagram still shows its arrow
         frame = frame_id(sender, incarnation, self._context.address, number)
         self._receives.append(tracing.Receive(frame, sender, rows))

@@ -18,7 +18,7 @@ from bloomish import ir
 from bloomish.ir.service import boundary_input, page_input, result_input
 from bloomish.programs.serving import records
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.network.framing import LENGTH, Malformed, rows_in_frame, unpack
+from bloomish.runtime.network.framing import LENGTH, MalformedMessage, rows_in_frame, unpack
 from bloomish.runtime.network.node_status import TrafficStatus
 from bloomish.runtime.node.status.latencies import Histogram, Latencies
 from bloomish.version import __version__
@@ -108,7 +108,7 @@ class Traffic:
         start = 0
         while start < len(frames):
             end = start + LENGTH.size + LENGTH.unpack_from(frames, start)[0]
-            with suppress(Malformed):  # a call must not fail because it cannot be counted
+            with suppress(MalformedMessage):  # a call must not fail because it cannot be counted
                 _, first, verb, given = unpack(frames[start + LENGTH.size : end], strict=False)
                 for number, (input_, _, _) in enumerate([given] if verb == "ask" else given, first):
                     self.asked(f"{prefix}.{number}", input_)
@@ -154,6 +154,6 @@ class Traffic:
     def sent(self, frames: Sequence[tuple[str, bytes]]) -> None:
         """Count the rows in frames that leave."""
         for _, body in frames:
-            with suppress(Malformed):
+            with suppress(MalformedMessage):
                 for wire, rows in rows_in_frame(body).items():
                     self._rows[wire] += len(rows)

@@ -40,8 +40,8 @@ from bloomish import ir
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, Row
 from bloomish.runtime.network.framing import (
-    Kind,
-    Malformed,
+    MalformedMessage,
+    MessageKind,
     channels_in_frame,
     frame_of_rows,
     pack,
@@ -153,7 +153,7 @@ def waiting_in(peer: str, message: Sequence[Any], channels: Mapping[str, int | N
     """Return the content of a message of kind KEPT, or raise Malformed."""
     _, _, first, number, rows = message
     if not (isinstance(number, int) and isinstance(first, int) and isinstance(rows, bytes)):
-        raise Malformed(NO_MESSAGE)
+        raise MalformedMessage(NO_MESSAGE)
     frame = frame_of_rows(peer, rows)
     return Waiting(first, frame, _keys(frame, channels))
 
@@ -250,7 +250,7 @@ class DurableDelivery:
                 rest.append((receiver, frame))
                 continue
             if plain:
-                rest.append((receiver, pack([Kind.ROWS, self._address, plain])))
+                rest.append((receiver, pack([MessageKind.ROWS, self._address, plain])))
             _, stream, last = self._sent.get(receiver, (receiver, self._stream, 0))
             number = max(last + 1, self._least_number)
             self._sent[receiver] = (receiver, stream, number)
@@ -276,7 +276,7 @@ class DurableDelivery:
                 number = numbers[outgoing.sent]
                 outgoing.sent += 1
                 if (kept := self._outbox.get((receiver, number))) is not None:
-                    message = [Kind.KEPT, stream, numbers[0], number, kept[2]]
+                    message = [MessageKind.KEPT, stream, numbers[0], number, kept[2]]
                     due.append((receiver, pack(message)))
         return due
 
@@ -333,7 +333,7 @@ class DurableDelivery:
     def receive(self, peer: str, frame: bytes) -> None:
         """Handle a message of kind KEPT or COMMITTED."""
         message = unpack(frame)
-        if message[0] == Kind.COMMITTED:
+        if message[0] == MessageKind.COMMITTED:
             _, stream, below, beyond = message
             self._acknowledged(peer, stream, below, beyond)
             return
@@ -419,7 +419,10 @@ class DurableDelivery:
             return []
         owed, self._owed = self._owed, {}
         return [
-            (sender, pack([Kind.COMMITTED, stream, *self._streams(sender).get(stream, (0, ()))]))
+            (
+                sender,
+                pack([MessageKind.COMMITTED, stream, *self._streams(sender).get(stream, (0, ()))]),
+            )
             for sender, stream in owed
         ]
 

@@ -78,7 +78,7 @@ class Lender:
 
     def lend(self, socket: int) -> Terms | None:
         """Lend the connection that has a socket, if that is possible now."""
-        connection = self._transport.connection_with(socket)
+        connection = self._transport.connection_for_socket(socket)
         if connection is None or not connection.is_quiet():
             return None
         self._lent[socket] = connection
@@ -170,7 +170,7 @@ class Lender:
         if isinstance(connection, OutboundConnection):
             counters.frames_out += len(use.sent)
             counters.bytes_out += sum(map(len, use.sent))
-            connection.outbound.has_written(use.sent)
+            connection.outbound.record_written(use.sent)
             return
         assert isinstance(connection, InboundConnection)
         if (session := self._sessions.get(use.socket)) is None:

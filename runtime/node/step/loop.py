@@ -25,7 +25,7 @@ from functools import cached_property
 from typing import Protocol
 
 from bloomish.runtime.evaluate.evaluator import Refusal, RejectedRow, Row, Series, Tick, TickFailed
-from bloomish.runtime.network.context import Context
+from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.framing import START_OF_DURABLE, START_OF_ROWS, channels_in_frame
 from bloomish.runtime.node.status.clocks import TrustedClock, uptime
 from bloomish.runtime.node.status.latencies import Histogram
@@ -88,7 +88,7 @@ class Loop:
     def __init__(
         self,
         life: Life,
-        context: Context,
+        context: ConnectionContext,
         core: Core,
         commits: CommitSchedule,
         sender: Sender,
@@ -211,7 +211,7 @@ class Loop:
         else:
             self.wake()
 
-    def repeat_to(self, peer: str) -> None:
+    def resend_to(self, peer: str) -> None:
         """Repeat standing sends and durable rows, which the peer may have lost."""
         if self._life.stopped is None:
             self._repeats.repeat_to(peer)

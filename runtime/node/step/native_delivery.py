@@ -15,8 +15,8 @@ from bloomish import _engine, ir
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.native_evaluator import NativeEvaluator
 from bloomish.runtime.network.framing import (
-    Kind,
-    Malformed,
+    MalformedMessage,
+    MessageKind,
     channels_in_frame,
     frame_of_rows,
     unpack,
@@ -78,10 +78,10 @@ class NativeDelivery(_engine.Delivery):
 
     def receive(self, peer: str, frame: bytes) -> None:
         """Handle a message of kind KEPT or COMMITTED."""
-        if (message := unpack(frame))[0] == Kind.KEPT:
+        if (message := unpack(frame))[0] == MessageKind.KEPT:
             _check_channels(peer, message[-1])
         if not self._receive(peer, frame):
-            raise Malformed(protocol.NO_MESSAGE)
+            raise MalformedMessage(protocol.NO_MESSAGE)
 
     def take(self) -> Frames:
         """Put rows into the next tick.  Return only the frames that the engine cannot read."""
@@ -113,4 +113,4 @@ def _check_channels(peer: str, packed: bytes) -> None:
     try:
         channels_in_frame(frame_of_rows(peer, packed))
     except (ValueError, TypeError, msgpack.UnpackException) as fault:
-        raise Malformed(protocol.NO_MESSAGE) from fault
+        raise MalformedMessage(protocol.NO_MESSAGE) from fault

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from bloomish.runtime.network.context import NodeTransport
+from bloomish.runtime.network.connection_context import NodeTransport
 from bloomish.runtime.node.status.recorder import Recorder
 from bloomish.runtime.node.step.core import Core
 from bloomish.runtime.node.step.durable_delivery import Frames

@@ -7,7 +7,7 @@ from functools import partial
 
 from bloomish.ir.errors import pluralize
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM
-from bloomish.runtime.network.context import NodeTransport
+from bloomish.runtime.network.connection_context import NodeTransport
 from bloomish.runtime.network.framing import START_OF_DURABLE, count_rows
 from bloomish.runtime.node.group.bundles import Bundles
 from bloomish.runtime.node.status.recorder import Recorder

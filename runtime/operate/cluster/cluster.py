@@ -34,8 +34,8 @@ from bloomish.notation.cluster import Cluster
 from bloomish.notation.program import ProgramMeta
 from bloomish.programs.log.interface import ADD, DISK
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
-from bloomish.runtime.network.cluster_file import ClusterFile, located
-from bloomish.runtime.network.directory import Directory
+from bloomish.runtime.network.cluster_file import ClusterFile, absolute_target
+from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.node.group.keeper import LOG
@@ -258,7 +258,7 @@ class RunningCluster:
         tls = self._settings.tls
         spec = self.roles.spec
         return ClusterFile(
-            replace(spec, text=located(spec.text, Path.cwd())),
+            replace(spec, text=absolute_target(spec.text, Path.cwd())),
             directory.nodes,
             directory.cluster,
             str(tls) if tls is not None else None,

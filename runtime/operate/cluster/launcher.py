@@ -19,7 +19,7 @@ from typing import Protocol
 from bloomish import version
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import HostPort
+from bloomish.runtime.network.node_directory import HostPort
 from bloomish.runtime.network.transport import BACKLOG
 
 KEPT_OUTPUT = 4096

@@ -19,7 +19,7 @@ from typing import Any
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import HostPort, role_name
+from bloomish.runtime.network.node_directory import HostPort, role_name
 from bloomish.runtime.operate.cluster.launcher import (
     LocalPlace,
     LocalProcess,

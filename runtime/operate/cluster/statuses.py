@@ -12,7 +12,7 @@ from bloomish.ir.errors import BloomishError, Message, byte_size_text
 from bloomish.runtime.client.client import CollectionInfo, RemoteNode, RequestFailed, connect
 from bloomish.runtime.client.dialer import OPERATOR
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import host_port_text, role_name
+from bloomish.runtime.network.node_directory import host_port_text, role_name
 from bloomish.runtime.network.node_status import LogStatus, ServiceStatus, Status, Statuses
 from bloomish.runtime.node.replica.founding import NEW_LOG
 from bloomish.runtime.node.status.health import (

@@ -26,7 +26,7 @@ from bloomish.runtime.evaluate.evaluator import Row, Series, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.evaluate.machine_faults import WATCH
 from bloomish.runtime.evaluate.reference.tick_series import SERIES_TICKS, single_tick_series
-from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.digests import digest
 from bloomish.runtime.node.replica.log_rules import INT, LogRules, compared
 from bloomish.runtime.node.replica.log_tail import ENTRIES, GIVEN_UP, followed_log

@@ -32,7 +32,7 @@ from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.requests import QUESTION_MAXIMUM
 from bloomish.runtime.client.service.answers import Refused
 from bloomish.runtime.inspect.query.row_source import RowSource
-from bloomish.runtime.network.framing import packer
+from bloomish.runtime.network.framing import make_packer
 
 LARGEST = QUESTION_MAXIMUM - (32 << 10)
 """How many bytes of rows one command takes.  The rest is for its note, and the ids of its parts."""
@@ -60,7 +60,7 @@ class PackedChange(NamedTuple):
     @staticmethod
     def of(change: TableChange) -> PackedChange:
         """Pack the rows of a change."""
-        pack = packer()
+        pack = make_packer()
         return PackedChange(change.table, [*map(pack, change.old)], [*map(pack, change.new)])
 
     @property

@@ -11,7 +11,7 @@ from contextlib import suppress
 from itertools import accumulate, chain, islice, pairwise
 
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.network.framing import packer, unpack_value
+from bloomish.runtime.network.framing import make_packer, unpack_value
 
 AT_ONCE = 500_000
 """How many numbers `repeated` compares at a time."""
@@ -25,7 +25,7 @@ class SpilledRows:
 
     def __init__(self, revived: Callable[[Row], Row]) -> None:
         self._file = tempfile.TemporaryFile()  # noqa: SIM115
-        self._pack = packer()
+        self._pack = make_packer()
         self._revived = revived
         self._starts = array("q", [0])
         """The file offset of each row, followed by the offset after the last row."""

@@ -12,7 +12,7 @@ from ipaddress import ip_address
 from math import ceil
 
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.runtime.network.directory import HostPort
+from bloomish.runtime.network.node_directory import HostPort
 from bloomish.runtime.node.replica.membership import log_prefixes
 from bloomish.targets.roles import Roles
 

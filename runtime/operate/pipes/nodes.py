@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.runtime.client.client import NodeUnavailable, RemoteNode, connect
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.group.keeper import PROGRAM as HOSTED_PROGRAM
 
 T = TypeVar("T")

@@ -15,7 +15,7 @@ from bloomish.analysis.coordination.plan import InsertionRefusal
 from bloomish.analysis.result import Report
 from bloomish.ir.inserted_waits import reclaimed_tables
 from bloomish.ir.text import row_text
-from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.simulation.explore.checking import FLAGGED, without_refuted
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target

@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from itertools import count
 from typing import Any
 
-from bloomish.runtime.network.framing import Kind, unpack
+from bloomish.runtime.network.framing import MessageKind, unpack
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.simulation.maelstrom.bodies import ABORTED, MALFORMED, BadRequest, Bodies
 from bloomish.runtime.simulation.maelstrom.transport import Send
@@ -50,7 +50,7 @@ class MaelstromClients:
         self._numbers = count(1)
         self._watched: dict[int, str] = {}
         """The watched outputs, by the number of the watch request."""
-        node.clients.connected(self)
+        node.clients.on_connect(self)
         for output in bodies.outputs:
             self._watched[self._ask("watch", output)] = output
 
@@ -72,11 +72,13 @@ class MaelstromClients:
             return
         number = next(self._numbers)
         self._inserts[number] = request
-        self._node.clients.request(self, (Kind.REQUEST, number, "insert", (collection, [row])))
+        self._node.clients.request(
+            self, (MessageKind.REQUEST, number, "insert", (collection, [row]))
+        )
 
     def _ask(self, verb: str, *arguments: object) -> int:
         number = next(self._numbers)
-        self._node.clients.request(self, (Kind.REQUEST, number, verb, arguments))
+        self._node.clients.request(self, (MessageKind.REQUEST, number, verb, arguments))
         return number
 
     def _forget_late(self) -> None:
@@ -99,12 +101,12 @@ class MaelstromClients:
     def send(self, body: bytes) -> None:
         """Handle the outcome of an insert, or rows of an output."""
         message = unpack(body)
-        if message[0] == Kind.UPDATE:
+        if message[0] == MessageKind.UPDATE:
             output = self._watched[message[1]]
             for row in message[3]:
                 client, answer = self._bodies.answer(output, row)
                 self._answer((client, answer["in_reply_to"]), answer)
-        elif message[0] == Kind.REPLY and (request := self._inserts.pop(message[1], None)):
+        elif message[0] == MessageKind.REPLY and (request := self._inserts.pop(message[1], None)):
             _, _, error, outcome = message
             if error is not None:
                 self._refuse(request, MALFORMED, error)

@@ -9,8 +9,8 @@ from typing import Any
 from bloomish.lattices.values import Values
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.network.context import Context
-from bloomish.runtime.network.directory import Directory
+from bloomish.runtime.network.connection_context import ConnectionContext
+from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.replica.logs import log_states
 from bloomish.runtime.simulation.maelstrom.bodies import Bodies
@@ -100,7 +100,7 @@ class Member:
             which=evaluator,
         )
         rules.keep_to_itself()  # Maelstrom never restarts a node, so nothing needs a disk
-        context = Context(name, Directory(program.name, dict.fromkeys(nodes, ("", 0))))
+        context = ConnectionContext(name, Directory(program.name, dict.fromkeys(nodes, ("", 0))))
         self._transport = MaelstromTransport(context, self._send)
         node = Node(
             program,

@@ -14,7 +14,7 @@ from base64 import b64decode, b64encode
 from collections.abc import Callable, Mapping, Sized
 from typing import Any
 
-from bloomish.runtime.network.context import Context
+from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.framing import rows_in_frame
 
 Send = Callable[[str, dict[str, Any]], None]
@@ -32,7 +32,7 @@ class MaelstromPeer:
     queued_bytes = 0
     outstanding = 0
 
-    def __init__(self, context: Context, peer: str, send: Send) -> None:
+    def __init__(self, context: ConnectionContext, peer: str, send: Send) -> None:
         self._context = context
         self._peer = peer
         self._send = send
@@ -52,7 +52,7 @@ class MaelstromPeer:
         patience = self._context.limits.stall + 2 * (self.round_trip or UNKNOWN_ROUND_TRIP)
         return since is not None and _clock() - since > patience
 
-    def worth_waiting_for(self) -> bool:
+    def is_responsive(self) -> bool:
         """Return whether the peer seems to work."""
         return not self.unreachable
 
@@ -84,7 +84,7 @@ class MaelstromPeer:
         loop = self._context.loop
         loop.rows_arrived(self._peer, 1, self.received, b64decode(message["frame"]))
         if was_unreachable:
-            loop.repeat_to(self._peer)
+            loop.resend_to(self._peer)
 
 
 class MaelstromTransport:
@@ -92,7 +92,7 @@ class MaelstromTransport:
 
     congested = False
 
-    def __init__(self, context: Context, send: Send) -> None:
+    def __init__(self, context: ConnectionContext, send: Send) -> None:
         self.context = context
         self.outbound: dict[str, MaelstromPeer] = {}
         self._send = send
@@ -109,7 +109,7 @@ class MaelstromTransport:
             self.outbound[peer] = MaelstromPeer(self.context, peer, self._send)
         return self.outbound[peer]
 
-    def received(self) -> dict[str, list[int]]:
+    def peer_positions(self) -> dict[str, list[int]]:
         """Return the incarnation of each peer, and the number of its last frame."""
         return {name: [1, peer.received] for name, peer in self.outbound.items()}
 

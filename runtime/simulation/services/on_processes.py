@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from bloomish.analysis.load import load_target
-from bloomish.runtime.network.cluster_file import located
+from bloomish.runtime.network.cluster_file import absolute_target
 from bloomish.runtime.simulation.services import journal
 from bloomish.runtime.simulation.services.history import ServiceHistory
 from bloomish.runtime.simulation.services.machine import Machine
@@ -34,7 +34,7 @@ async def torture_services(settings: TortureSettings, seed: int) -> TortureResul
         return await run_torture(settings, seed, work)
     with tempfile.TemporaryDirectory(prefix="bloomish-journal-") as folder:
         file = Path(folder) / "journaled_cluster.py"
-        text = located(declared.spec.text, Path.cwd())
+        text = absolute_target(declared.spec.text, Path.cwd())
         file.write_text(
             f"from {journal.__name__} import journaled\n\ncluster = journaled({text!r})\n"
         )

@@ -18,7 +18,7 @@ import asyncio
 from collections.abc import Sequence
 from types import TracebackType
 
-from bloomish.runtime.network.directory import Directory, HostPort
+from bloomish.runtime.network.node_directory import Directory, HostPort
 from bloomish.runtime.simulation.world.fault_schedule import LinkFault
 
 HOST = "127.0.0.1"

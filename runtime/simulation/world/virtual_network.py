@@ -13,7 +13,13 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.network.framing import START_OF_ROWS, Kind, count_rows, pack, rows_in_frame
+from bloomish.runtime.network.framing import (
+    START_OF_ROWS,
+    MessageKind,
+    count_rows,
+    pack,
+    rows_in_frame,
+)
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import (
     SECOND,
@@ -153,7 +159,7 @@ class VirtualNetwork:
         if "split" in extra_times and message.body.startswith(START_OF_ROWS):
             single_rows = [(wire, row) for wire, rows in message.rows.items() for row in rows]
             for position, (wire, row) in enumerate(single_rows):
-                body = pack([Kind.ROWS, message.sender, {wire: [row]}])
+                body = pack([MessageKind.ROWS, message.sender, {wire: [row]}])
                 yield time + position * (SLOWEST + 1), message._replace(body=body)
         else:
             yield time, message

@@ -16,7 +16,7 @@ from starlette.types import ASGIApp
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.evaluate.garbage_collection import collect_regularly
-from bloomish.runtime.network.directory import host_port_text
+from bloomish.runtime.network.node_directory import host_port_text
 from bloomish.runtime.network.transport import open_listener
 from bloomish.runtime.node.reloading import of_earlier_version, same_at_each_reload
 from bloomish.runtime.web.api.guard import checked_origins, is_loopback

@@ -32,7 +32,7 @@ from bloomish.lattices.values import truncated_repr
 from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.web.api.application import Application, Reply, allow, path_below_root
 from bloomish.runtime.web.api.events import Emit, Stream, until_one_ends
 from bloomish.runtime.web.api.problems import HEADERS, Problem, json_response

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from bloomish.runtime.client.dialer import declared_roles
-from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import CallCounts, Status, Statuses, TrafficStatus
 from bloomish.runtime.node.status.latencies import BOUNDS
 from bloomish.runtime.node.status.traffic import LEASE

@@ -7,7 +7,7 @@ from typing import Any, cast
 
 from bloomish.ir.errors import pluralize
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import host_port_text, role_name
+from bloomish.runtime.network.node_directory import host_port_text, role_name
 from bloomish.runtime.network.node_status import Status, Statuses
 from bloomish.runtime.node.status.clocks import NOTICED
 from bloomish.runtime.node.status.groups import hosted_nodes, primaries

@@ -81,7 +81,7 @@ def test_who_waits_for_a_decision_does_not_read_all_that_waits() -> None:
     others["commits"].is_paused = False
     clients = ClientRequests(PROGRAM.program, node=host, observer=Mock(outputs=[]), **others)
     client = Mock()
-    clients.connected(client)
+    clients.on_connect(client)
     clients.request(client, (7, 1, "decided", ()))
     node.insert("say", [("later",)])
     for first in range(0, 5 * WINDOW, 100):

@@ -15,7 +15,7 @@ from bloomish import Program, input, output, variables
 from bloomish.runtime.client import connection
 from bloomish.runtime.client.client import RemoteNode, RequestFailed
 from bloomish.runtime.client.local_connection import local_connection
-from bloomish.runtime.network.framing import Kind, hello, unpack
+from bloomish.runtime.network.framing import MessageKind, hello_message, unpack
 from bloomish.runtime.network.inbound import InboundConnection
 from bloomish.runtime.node.clients import questions
 from tests.runtime.node.clients.test_requests import started
@@ -69,17 +69,21 @@ async def test_both_sides_use_batches_only_if_the_other_one_knows_them(
     if other == "in Python":
         monkeypatch.setattr(questions.Questions, "take", lambda *_: (0, 0))
     if other.startswith("an old"):
-        monkeypatch.setattr(connection, "hello", lambda *said, **more: hello(*said))
+        monkeypatch.setattr(connection, "hello_message", lambda *said, **more: hello_message(*said))
     if other == "an old node":
-        welcome = InboundConnection._welcome
-        monkeypatch.setattr(InboundConnection, "_welcome", lambda s, batches, **k: welcome(s, **k))
+        welcome = InboundConnection._send_welcome
+        monkeypatch.setattr(
+            InboundConnection, "_send_welcome", lambda s, batches, **k: welcome(s, **k)
+        )
     async with talking(monkeypatch) as (client, seen):
         asked = [client.ask(*one) for n in range(1, 5) for one in (("say", n), ("divide", n))]
         assert [a.value for a in await asyncio.gather(*asked)] == [1, 12, 2, 6, 3, 4, 4, 3]
-        verbs = [message[2] for message in seen if message[0] == Kind.REQUEST]
+        verbs = [message[2] for message in seen if message[0] == MessageKind.REQUEST]
         assert verbs == (["ask"] * 8 if other == "an old node" else ["ask_all"])
-        answers = [message[0] for message in seen if message[0] != Kind.REQUEST]
-        assert answers == ([Kind.REPLY] * 8 if other.startswith("an old") else [Kind.ANSWERS])
+        answers = [message[0] for message in seen if message[0] != MessageKind.REQUEST]
+        assert answers == (
+            [MessageKind.REPLY] * 8 if other.startswith("an old") else [MessageKind.ANSWERS]
+        )
 
 
 @pytest.mark.parametrize(
@@ -138,5 +142,5 @@ async def test_long_answers_come_one_by_one_and_are_confirmed_in_time(
         for _ in range(24):
             both = await asyncio.gather(client.ask("repeat", text), client.ask("repeat", text))
             assert both == [(text + text,)] * 2
-            assert all(message[0] != Kind.ANSWERS for message in seen)
+            assert all(message[0] != MessageKind.ANSWERS for message in seen)
             seen.clear()

@@ -80,7 +80,7 @@ async def test_a_silent_machine_is_given_up_and_a_busy_one_is_not(tmp_path, monk
     async def probed() -> bool:
         return len(probes) > 1
 
-    monkeypatch.setattr(keepalive, "accepts", accepts)
+    monkeypatch.setattr(keepalive, "accepts_connections", accepts)
     async with desk(tmp_path), connect("desk-0", cluster=tmp_path / "cluster.toml") as client:
         client._session._connection.transport.pause_reading()
         gone = asyncio.ensure_future(client.gone())
@@ -97,11 +97,14 @@ async def test_an_attempt_to_connect_ends_soon_after_a_partition(monkeypatch) ->
         await asyncio.sleep(0 if now() > 7 else seconds)
         return now() > 7.6
 
-    monkeypatch.setattr(reachability, "accepts", accepts)
+    monkeypatch.setattr(reachability, "accepts_connections", accepts)
     with pytest.raises(ConnectionError):
-        await reachability.unless_back(asyncio.sleep(15), "there", 1)
+        await reachability.connect_unless_peer_returns(asyncio.sleep(15), "there", 1)
     assert now() < 8
-    assert await reachability.unless_back(asyncio.sleep(5, "busy"), "there", 1) == "busy"
+    assert (
+        await reachability.connect_unless_peer_returns(asyncio.sleep(5, "busy"), "there", 1)
+        == "busy"
+    )
 
 
 @pytest.mark.slow

@@ -18,10 +18,17 @@ from bloomish.runtime.client.client import NodeUnavailable
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM
 from bloomish.runtime.network import inbound
 from bloomish.runtime.network.certificates import add_certificates
-from bloomish.runtime.network.context import Context, Limits
+from bloomish.runtime.network.connection_context import ConnectionContext, ConnectionLimits
 from bloomish.runtime.network.counters import ThrottledLog
-from bloomish.runtime.network.directory import Directory, HostPort, host_port_text
-from bloomish.runtime.network.framing import BUFFER, LENGTH, Kind, framed, hello, pack
+from bloomish.runtime.network.framing import (
+    BUFFER,
+    LENGTH,
+    MessageKind,
+    add_length_prefix,
+    hello_message,
+    pack,
+)
+from bloomish.runtime.network.node_directory import Directory, HostPort, host_port_text
 from bloomish.runtime.node.clients import requests as clients
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.replica.peers import why_unreachable
@@ -36,7 +43,7 @@ pytestmark = pytest.mark.usefixtures("quiet_log")
 
 @asynccontextmanager
 async def running(
-    limits: Limits, tls: Path | None = None, log_rows: bool = False
+    limits: ConnectionLimits, tls: Path | None = None, log_rows: bool = False
 ) -> AsyncIterator[tuple[Node, HostPort]]:
     """Run a receiver.  Return it, and where it listens."""
     directory = Directory("c", {"sender-0": ("127.0.0.1", 1)})
@@ -52,8 +59,8 @@ async def running(
 async def client_of(place: HostPort) -> Peer:
     """Connect as a client that does everything by hand."""
     peer = Peer(*await asyncio.open_connection(*place))
-    peer.write(framed(hello("", "", "", 0)))
-    assert (await peer.receive())[0] == Kind.WELCOME
+    peer.write(add_length_prefix(hello_message("", "", "", 0)))
+    assert (await peer.receive())[0] == MessageKind.WELCOME
     return peer
 
 
@@ -78,7 +85,7 @@ async def test_a_node_without_file_descriptors_accepts_again_when_it_has_some(
     tls = tmp_path if secured else None
     if tls is not None:
         add_certificates(tls, ["receiver-0", "client"])
-    async with running(Limits(), tls) as (receiver, place):
+    async with running(ConnectionLimits(), tls) as (receiver, place):
         with few_descriptors(spare=1):  # for the client's end
             waiting = asyncio.create_task(connect(host_port_text(place), tls=tls)._open())
 
@@ -94,21 +101,21 @@ async def test_too_many_clients_are_refused_and_peers_are_not(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(inbound, "UNIDENTIFIED", 3)
-    async with running(Limits(clients=2)) as (receiver, place):
+    async with running(ConnectionLimits(clients=2)) as (receiver, place):
         address = host_port_text(place)
         async with connect(address) as first, connect(address):
             with pytest.raises(NodeUnavailable, match="has 2 clients, and accepts no more"):
                 await connect(address, wait=False)
             async with statuses.as_operator(address, wait=False) as operator:
                 assert (await operator.status())["clients"] == 3
-            replica = Context("sender-0", Directory("c", {"receiver-0": place}))
+            replica = ConnectionContext("sender-0", Directory("c", {"receiver-0": place}))
             assert await why_unreachable(replica, "receiver-0") == ""  # as for a snapshot
             silent = [Peer(*await asyncio.open_connection(*place)) for _number in range(5)]
             for peer in silent[:2]:
                 assert "too many others" in (await peer.receive())[1]
             peer = Peer(*await asyncio.open_connection(*place))
-            peer.write(framed(hello("c", "sender-0", "receiver-0", 1)))
-            assert (await peer.receive())[0] == Kind.WELCOME
+            peer.write(add_length_prefix(hello_message("c", "sender-0", "receiver-0", 1)))
+            assert (await peer.receive())[0] == MessageKind.WELCOME
             assert await first.contents("kept") == []
 
         async def gone() -> bool:
@@ -122,7 +129,7 @@ async def test_too_many_clients_are_refused_and_peers_are_not(
 
 @async_test
 async def test_a_connection_takes_memory_only_for_what_has_arrived() -> None:
-    async with running(Limits()) as (receiver, place):
+    async with running(ConnectionLimits()) as (receiver, place):
         announced = await client_of(place)
         announced.write(LENGTH.pack(FRAME_MAXIMUM) + b"x")
         async with connect(host_port_text(place)) as client:
@@ -137,7 +144,7 @@ async def test_only_a_few_clients_send_long_messages_at_the_same_time(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(inbound, "LONG_FRAMES", 1)
-    async with running(Limits(keepalive=0.04)) as (receiver, place):
+    async with running(ConnectionLimits(keepalive=0.04)) as (receiver, place):
         stuck = [await client_of(place) for _number in range(3)]
         for peer in stuck:
             peer.write(LENGTH.pack(FRAME_MAXIMUM) + bytes(1 << 20))
@@ -165,13 +172,13 @@ async def test_answers_that_a_client_does_not_read_are_bounded(
 ) -> None:
     """The node stops to handle its requests.  When the client reads, all are answered."""
     monkeypatch.setattr(clients, "UNREAD_CONTENTS", 1 << 20)
-    async with running(Limits(client_backlog=1 << 20)) as (receiver, place):
+    async with running(ConnectionLimits(client_backlog=1 << 20)) as (receiver, place):
         rows = [("receiver-0", "sender-0", number, "x" * 1000) for number in range(4_000)]
         receiver.evaluator.insert("note", rows)
         receiver.loop.wake()
         lazy, other = await client_of(place), await client_of(place)
         for number in range(15):
-            lazy.send(Kind.REQUEST, number, "contents", ["kept"])
+            lazy.send(MessageKind.REQUEST, number, "contents", ["kept"])
 
         def waiting() -> list[int]:
             connections = receiver.transport.inbound.connections
@@ -181,25 +188,25 @@ async def test_answers_that_a_client_does_not_read_are_bounded(
             return any(one.holds for one in receiver.transport.inbound.connections)
 
         await until(held)
-        other.send(Kind.REQUEST, 1, "contents", ["kept"])
-        other.send(Kind.REQUEST, 2, "status", [])
+        other.send(MessageKind.REQUEST, 1, "contents", ["kept"])
+        other.send(MessageKind.REQUEST, 2, "status", [])
         await asyncio.sleep(0.1)
         assert sum(waiting()) < 2 * 4_100_000
         for peer, last in ((lazy, 14), (other, 2)):
-            while (await peer.receive())[:2] != (Kind.REPLY, last):
+            while (await peer.receive())[:2] != (MessageKind.REPLY, last):
                 pass
             peer.close()
 
 
 @async_test
 async def test_what_a_client_asks_after_an_insert_waits_with_it() -> None:
-    async with running(Limits()) as (receiver, place):
+    async with running(ConnectionLimits()) as (receiver, place):
         client = await client_of(place)
         busy = SimpleNamespace(congested=True, round_trip=0.0)
         receiver.transport.outbound["sender-0"] = busy  # type: ignore[index]
         requests = ("insert", ["forget", [[1]]]), ("why_not_ready", [])
-        messages = (pack([Kind.REQUEST, n, *one]) for n, one in enumerate(requests))
-        client.write(b"".join(map(framed, messages)))
+        messages = (pack([MessageKind.REQUEST, n, *one]) for n, one in enumerate(requests))
+        client.write(b"".join(map(add_length_prefix, messages)))
 
         async def waits() -> bool:
             return receiver.clients.unanswered_inserts == 1
@@ -217,11 +224,11 @@ async def test_what_a_client_asks_after_an_insert_waits_with_it() -> None:
 @async_test
 async def test_a_client_that_reads_nothing_is_disconnected() -> None:
     """What the node sends to it meanwhile is no progress."""
-    async with running(Limits(keepalive=0.05)) as (receiver, place):
+    async with running(ConnectionLimits(keepalive=0.05)) as (receiver, place):
         lazy = await client_of(place)
-        lazy.send(Kind.REQUEST, 0, "watch", ["heard"])
+        lazy.send(MessageKind.REQUEST, 0, "watch", ["heard"])
         for number in range(1, 15_000):
-            lazy.send(Kind.REQUEST, number, "nonsense" * 100, [])
+            lazy.send(MessageKind.REQUEST, number, "nonsense" * 100, [])
 
         async def disconnected() -> bool:
             receiver.evaluator.insert("note", [("receiver-0", "sender-0", 1, "x")])
@@ -234,7 +241,7 @@ async def test_a_client_that_reads_nothing_is_disconnected() -> None:
 
 @async_test
 async def test_a_client_that_does_not_keep_up_is_disconnected_and_told() -> None:
-    async with running(Limits(client_backlog=1 << 20)) as (receiver, place):
+    async with running(ConnectionLimits(client_backlog=1 << 20)) as (receiver, place):
         slow = await connect(host_port_text(place))
         heard = await slow.watch("heard")
         assert slow._session._connection is not None
@@ -257,7 +264,7 @@ async def test_too_many_strangers_are_disconnected_even_if_they_take_their_time(
 ) -> None:
     """With TLS, the other side can delay the end of a connection."""
     monkeypatch.setattr(inbound, "UNIDENTIFIED", 3)
-    async with running(Limits()) as (receiver, _place):
+    async with running(ConnectionLimits()) as (receiver, _place):
         strangers = [inbound.InboundConnection(receiver.transport.inbound) for _number in range(9)]
         for place, one in enumerate(strangers):
             one.connection_made(Wire())

@@ -6,7 +6,13 @@ import asyncio
 
 import pytest
 
-from bloomish.runtime.network.framing import LENGTH, Kind, framed, hello, pack
+from bloomish.runtime.network.framing import (
+    LENGTH,
+    MessageKind,
+    add_length_prefix,
+    hello_message,
+    pack,
+)
 from bloomish.runtime.network.inbound import LONG, LONG_FRAMES, Inbound, InboundConnection
 from tests.runtime.network.test_patience import Wire, caller, context, sleep_until
 from tests.runtime.node.support import in_virtual_time
@@ -24,15 +30,15 @@ class Lingering(Wire):
 @pytest.mark.parametrize(
     ("message", "answer"),
     [
-        ((Kind.HELLO, HELLO), Kind.WELCOME),
-        ((Kind.HELLO, HELLO, 1), Kind.REFUSED),
-        ((Kind.HELLO, HELLO | {"cluster": ""}), Kind.REFUSED),
-        ((Kind.HELLO, HELLO | {"cluster": "", "from": ""}), Kind.WELCOME),
+        ((MessageKind.HELLO, HELLO), MessageKind.WELCOME),
+        ((MessageKind.HELLO, HELLO, 1), MessageKind.REFUSED),
+        ((MessageKind.HELLO, HELLO | {"cluster": ""}), MessageKind.REFUSED),
+        ((MessageKind.HELLO, HELLO | {"cluster": "", "from": ""}), MessageKind.WELCOME),
     ],
 )
 @in_virtual_time
 async def test_only_a_client_may_leave_out_the_name_of_the_cluster(
-    message: tuple[object, ...], answer: Kind
+    message: tuple[object, ...], answer: MessageKind
 ) -> None:
     wire = Wire(InboundConnection(Inbound(context())))
     wire.say(*message)
@@ -43,9 +49,9 @@ async def test_only_a_client_may_leave_out_the_name_of_the_cluster(
 @pytest.mark.parametrize(
     ("name", "message", "why"),
     [
-        ("", (Kind.ROWS, "b-0", {}), "a client cannot send a message of kind 1"),
-        ("b-0", (Kind.REQUEST, "b-0", {}), "a peer cannot send a message of kind 7"),
-        ("b-0", (Kind.REQUEST, "c-0", {}), "a peer cannot send a message of kind 7"),
+        ("", (MessageKind.ROWS, "b-0", {}), "a client cannot send a message of kind 1"),
+        ("b-0", (MessageKind.REQUEST, "b-0", {}), "a peer cannot send a message of kind 7"),
+        ("b-0", (MessageKind.REQUEST, "c-0", {}), "a peer cannot send a message of kind 7"),
     ],
 )
 @in_virtual_time
@@ -56,7 +62,7 @@ async def test_clients_send_no_rows_and_peers_no_requests(
     wire = caller(inbound, name)
     wire.say(*message)
     kind, reason = wire.got[-1][1]
-    assert kind == Kind.REFUSED and why in reason and wire.is_closing()
+    assert kind == MessageKind.REFUSED and why in reason and wire.is_closing()
     node, counters = inbound.context.loop, inbound.context.counters
     assert node.times_of("rows_arrived") == node.times_of("request") == []
     assert (counters.frames_refused, counters.connections_refused) == (1, 0)
@@ -67,8 +73,8 @@ async def test_frames_that_come_again_are_not_counted_as_missed() -> None:
     inbound = Inbound(context())
     wire = caller(inbound, "b-0")
     for start, missed in ((3, 0), (1, 0), (3, 1)):
-        wire.say(Kind.START, start)
-        wire.say(Kind.ROWS, "b-0", {})
+        wire.say(MessageKind.START, start)
+        wire.say(MessageKind.ROWS, "b-0", {})
         assert inbound.context.counters.frames_missed == missed
 
 
@@ -93,8 +99,8 @@ async def test_the_rows_of_a_peer_are_taken_although_it_reads_nothing() -> None:
     wire = caller(inbound, "b-0")
     wire.unread = 1000
     wire.connection.pause_writing()
-    wire.say(Kind.PING)
-    wire.say(Kind.ROWS, "b-0", {})
+    wire.say(MessageKind.PING)
+    wire.say(MessageKind.ROWS, "b-0", {})
     assert inbound.context.loop.times_of("rows_arrived") == [0] and not wire.is_closing()
     wire.connection.resume_writing()
     assert inbound.context.loop.times_of("congestion_changed") == []
@@ -103,7 +109,7 @@ async def test_the_rows_of_a_peer_are_taken_although_it_reads_nothing() -> None:
 @in_virtual_time
 async def test_a_stranger_that_lingers_is_refused_once() -> None:
     inbound = Inbound(context(handshake=2))
-    Lingering(InboundConnection(inbound)).say(Kind.PING)
+    Lingering(InboundConnection(inbound)).say(MessageKind.PING)
     await sleep_until(5)
     assert inbound.context.counters.connections_refused == 1
 
@@ -112,12 +118,12 @@ async def test_a_stranger_that_lingers_is_refused_once() -> None:
 async def test_a_slow_client_that_lingers_is_disconnected_once_and_then_cut_off() -> None:
     inbound = Inbound(context(client_backlog=10, keepalive=1))
     wire = Lingering(InboundConnection(inbound))
-    wire.put(framed(hello("c", "", "a-0", 1)))
+    wire.put(add_length_prefix(hello_message("c", "", "a-0", 1)))
     wire.connection.pause_writing()
     for time, unread, disconnected in ((1, 10, 0), (2, 11, 1), (2, 11, 1)):
         await sleep_until(time)
         wire.unread = unread
-        wire.connection.send(pack([Kind.UPDATE]))
+        wire.connection.send(pack([MessageKind.UPDATE]))
         assert inbound.context.counters.clients_disconnected == disconnected
     await sleep_until(20)
     assert (inbound.context.counters.clients_disconnected, wire.closed_at) == (1, 5)

@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from bloomish.cli.main import run
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.certificates import YEARS, add_certificates
-from bloomish.runtime.network.tls import Credentials, CredentialsMissing, wrong_name
+from bloomish.runtime.network.tls import Credentials, CredentialsMissing, certificate_name_error
 
 
 def test_running_it_again_adds_a_node_and_changes_nothing_else(
@@ -98,7 +98,9 @@ def test_the_authority_of_another_tool_signs_nothing(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("certificate", [None, {}, {"subjectAltName": [("email", "a-0")]}])
 def test_only_a_dns_name_proves_an_address(certificate: dict[str, object] | None) -> None:
-    assert wrong_name(certificate, "a-0") == "its certificate is for nobody, not for a-0"
+    assert (
+        certificate_name_error(certificate, "a-0") == "its certificate is for nobody, not for a-0"
+    )
 
 
 def test_expired_files_are_not_complete(tmp_path, capsys, monkeypatch) -> None:

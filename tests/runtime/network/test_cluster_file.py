@@ -8,7 +8,7 @@ import pytest
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import BadClusterFile, ClusterFile
-from bloomish.runtime.network.directory import UnknownNode, host_port_text
+from bloomish.runtime.network.node_directory import UnknownNode, host_port_text
 from bloomish.targets.spec import TargetSpec
 
 WHOLE = """

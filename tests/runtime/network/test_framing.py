@@ -15,10 +15,10 @@ from bloomish.runtime.network.framing import (
     BUFFER,
     LENGTH,
     FramedConnection,
-    Kind,
-    Malformed,
+    MalformedMessage,
+    MessageKind,
+    add_length_prefix,
     count_rows,
-    framed,
     pack,
     rows_in_frame,
     unpack,
@@ -32,16 +32,16 @@ ROWS = {"c": ((1,), (2,))}
 
 @pytest.mark.parametrize("kind", [True, 1.0, "1", None])
 def test_the_kind_of_a_message_is_a_whole_number(kind: object) -> None:
-    with pytest.raises(Malformed, match="starts with the kind"):
+    with pytest.raises(MalformedMessage, match="starts with the kind"):
         unpack(pack([kind, "a-0", ROWS]))
 
 
 @pytest.mark.parametrize(
     ("message", "rows", "lost"),
     [
-        ((Kind.ROWS, "a-0", ROWS), ROWS, 2),
-        ((Kind.KEPT, "stream", 1, 1, pack(ROWS)), ROWS, 0),
-        ((Kind.COMMITTED, "stream", 1, ()), {}, 0),
+        ((MessageKind.ROWS, "a-0", ROWS), ROWS, 2),
+        ((MessageKind.KEPT, "stream", 1, 1, pack(ROWS)), ROWS, 0),
+        ((MessageKind.COMMITTED, "stream", 1, ()), {}, 0),
     ],
 )
 def test_only_rows_that_are_not_durable_are_lost_with_their_frame(
@@ -53,22 +53,22 @@ def test_only_rows_that_are_not_durable_are_lost_with_their_frame(
 @pytest.mark.parametrize(
     "message",
     [
-        (Kind.ACK, "a-0", ROWS),
-        (Kind.ROWS, "a-0", ROWS, 1),
-        (Kind.ROWS, "a-0", 1),
-        (Kind.ACK, "stream", 1, 1, pack(ROWS)),
-        (Kind.KEPT, "stream", 1, 1, pack(ROWS), 1),
-        (Kind.KEPT, "stream", 1, 1, ROWS),
+        (MessageKind.ACK, "a-0", ROWS),
+        (MessageKind.ROWS, "a-0", ROWS, 1),
+        (MessageKind.ROWS, "a-0", 1),
+        (MessageKind.ACK, "stream", 1, 1, pack(ROWS)),
+        (MessageKind.KEPT, "stream", 1, 1, pack(ROWS), 1),
+        (MessageKind.KEPT, "stream", 1, 1, ROWS),
     ],
 )
 def test_what_only_looks_like_a_frame_of_rows_is_malformed(message: tuple[object, ...]) -> None:
-    with pytest.raises(Malformed, match="not a frame of rows"):
+    with pytest.raises(MalformedMessage, match="not a frame of rows"):
         rows_in_frame(pack(message))
 
 
 @pytest.mark.parametrize(("size", "most"), [(10, 1), (BUFFER - 100, 1), (32 * BUFFER, 8)])
 def test_a_frame_that_arrives_in_many_pieces_is_seldom_copied(size: int, most: int) -> None:
-    collector, frame = Collector(), framed(bytes(size))
+    collector, frame = Collector(), add_length_prefix(bytes(size))
     buffers = {}
     for start in range(0, len(frame), step := len(frame) // 200 + 1):
         buffer = collector.get_buffer(-1).obj
@@ -96,7 +96,7 @@ async def test_frames_wait_until_the_last_reason_to_hold_them_is_gone() -> None:
     wire = Wire(collector := Collector())
     collector.hold("one")
     collector.hold("two")
-    wire.put(framed(b"x"))
+    wire.put(add_length_prefix(b"x"))
     for reason, free in (("other", False), ("one", False), ("two", True)):
         collector.release(reason)
         await asyncio.sleep(0)
@@ -110,7 +110,7 @@ async def test_a_connection_that_is_closed_while_it_waits_reads_nothing_more(
 ) -> None:
     wire = Wire(collector := Collector())
     collector.hold("one")
-    wire.put(LENGTH.pack(collector.limit + 1) * by_a_frame + framed(b"x"))
+    wire.put(LENGTH.pack(collector.limit + 1) * by_a_frame + add_length_prefix(b"x"))
     collector.release("one")
     if not by_a_frame:
         collector.close()
@@ -127,11 +127,13 @@ async def test_the_frames_of_a_turn_are_written_together_unless_they_are_long() 
             connection.send(body)
         assert bool(wire.calls) == at_once
         await asyncio.sleep(0)
-        assert wire.calls == [b"".join(map(framed, bodies))]
+        assert wire.calls == [b"".join(map(add_length_prefix, bodies))]
         wire.calls.clear()
 
 
-@pytest.mark.parametrize(("end", "calls"), [("close", [framed(b"a"), "close"]), ("abort", [])])
+@pytest.mark.parametrize(
+    ("end", "calls"), [("close", [add_length_prefix(b"a"), "close"]), ("abort", [])]
+)
 @in_virtual_time
 async def test_closing_writes_what_was_sent_before_and_aborting_does_not(
     end: str, calls: list[bytes | str]
@@ -170,17 +172,19 @@ async def test_no_flipped_bit_passes_a_checksum_or_turns_checksums_off() -> None
     node.send_checked_welcome(b"hello", {"checksums": True, "position": 7})
     node.send(b"rows")
     welcome, frame = wire.calls[0][LENGTH.size :], wire.calls[1]
-    assert frame == framed(b"rows" + LENGTH.pack(crc32(b"rows")))
+    assert frame == add_length_prefix(b"rows" + LENGTH.pack(crc32(b"rows")))
 
     def received(data: bytes, hello: bytes = b"hello", welcome: bytes = welcome) -> list[bytes]:
         other = Collector()
-        with suppress(Malformed, LookupError, TypeError):
+        with suppress(MalformedMessage, LookupError, TypeError):
             other.check_welcome(hello, welcome, unpack(welcome)[1])
             other.feed(data)
         return other.bodies
 
     assert received(frame) == [b"rows"]
-    assert not any(received(one + frame) for one in (framed(b""), *with_each_bit_flipped(frame)))
+    assert not any(
+        received(one + frame) for one in (add_length_prefix(b""), *with_each_bit_flipped(frame))
+    )
     assert not any(received(frame, hello=one) for one in with_each_bit_flipped(b"hello"))
     assert not any(received(frame, welcome=one) for one in with_each_bit_flipped(welcome))
     node.send(largest := bytes(FRAME_MAXIMUM))

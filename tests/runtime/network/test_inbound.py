@@ -11,10 +11,16 @@ import pytest
 
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM
 from bloomish.runtime.network.certificates import add_certificates
-from bloomish.runtime.network.context import Limits
-from bloomish.runtime.network.directory import Directory
-from bloomish.runtime.network.framing import LENGTH, Kind, framed, hello, pack
+from bloomish.runtime.network.connection_context import ConnectionLimits
+from bloomish.runtime.network.framing import (
+    LENGTH,
+    MessageKind,
+    add_length_prefix,
+    hello_message,
+    pack,
+)
 from bloomish.runtime.network.inbound import ACK_BYTES, ACK_FRAMES
+from bloomish.runtime.network.node_directory import Directory
 from tests.runtime.network.test_bounds import running
 from tests.runtime.network.test_links import listen, node, note, rows_of
 from tests.runtime.node.support import Peer, async_test, until
@@ -30,19 +36,19 @@ GOOD: dict[str, object] = {
 
 
 def changed_hello(**change: object) -> bytes:
-    return framed(pack([Kind.HELLO, GOOD | change]))
+    return add_length_prefix(pack([MessageKind.HELLO, GOOD | change]))
 
 
 WRONG = {
     b"GET / HTTP/1.1\r\nHost: example.org\r\n\r\n": "at most 65,536 are accepted",
     LENGTH.pack((1 << 16) + 1): "a frame of 65,537 bytes",
-    framed(b"\xc1\xc1\xc1"): "not MessagePack",
-    framed(b""): "not MessagePack",
-    framed(b"\x01"): "not an array",
-    framed(pack([Kind.PING])): "expected a HELLO message",
-    framed(pack([Kind.START, GOOD])): "expected a HELLO message",
-    framed(pack([Kind.HELLO, 1])): "expected a HELLO message",
-    framed(pack([Kind.HELLO, {}])): "invalid message",
+    add_length_prefix(b"\xc1\xc1\xc1"): "not MessagePack",
+    add_length_prefix(b""): "not MessagePack",
+    add_length_prefix(b"\x01"): "not an array",
+    add_length_prefix(pack([MessageKind.PING])): "expected a HELLO message",
+    add_length_prefix(pack([MessageKind.START, GOOD])): "expected a HELLO message",
+    add_length_prefix(pack([MessageKind.HELLO, 1])): "expected a HELLO message",
+    add_length_prefix(pack([MessageKind.HELLO, {}])): "invalid message",
     changed_hello(protocol=99): "protocol version 99, this node version 1",
     changed_hello(cluster="elsewhere"): "another cluster ('elsewhere')",
     changed_hello(**{"cluster": "elsewhere", "from": ""}): "another cluster ('elsewhere')",
@@ -56,12 +62,12 @@ WRONG = {
 async def test_who_does_not_identify_himself_is_refused_and_told_why(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    async with running(Limits()) as (receiver, place):
+    async with running(ConnectionLimits()) as (receiver, place):
         for data, why in WRONG.items():
             peer = Peer(*await asyncio.open_connection(*place))
             peer.write(data)
             kind, reason = await peer.receive()
-            assert kind == Kind.REFUSED and why in reason
+            assert kind == MessageKind.REFUSED and why in reason
             await peer.closed()
             peer.close()
         counters = receiver.counters
@@ -75,7 +81,7 @@ async def test_who_does_not_speak_tls_is_refused(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     add_certificates(tmp_path, ["receiver-0"])
-    async with running(Limits(handshake=0.2), tls=tmp_path) as (receiver, place):
+    async with running(ConnectionLimits(handshake=0.2), tls=tmp_path) as (receiver, place):
         for said in (changed_hello(), b""):
             stranger = Peer(*await asyncio.open_connection(*place))
             stranger.write(said)
@@ -96,9 +102,9 @@ async def test_a_client_needs_a_certificate_of_the_cluster(authority: str, tmp_p
         trusting.load_cert_chain(
             *(tmp_path / authority / f"client.{end}" for end in ("pem", "key"))
         )
-    async with running(Limits(), tls=tmp_path / "own") as (receiver, place):
+    async with running(ConnectionLimits(), tls=tmp_path / "own") as (receiver, place):
         stranger = Peer(*await asyncio.open_connection(*place, ssl=trusting))
-        stranger.write(framed(hello("", "", "", 0)))
+        stranger.write(add_length_prefix(hello_message("", "", "", 0)))
         with pytest.raises((OSError, asyncio.IncompleteReadError)):
             await stranger.receive()
         stranger.close()
@@ -115,7 +121,7 @@ async def test_nodes_talk_only_to_those_who_prove_their_names(
     shutil.copytree(own, stolen)
     for kind in ("pem", "key"):
         (stolen / f"other.{kind}").replace(stolen / f"{impostor}.{kind}")
-    directory, limits = Directory("c"), Limits(backoff_first=0.01)
+    directory, limits = Directory("c"), ConnectionLimits(backoff_first=0.01)
     sender, receiver = (
         node(program, name, directory, limits, stolen if name == impostor else own)
         for program, name in ((Sender, "sender-0"), (Receiver, "receiver-0"))
@@ -141,7 +147,7 @@ async def test_nodes_talk_only_to_those_who_prove_their_names(
 async def test_rows_that_do_not_fit_are_refused_and_lies_end_the_connection(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    async with running(Limits()) as (receiver, _place):
+    async with running(ConnectionLimits()) as (receiver, _place):
         here = receiver.transport.context
         peer = await Peer.as_node(here, "sender-0", "receiver-0")
         for row in (["receiver-0", "sender-0", "no number", "x"], ["receiver-0", "sender-0", 1]):
@@ -150,21 +156,25 @@ async def test_rows_that_do_not_fit_are_refused_and_lies_end_the_connection(
         peer.rows("sender-0", note=[["receiver-0", "sender-0", 7, "right"]])
         # The same in a longer encoding: the name has a length of two bytes.
         name = b"\xda\x00\x08sender-0"
-        peer.write(framed(note(8).replace(pack("sender-0"), name, 1)))
+        peer.write(add_length_prefix(note(8).replace(pack("sender-0"), name, 1)))
         await until(rows_of(receiver, 2))
         assert receiver.evaluator.contents("kept") == [(7, "right"), (8, "x")]
         assert receiver.counters.rows_refused == 3
         lies = {
-            framed(pack([Kind.ROWS, "sender-1", {}])): "rows in the name of 'sender-1'",
-            framed(pack([Kind.ACK, 1])): "a peer cannot send a message of kind 6",
-            framed(pack([Kind.ROWS, "sender-0"])): "a peer cannot send a message of kind 1",
-            framed(b"\xc1\x00"): "not MessagePack",
+            add_length_prefix(
+                pack([MessageKind.ROWS, "sender-1", {}])
+            ): "rows in the name of 'sender-1'",
+            add_length_prefix(pack([MessageKind.ACK, 1])): "a peer cannot send a message of kind 6",
+            add_length_prefix(
+                pack([MessageKind.ROWS, "sender-0"])
+            ): "a peer cannot send a message of kind 1",
+            add_length_prefix(b"\xc1\x00"): "not MessagePack",
             LENGTH.pack(FRAME_MAXIMUM + 1): "are accepted",
         }
         for lie, why in lies.items():
             peer.write(lie)
             kind, reason = await peer.receive()
-            assert kind == Kind.REFUSED and why in reason
+            assert kind == MessageKind.REFUSED and why in reason
             await peer.closed()
             peer.close()
             peer = await Peer.as_node(here, "sender-0", "receiver-0")
@@ -175,9 +185,9 @@ async def test_rows_that_do_not_fit_are_refused_and_lies_end_the_connection(
 
 @async_test
 async def test_rows_do_not_wait_for_the_rest_of_the_next_frame() -> None:
-    async with running(Limits()) as (receiver, _place):
+    async with running(ConnectionLimits()) as (receiver, _place):
         peer = await Peer.as_node(receiver.transport.context, "sender-0", "receiver-0")
-        peer.write(framed(note(1)) + framed(note(2))[:-1])
+        peer.write(add_length_prefix(note(1)) + add_length_prefix(note(2))[:-1])
         await until(rows_of(receiver, 1))
         assert receiver.evaluator.contents("kept") == [(1, "x")]
         peer.close()
@@ -185,27 +195,27 @@ async def test_rows_do_not_wait_for_the_rest_of_the_next_frame() -> None:
 
 @async_test
 async def test_a_peer_is_told_which_frames_have_arrived() -> None:
-    async with running(Limits()) as (receiver, _place):
+    async with running(ConnectionLimits()) as (receiver, _place):
         here = receiver.transport.context
         peer = await Peer.as_node(here, "sender-0", "receiver-0")
         for number in range(ACK_FRAMES):
-            peer.write(framed(note(number)))
-        assert await peer.receive() == (Kind.ACK, ACK_FRAMES)
-        peer.write(framed(note(1000, "x" * ACK_BYTES)))
-        assert await peer.receive() == (Kind.ACK, ACK_FRAMES + 1)
-        peer.write(framed(note(1001)))
-        peer.send(Kind.PING)
-        assert await peer.receive() == (Kind.ACK, ACK_FRAMES + 2)
+            peer.write(add_length_prefix(note(number)))
+        assert await peer.receive() == (MessageKind.ACK, ACK_FRAMES)
+        peer.write(add_length_prefix(note(1000, "x" * ACK_BYTES)))
+        assert await peer.receive() == (MessageKind.ACK, ACK_FRAMES + 1)
+        peer.write(add_length_prefix(note(1001)))
+        peer.send(MessageKind.PING)
+        assert await peer.receive() == (MessageKind.ACK, ACK_FRAMES + 2)
 
         async def again(incarnation: int, position: int, first: int) -> Peer:
             """Connect once more, and send one frame with this number."""
             peer = await Peer.to(here, "receiver-0")
             peer.hello(here, "sender-0", "receiver-0", incarnation)
             assert (await peer.receive())[1]["position"] == position
-            peer.send(Kind.START, first)
-            peer.write(framed(note(2000)))
-            peer.send(Kind.PING)
-            assert await peer.receive() == (Kind.ACK, first)
+            peer.send(MessageKind.START, first)
+            peer.write(add_length_prefix(note(2000)))
+            peer.send(MessageKind.PING)
+            assert await peer.receive() == (MessageKind.ACK, first)
             return peer
 
         same = await again(99, ACK_FRAMES + 2, ACK_FRAMES + 6)

@@ -20,10 +20,10 @@ from bloomish.notation.program import compile
 from bloomish.runtime.client.client import NodeUnavailable
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.certificates import add_certificates
-from bloomish.runtime.network.context import Context, Limits
-from bloomish.runtime.network.directory import Directory, HostPort, host_port_text
-from bloomish.runtime.network.framing import FramedConnection, Kind, pack
+from bloomish.runtime.network.connection_context import ConnectionContext, ConnectionLimits
+from bloomish.runtime.network.framing import FramedConnection, MessageKind, pack
 from bloomish.runtime.network.inbound import InboundConnection
+from bloomish.runtime.network.node_directory import Directory, HostPort, host_port_text
 from bloomish.runtime.network.outbound import OutboundConnection
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport, open_listener
@@ -41,7 +41,7 @@ def node(
     program: type,
     address: str,
     directory: Directory,
-    limits: Limits,
+    limits: ConnectionLimits,
     tls: Path | None = None,
     trace: Path | None = None,
     log_rows: bool = False,
@@ -52,7 +52,7 @@ def node(
     return Node(
         compiled.program,
         make_evaluator(compiled.program, compiled.externals, node=address),
-        Transport(Context(address, directory, 1, limits, credentials, log_rows=log_rows)),
+        Transport(ConnectionContext(address, directory, 1, limits, credentials, log_rows=log_rows)),
         values=Values(compiled.program.lattices, compiled.externals.lattices),
         trace=TraceFile(str(trace), print) if trace is not None else None,
     )
@@ -109,7 +109,7 @@ class Breaker:
 
 @async_test
 async def test_whatever_breaks_each_row_arrives_once() -> None:
-    limits = Limits(backoff_first=0.005, backoff_last=0.02)
+    limits = ConnectionLimits(backoff_first=0.005, backoff_last=0.02)
     behind, ahead = Directory("c"), Directory("c")
     receiver = node(Receiver, "receiver-0", behind, limits)
     sender = node(Sender, "sender-0", ahead, limits)
@@ -166,7 +166,7 @@ class Garbler(Breaker):
 @pytest.mark.slow
 @async_test
 async def test_whatever_bit_is_flipped_each_row_arrives_as_it_was_sent() -> None:
-    limits = Limits(backoff_first=0.005, backoff_last=0.02, handshake=1, keepalive=0.2)
+    limits = ConnectionLimits(backoff_first=0.005, backoff_last=0.02, handshake=1, keepalive=0.2)
     behind, ahead = Directory("c"), Directory("c")
     receiver = node(Receiver, "receiver-0", behind, limits)
     sender = node(Sender, "sender-0", ahead, limits)
@@ -213,8 +213,8 @@ async def slow_way(port: int, delay: float) -> asyncio.Server:
 @async_test
 async def test_in_a_slow_network_nodes_wait_longer_before_they_repeat_themselves() -> None:
     directory = Directory("c")
-    sender = node(Sender, "sender-0", directory, Limits(resend_first=0.01))
-    receiver = node(Receiver, "receiver-0", directory, Limits())
+    sender = node(Sender, "sender-0", directory, ConnectionLimits(resend_first=0.01))
+    receiver = node(Receiver, "receiver-0", directory, ConnectionLimits())
     _, port = await listen(receiver)
     server = await slow_way(port, 0.05)
     directory.nodes |= {"sender-0": await listen(sender)}
@@ -255,7 +255,7 @@ def tls(request: pytest.FixtureRequest, tmp_path: Path) -> Path | None:
 async def pair(tls: Path | None = None, **seconds: float) -> tuple[Node, Node]:
     """Start a sender and a receiver that know each other."""
     directory = Directory("c")
-    limits = Limits(**seconds)  # type: ignore[arg-type]
+    limits = ConnectionLimits(**seconds)  # type: ignore[arg-type]
     sender = node(Sender, "sender-0", directory, limits, tls)
     receiver = node(Receiver, "receiver-0", directory, limits, tls)
     for each in (sender, receiver):
@@ -265,7 +265,9 @@ async def pair(tls: Path | None = None, **seconds: float) -> tuple[Node, Node]:
 
 
 def note(number: int, text: str = "x") -> bytes:
-    return pack([Kind.ROWS, "sender-0", {"Post.note": [["receiver-0", "sender-0", number, text]]}])
+    return pack(
+        [MessageKind.ROWS, "sender-0", {"Post.note": [["receiver-0", "sender-0", number, text]]}]
+    )
 
 
 def cut_off(connection: FramedConnection) -> None:
@@ -332,7 +334,7 @@ async def test_what_is_said_to_a_peer_or_a_host_that_is_gone_is_not_written(
     for connection in (peer, inbound):
         cut_off(connection)
         for _number in range(BURST):
-            connection.send(pack([Kind.ACK, 1]))
+            connection.send(pack([MessageKind.ACK, 1]))
     with pytest.raises(NodeUnavailable):
         await client.insert("forget", [(1,)])
     await client.close()
@@ -404,7 +406,7 @@ async def test_a_link_that_is_closed_while_it_dials_leaves_no_failure_behind(
 @async_test
 async def test_rows_to_oneself_arrive_at_the_next_tick() -> None:
     directory = Directory("c")
-    one = node(Sender, "sender-0", directory, Limits())
+    one = node(Sender, "sender-0", directory, ConnectionLimits())
     directory.nodes["sender-0"] = await listen(one)
     one.begin()
     one.evaluator.insert("say", [("sender-0", 5, "to myself")])
@@ -422,7 +424,7 @@ async def test_rows_to_oneself_arrive_at_the_next_tick() -> None:
 @async_test
 async def test_what_arrives_in_one_turn_shares_a_tick() -> None:
     directory = Directory("c")
-    limits = Limits()
+    limits = ConnectionLimits()
     receiver = node(Receiver, "receiver-0", directory, limits)
     senders = [node(Sender, f"sender-{n}", directory, limits) for n in range(4)]
     for each in (receiver, *senders):
@@ -460,7 +462,7 @@ async def test_nobody_waits_for_a_peer_that_hangs_and_owes_acknowledgements(
 ) -> None:
     monkeypatch.setattr(durable_delivery, "BACKLOG", 10)
     directory = Directory("c")
-    limits = Limits(stall=0.1, handshake=1e6, keepalive=1e6)
+    limits = ConnectionLimits(stall=0.1, handshake=1e6, keepalive=1e6)
     shop, stock = (node(Shop, address, directory, limits) for address in ("shop-0", "stock-0"))
     for each in (shop, stock):
         directory.nodes[each.address] = await listen(each)

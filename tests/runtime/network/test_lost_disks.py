@@ -13,9 +13,9 @@ import pytest
 from bloomish import ir
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Tick
-from bloomish.runtime.network.context import Context
-from bloomish.runtime.network.directory import Directory
-from bloomish.runtime.network.framing import Kind, pack, rows_in_frame
+from bloomish.runtime.network.connection_context import ConnectionContext
+from bloomish.runtime.network.framing import MessageKind, pack, rows_in_frame
+from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.node.replica.founding import Founding
 from bloomish.runtime.node.step.durable_delivery import STREAMS, DurableDelivery, StoredRows
 from bloomish.runtime.store.store import Store
@@ -95,7 +95,7 @@ def test_a_receiver_without_its_disk_forgets_single_numbers_that_a_range_covers(
     stock = started("stock")
 
     def message(first: int, number: int) -> bytes:
-        return pack([Kind.KEPT, "a", first, number, pack({"order": [["stock", number]]})])
+        return pack([MessageKind.KEPT, "a", first, number, pack({"order": [["stock", number]]})])
 
     assert taken(stock, [message(1, 2)]) == [2]
     for first, number in ((4, 4), (1, 3)):
@@ -135,7 +135,9 @@ def test_a_replica_without_its_disk_is_no_founder_and_one_with_its_disk_is(tmp_p
 
     def replica(name: str, folder: str) -> tuple[Founding, Store]:
         store = Store(tmp_path / folder / "x.sqlite", name, program, Values())
-        return Founding(Context(name, Directory("c")), ("a", "b", "c"), store, "v1"), store
+        return Founding(
+            ConnectionContext(name, Directory("c")), ("a", "b", "c"), store, "v1"
+        ), store
 
     (first, data), (other, others) = replica("a", "a"), replica("b", "b")
     assert not first.begun and first.disk != other.disk
@@ -169,12 +171,14 @@ async def test_who_loses_its_disk_after_the_others_have_begun_is_no_founder() ->
 def together(monkeypatch: pytest.MonkeyPatch, **versions: str) -> dict[str, Founding]:
     """Return replicas that run these versions, and can reach each other."""
     founders = {
-        name: Founding(Context(name, Directory("c")), tuple(versions), None, version)
+        name: Founding(ConnectionContext(name, Directory("c")), tuple(versions), None, version)
         for name, version in versions.items()
     }
 
     @asynccontextmanager
-    async def dialled(context: Context, name: str, *_: float) -> AsyncIterator[SimpleNamespace]:
+    async def dialled(
+        context: ConnectionContext, name: str, *_: float
+    ) -> AsyncIterator[SimpleNamespace]:
         async def introduce(replica: str, disk: str) -> tuple[str, bool, str]:
             return founders[name].introduced(replica, disk)
 
@@ -186,8 +190,8 @@ def together(monkeypatch: pytest.MonkeyPatch, **versions: str) -> dict[str, Foun
             introduce=introduce, status=status, identity=origin.identity, origin=origin
         )
 
-    for module in ("founding", "peers"):
-        monkeypatch.setattr(f"bloomish.runtime.node.{module}.dialled", dialled)
+    for module in ("log_bootstrap", "peer_requests"):
+        monkeypatch.setattr(f"bloomish.runtime.node.replica.{module}.connect_to_peer", dialled)
     return founders
 
 

@@ -12,10 +12,10 @@ from cryptography import x509
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from bloomish.runtime.network.context import Limits
-from bloomish.runtime.network.framing import Kind, framed, hello
+from bloomish.runtime.network.connection_context import ConnectionLimits
+from bloomish.runtime.network.framing import MessageKind, add_length_prefix, hello_message
 from bloomish.runtime.network.native_tls import OFFER, NativeContext, contexts_of
-from bloomish.runtime.network.reachability import accepts
+from bloomish.runtime.network.reachability import accepts_connections
 from bloomish.runtime.network.tls import Credentials
 from tests.runtime.network.test_bounds import running
 from tests.runtime.network.test_links import closed_in_silence, note, pair, rows_of
@@ -62,9 +62,9 @@ async def is_welcome(place, context):
     context.verify_mode = ssl.CERT_NONE
     context.set_alpn_protocols([OFFER])
     client = Peer(*await asyncio.open_connection(*place, ssl=context))
-    client.write(framed(hello("", "", "", 0)))
+    client.write(add_length_prefix(hello_message("", "", "", 0)))
     try:
-        return (await client.receive())[0] == Kind.WELCOME
+        return (await client.receive())[0] == MessageKind.WELCOME
     except (OSError, asyncio.IncompleteReadError):
         return False
     finally:
@@ -79,8 +79,8 @@ async def test_an_offer_lets_in_no_client_without_a_valid_certificate(kind, tmp_
     if kind == "none":
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname = False
-    async with running(Limits(), tmp_path) as (receiver, place):
-        assert await accepts(*place, 10)  # who only looks at the port is not refused
+    async with running(ConnectionLimits(), tmp_path) as (receiver, place):
+        assert await accepts_connections(*place, 10)  # who only looks at the port is not refused
         assert await is_welcome(place, context) == (kind == "usual")
         assert receiver.counters.connections_refused == (kind != "usual")
     assert "[SSL" not in caplog.text, "the engine has not taken the connection"
@@ -95,7 +95,7 @@ async def test_a_late_first_byte_gives_a_stranger_no_more_time(tmp_path):
         await asyncio.sleep(0.05)
         loop.time = lambda time=loop.time: time() + seconds
 
-    async with running(Limits(handshake=1_000), tmp_path) as (receiver, place):
+    async with running(ConnectionLimits(handshake=1_000), tmp_path) as (receiver, place):
         stranger = Peer(*await asyncio.open_connection(*place))
         await let_pass(800)
         stranger.write(b"\x16")
@@ -183,7 +183,7 @@ def test_both_libraries_accept_the_same_chains(tmp_path_factory, signers, uses, 
 def test_the_engine_dials_a_node_that_does_not_know_it(tmp_path):
     """A node of 0.5.0 listens with these settings."""
     write_certificates(tmp_path, {"new": "usual", "old": "usual"})
-    new = contexts_of(Credentials.of(tmp_path, "new")).dialing(native=True)
+    new = contexts_of(Credentials.of(tmp_path, "new")).client_context(native=True)
     assert isinstance(new, NativeContext)
     assert accepts_the_other(Credentials.of(tmp_path, "old").server(), new, True)
 
@@ -192,10 +192,13 @@ def test_the_engine_trusts_no_root_that_has_expired(tmp_path, monkeypatch):
     write_certificates(tmp_path, {"node-0": "usual"}, root_seconds=600)
     own, later = Credentials.of(tmp_path, "node-0"), time.time() + 601
     contexts = contexts_of(own)
-    native = contexts.accepting(OFFER.encode())
-    assert isinstance(native, NativeContext) and contexts.dialing(native=True) is native
+    native = contexts.server_context(OFFER.encode())
+    assert isinstance(native, NativeContext) and contexts.client_context(native=True) is native
     monkeypatch.setattr(time, "time", lambda: later)
-    assert native not in (contexts.accepting(OFFER.encode()), contexts.dialing(native=True))
+    assert native not in (
+        contexts.server_context(OFFER.encode()),
+        contexts.client_context(native=True),
+    )
     assert NativeContext.beside(own.server(), own) is None
 
 

@@ -9,18 +9,18 @@ from typing import Any
 
 import pytest
 
-from bloomish.runtime.network.context import Context, Limits
-from bloomish.runtime.network.directory import Directory
+from bloomish.runtime.network.connection_context import ConnectionContext, ConnectionLimits
 from bloomish.runtime.network.framing import (
     LENGTH,
     FramedConnection,
-    Kind,
-    framed,
-    hello,
+    MessageKind,
+    add_length_prefix,
+    hello_message,
     pack,
     unpack,
 )
 from bloomish.runtime.network.inbound import LONG, LONG_FRAMES, Inbound, InboundConnection
+from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.outbound import Outbound
 from tests.runtime.node.support import in_virtual_time, now
 
@@ -50,9 +50,9 @@ class Wire(asyncio.Transport):
         self.connection.buffer_updated(len(data))
 
     def say(self, *message: object) -> None:
-        self.put(framed(pack(message)))
+        self.put(add_length_prefix(pack(message)))
 
-    def times_of(self, kind: Kind) -> list[float]:
+    def times_of(self, kind: MessageKind) -> list[float]:
         return [time for time, message in self.got if message[0] == kind]
 
     def abort(self) -> None:
@@ -92,7 +92,9 @@ class Listening:
 
 
 def context(**limits: Any) -> Any:
-    made = Context("a-0", Directory("c", {"b-0": ("there", 1)}), limits=Limits(**limits))
+    made = ConnectionContext(
+        "a-0", Directory("c", {"b-0": ("there", 1)}), limits=ConnectionLimits(**limits)
+    )
     made.loop = made.clients = Listening()
     return made
 
@@ -122,7 +124,7 @@ class Far:
             raise ConnectionRefusedError("nobody is there")
         self.wires.append(Wire(made()))
         if self.state == "up":
-            self.wire.say(Kind.WELCOME, {"node": "b-0", "position": self.position})
+            self.wire.say(MessageKind.WELCOME, {"node": "b-0", "position": self.position})
 
     @property
     def wire(self) -> Wire:
@@ -132,15 +134,15 @@ class Far:
     async def gets(self, *numbers: int) -> None:
         """Let the sender send a frame of about a hundred bytes for each number."""
         for number in numbers:
-            self.sender.send(pack([Kind.ROWS, "a-0", {"c": [[number, "x" * 85]]}]))
+            self.sender.send(pack([MessageKind.ROWS, "a-0", {"c": [[number, "x" * 85]]}]))
         await asyncio.sleep(0)
 
     def numbers(self) -> list[int]:
         """Return where the last connection has started, and the numbers of its frames."""
         return [
-            message[1] if message[0] == Kind.START else message[2]["c"][0][0]
+            message[1] if message[0] == MessageKind.START else message[2]["c"][0][0]
             for _, message in self.wire.got
-            if message[0] in (Kind.START, Kind.ROWS)
+            if message[0] in (MessageKind.START, MessageKind.ROWS)
         ]
 
 
@@ -159,7 +161,7 @@ async def test_a_peer_that_cannot_be_reached_is_called_less_and_less_often(
     far.state = "up"
     await sleep_until(49)
     assert far.numbers() == [1, 1] and not far.sender.unreachable
-    assert far.context.loop.times_of("repeat_to") == far.called[-1:]
+    assert far.context.loop.times_of("resend_to") == far.called[-1:]
     why = "it does not answer" if state == "hung" else "nobody is there"
     assert caplog.messages == [f"cannot reach b-0, retrying: {why}", "reconnected to b-0"]
     await far.sender.close(0)
@@ -168,12 +170,16 @@ async def test_a_peer_that_cannot_be_reached_is_called_less_and_less_often(
 @pytest.mark.parametrize(
     ("state", "message", "logged"),
     [
-        ("up", (Kind.PING,), "b-0: invalid message: unexpected message of kind 5"),
-        ("up", (Kind.WELCOME, {}), "b-0: invalid message: unexpected message of kind 2"),
-        ("up", (Kind.REFUSED, "no"), "b-0: it refuses the connection: no"),
-        ("hung", (Kind.ACK, 1), "retrying: invalid message: unexpected message of kind 6"),
-        ("hung", (Kind.WELCOME, {"node": "c-0"}), "retrying: invalid message: this is 'c-0'"),
-        ("hung", (Kind.REFUSED, "no"), "retrying: it refuses the connection: no"),
+        ("up", (MessageKind.PING,), "b-0: invalid message: unexpected message of kind 5"),
+        ("up", (MessageKind.WELCOME, {}), "b-0: invalid message: unexpected message of kind 2"),
+        ("up", (MessageKind.REFUSED, "no"), "b-0: it refuses the connection: no"),
+        ("hung", (MessageKind.ACK, 1), "retrying: invalid message: unexpected message of kind 6"),
+        (
+            "hung",
+            (MessageKind.WELCOME, {"node": "c-0"}),
+            "retrying: invalid message: this is 'c-0'",
+        ),
+        ("hung", (MessageKind.REFUSED, "no"), "retrying: it refuses the connection: no"),
     ],
 )
 @in_virtual_time
@@ -187,7 +193,7 @@ async def test_the_log_says_why_a_sender_has_hung_up(
         await sleep_until(second)
     assert [wire.closed_at for wire in far.wires] == [0, 1, None]
     assert caplog.messages[0].endswith(logged) and far.sender.outstanding == 1
-    assert far.context.counters.frames_refused == 2 * (message[0] != Kind.REFUSED)
+    assert far.context.counters.frames_refused == 2 * (message[0] != MessageKind.REFUSED)
 
 
 @in_virtual_time
@@ -195,10 +201,10 @@ async def test_a_sender_that_has_nothing_to_send_leaves_a_lost_peer_alone() -> N
     far = Far()
     await far.gets(1)
     wire = far.wire
-    wire.say(Kind.ACK, 1)
+    wire.say(MessageKind.ACK, 1)
     wire.abort()
     await sleep_until(50)
-    assert (far.called, far.context.loop.times_of("repeat_to")) == ([0], [0])
+    assert (far.called, far.context.loop.times_of("resend_to")) == ([0], [0])
     assert far.context.counters.peers_disconnected == 0
 
 
@@ -226,14 +232,14 @@ async def test_a_sender_goes_on_behind_what_the_peer_has(position: int, again: l
     wire = far.wire
     assert far.numbers() == [1, 1, 2, 3, 4]
     for acknowledged in (2, 1):
-        wire.say(Kind.ACK, acknowledged)
+        wire.say(MessageKind.ACK, acknowledged)
     far.position = position
     wire.abort()
     await far.gets(5)
     await sleep_until(1)
     assert far.numbers() == [again[0], *again]
     assert (far.sender.outstanding, far.sender.queued_bytes) == (5, 0)
-    far.wire.say(Kind.ACK, 5)
+    far.wire.say(MessageKind.ACK, 5)
     assert far.sender.outstanding == 0
 
 
@@ -244,10 +250,10 @@ async def test_a_sender_hangs_up_after_two_pings_without_an_answer() -> None:
     wire = far.wire
     for answered, round_trip in ((1, 1), (12, 2)):
         await sleep_until(answered)
-        wire.say(Kind.ACK, 1)
+        wire.say(MessageKind.ACK, 1)
         assert far.sender.round_trip == round_trip
     await sleep_until(40)
-    assert (wire.times_of(Kind.PING), wire.closed_at) == ([0, 5, 10, 15, 20], 25)
+    assert (wire.times_of(MessageKind.PING), wire.closed_at) == ([0, 5, 10, 15, 20], 25)
     assert far.context.counters.peers_disconnected == 1
 
 
@@ -264,10 +270,10 @@ async def test_inserts_wait_for_a_full_queue_only_while_the_peer_shows_signs_of_
     await far.gets(2, 3)
     assert not far.sender.congested
     await far.gets(4)
-    assert far.sender.congested and wire.times_of(Kind.PING) == [0, 0]
+    assert far.sender.congested and wire.times_of(MessageKind.PING) == [0, 0]
     await sleep_until(1)
     if sign == "answers":
-        wire.say(Kind.ACK, 0)
+        wire.say(MessageKind.ACK, 0)
     wire.unread -= sign == "reads"
     await sleep_until(5)
     end = 2 if sign == "none" else 4
@@ -300,7 +306,7 @@ async def test_a_sender_that_closes_waits_a_while_for_its_queue(takes: float) ->
 def caller(inbound: Inbound, name: str = "", incarnation: int = 1) -> Wire:
     """Connect as a peer, or without a name as a client."""
     wire = Wire(InboundConnection(inbound))
-    wire.put(framed(hello("c", name, "a-0", incarnation)))
+    wire.put(add_length_prefix(hello_message("c", name, "a-0", incarnation)))
     return wire
 
 
@@ -309,7 +315,7 @@ async def test_strangers_and_peers_have_their_time_to_speak_and_clients_may_be_s
     inbound = Inbound(context(handshake=2, keepalive=1))
     stranger, client = Wire(InboundConnection(inbound)), caller(inbound)
     peer = caller(inbound, "b-0")
-    for time, message in ((5, (Kind.PING,)), (8, (Kind.ROWS, "b-0", {}))):
+    for time, message in ((5, (MessageKind.PING,)), (8, (MessageKind.ROWS, "b-0", {}))):
         await sleep_until(time)
         peer.say(*message)
     await sleep_until(50)
@@ -324,9 +330,9 @@ async def test_a_peer_that_calls_again_is_told_how_far_its_process_has_come() ->
     for incarnation, start in ((1, 3), (1, 5), (1, 9), (2, 1)):
         wires.append(wire := caller(inbound, "b-0", incarnation))
         told.append(wire.got[0][1][1]["position"])
-        wire.say(Kind.START, start)
+        wire.say(MessageKind.START, start)
         for _ in range(2):
-            wire.say(Kind.ROWS, "b-0", {})
+            wire.say(MessageKind.ROWS, "b-0", {})
         await asyncio.sleep(0)
     assert told == [0, 4, 6, 0]
     assert [wire.is_closing() for wire in wires[:2]] == [True, True]
@@ -342,18 +348,18 @@ async def test_a_client_may_read_slowly_but_not_stop() -> None:
     for wire in (slow, recovered):
         wire.unread = 1000
         wire.connection.pause_writing()
-        wire.say(Kind.REQUEST, 1, "status", ())
+        wire.say(MessageKind.REQUEST, 1, "status", ())
     await sleep_until(2)
     recovered.connection.resume_writing()
     slow.unread -= 1
     await sleep_until(4)
-    slow.connection.send(body := pack([Kind.UPDATE]))  # this is no sign of life
-    slow.unread += len(framed(body))
+    slow.connection.send(body := pack([MessageKind.UPDATE]))  # this is no sign of life
+    slow.unread += len(add_length_prefix(body))
     await sleep_until(50)
     assert inbound.context.loop.times_of("request") == [2]
     assert (recovered.reading, recovered.closed_at, slow.reading) == (True, None, False)
     assert (slow.closed_at, inbound.context.counters.clients_disconnected) == (6, 1)
-    assert inbound.context.loop.times_of("disconnected") == [6] and inbound.clients == 1
+    assert inbound.context.loop.times_of("on_disconnect") == [6] and inbound.clients == 1
 
 
 @in_virtual_time

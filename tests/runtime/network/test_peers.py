@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from bloomish import Address, Program, _, channel, connect, input, table, variables
-from bloomish.runtime.network.context import Limits
-from bloomish.runtime.network.directory import Directory, host_port_text
-from bloomish.runtime.network.framing import Kind, framed, hello, pack
+from bloomish.runtime.network.connection_context import ConnectionLimits
+from bloomish.runtime.network.framing import MessageKind, add_length_prefix, hello_message, pack
+from bloomish.runtime.network.node_directory import Directory, host_port_text
 from bloomish.runtime.trace.trace import EventRecord, TickRecord, read
 from tests.runtime.network.test_links import Shop, listen, node, note, pair, rows_of
 from tests.runtime.node.support import Peer, async_test, until
@@ -129,7 +129,7 @@ class Standing(Program):
 
 @async_test
 async def test_a_row_that_nobody_can_get_is_lost_once_however_often_it_is_repeated() -> None:
-    one = node(Standing, "a-0", Directory("c"), Limits(resend_first=0.01))
+    one = node(Standing, "a-0", Directory("c"), ConnectionLimits(resend_first=0.01))
     one.begin()
     one.evaluator.insert("know", [("nobody-0", 7)])
     one.loop.wake()
@@ -145,7 +145,10 @@ async def test_a_row_that_nobody_can_get_is_lost_once_however_often_it_is_repeat
 @async_test
 async def test_a_row_that_waits_for_its_peer_is_not_repeated() -> None:
     one = node(
-        Standing, "a-0", Directory("c", {"b-0": ("127.0.0.1", 1)}), Limits(resend_first=0.01)
+        Standing,
+        "a-0",
+        Directory("c", {"b-0": ("127.0.0.1", 1)}),
+        ConnectionLimits(resend_first=0.01),
     )
     one.begin()
     one.evaluator.insert("know", [("b-0", 7)])
@@ -163,7 +166,7 @@ async def test_a_row_that_waits_for_its_peer_is_not_repeated() -> None:
 async def test_a_node_that_stops_repeats_nothing() -> None:
     """Its peers may stop before it, and so break their connections."""
     directory = Directory("c", {"b-0": ("127.0.0.1", 1)})
-    one = node(Standing, "a-0", directory, Limits(resend_first=1e6))
+    one = node(Standing, "a-0", directory, ConnectionLimits(resend_first=1e6))
     one.begin()
     one.evaluator.insert("know", [("b-0", 7)])
     one.loop.wake()
@@ -173,7 +176,7 @@ async def test_a_node_that_stops_repeats_nothing() -> None:
 
     await until(sent)
     one.stop()
-    one.loop.repeat_to("b-0")
+    one.loop.resend_to("b-0")
     for _turn in range(3):
         await asyncio.sleep(0)
     assert one.counters.resends_held_back == 0
@@ -184,7 +187,7 @@ async def test_a_node_that_stops_repeats_nothing() -> None:
 async def test_a_peer_that_starts_again_hears_at_once_what_stands() -> None:
     """A new row is the reason to connect, and the older ones come along."""
     directory = Directory("c")
-    limits = Limits(resend_first=1e6, resend_last=1e6, backoff_last=0.1, keepalive=0.1)
+    limits = ConnectionLimits(resend_first=1e6, resend_last=1e6, backoff_last=0.1, keepalive=0.1)
     sender = node(Standing, "a-0", directory, limits)
     directory.nodes |= {"a-0": await listen(sender), "b-0": ("127.0.0.1", 1)}
     sender.begin()
@@ -209,7 +212,7 @@ async def test_a_peer_that_starts_again_hears_at_once_what_stands() -> None:
 @async_test
 async def test_a_peer_that_starts_again_is_told_although_there_is_nothing_new() -> None:
     directory = Directory("c")
-    limits = Limits(resend_first=1e6, resend_last=1e6, backoff_last=0.1, keepalive=0.1)
+    limits = ConnectionLimits(resend_first=1e6, resend_last=1e6, backoff_last=0.1, keepalive=0.1)
     sender = node(Standing, "a-0", directory, limits)
     directory.nodes |= {"a-0": await listen(sender), "b-0": ("127.0.0.1", 1)}
     sender.begin()
@@ -234,7 +237,7 @@ async def test_a_peer_that_starts_again_is_told_although_there_is_nothing_new() 
 async def test_a_peer_that_starts_late_hears_at_once_what_stands() -> None:
     """At first it cannot be reached, and the row for it is dropped."""
     directory = Directory("c")
-    limits = Limits(queue_limit=1, resend_first=1e6, resend_last=1e6, backoff_last=0.1)
+    limits = ConnectionLimits(queue_limit=1, resend_first=1e6, resend_last=1e6, backoff_last=0.1)
     sender, receiver = (node(Standing, name, directory, limits) for name in ("a-0", "b-0"))
     directory.nodes |= {"a-0": await listen(sender), "b-0": ("127.0.0.1", 1)}
     sender.begin()
@@ -256,7 +259,7 @@ async def test_a_peer_that_starts_late_hears_at_once_what_stands() -> None:
 @async_test
 async def test_of_the_rows_for_an_unreachable_peer_the_newest_are_kept(tmp_path: Path) -> None:
     directory = Directory("c", {"receiver-0": ("127.0.0.1", 1)})
-    limits = Limits(queue_limit=5 * len(note(0)), backoff_first=0.01, backoff_last=0.01)
+    limits = ConnectionLimits(queue_limit=5 * len(note(0)), backoff_first=0.01, backoff_last=0.01)
     file = tmp_path / "trace.jsonl"
     sender = node(Sender, "sender-0", directory, limits, trace=file)
     receiver = node(Receiver, "receiver-0", directory, limits)
@@ -290,7 +293,7 @@ async def test_of_the_rows_for_an_unreachable_peer_the_newest_are_kept(tmp_path:
 async def test_the_trace_tells_what_each_tick_took_sent_and_changed(tmp_path: Path) -> None:
     directory, file = Directory("c"), tmp_path / "trace.jsonl"
     sender, receiver = (
-        node(program, name, directory, Limits(), trace=file)
+        node(program, name, directory, ConnectionLimits(), trace=file)
         for program, name in ((Sender, "sender-0"), (Receiver, "receiver-0"))
     )
     for each in (sender, receiver):
@@ -335,7 +338,7 @@ async def test_the_trace_shows_durable_rows_at_both_ends(
 ) -> None:
     monkeypatch.setattr("bloomish.runtime.trace.tables.ROWS", 0)  # then no table is followed
     directory, file = Directory("c"), tmp_path / "trace.jsonl"
-    once = Limits(resend_first=1e6)
+    once = ConnectionLimits(resend_first=1e6)
     shop, stock = (node(Shop, one, directory, once, trace=file) for one in ("shop-0", "stock-0"))
     for each in (shop, stock):
         directory.nodes[each.address] = await listen(each)
@@ -364,23 +367,27 @@ async def test_the_trace_shows_durable_rows_at_both_ends(
 async def test_a_peer_that_talks_nonsense_gets_its_rows_again() -> None:
     """Four times something is wrong.  What answers in another name gets no rows at all."""
     directory = Directory("c")
-    sender = node(Sender, "sender-0", directory, Limits(backoff_first=0.01, backoff_last=0.01))
+    sender = node(
+        Sender, "sender-0", directory, ConnectionLimits(backoff_first=0.01, backoff_last=0.01)
+    )
     got: list[tuple[Any, ...]] = []
     names = iter(["", "impostor-0", "receiver-0", "receiver-0", "receiver-0"])
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         peer, name = Peer(reader, writer), next(names)
-        assert (await peer.receive())[0] == Kind.HELLO
+        assert (await peer.receive())[0] == MessageKind.HELLO
         if not name:
             peer.close()
             return
-        peer.send(Kind.WELCOME, {"node": name, "incarnation": 1, "position": 0})
+        peer.send(MessageKind.WELCOME, {"node": name, "incarnation": 1, "position": 0})
         if name == "receiver-0":
-            while (message := await peer.receive())[0] != Kind.ROWS:
+            while (message := await peer.receive())[0] != MessageKind.ROWS:
                 pass
             got.append(message)
             if len(got) < 3:
-                peer.write(2 * framed(pack([Kind.START, 1])))  # only who sends rows says this
+                peer.write(
+                    2 * add_length_prefix(pack([MessageKind.START, 1]))
+                )  # only who sends rows says this
         await peer.closed()
         peer.close()
 
@@ -411,13 +418,15 @@ async def test_a_peer_that_hangs_up_is_called_again_less_and_less_often() -> Non
         await peer.receive()
         calls.append(loop.time())
         welcome = {"node": "receiver-0", "position": 0}
-        peer.write(framed(pack([Kind.WELCOME, welcome])) + framed(b"nonsense"))
+        peer.write(
+            add_length_prefix(pack([MessageKind.WELCOME, welcome])) + add_length_prefix(b"nonsense")
+        )
         await peer.closed()
         peer.close()
 
     server = await asyncio.start_server(serve, "127.0.0.1", 0)
     directory = Directory("c", {"receiver-0": server.sockets[0].getsockname()})
-    sender = node(Sender, "sender-0", directory, Limits(backoff_last=60))
+    sender = node(Sender, "sender-0", directory, ConnectionLimits(backoff_last=60))
     sender.begin()
     sender.transport.outbound_to("receiver-0").send(note(1))
 
@@ -426,7 +435,7 @@ async def test_a_peer_that_hangs_up_is_called_again_less_and_less_often() -> Non
 
     await until(called)
     first, second, third = (b - a for a, b in itertools.pairwise(calls[:4]))
-    assert min(first, second / 2, third / 4) > 0.8 * Limits.backoff_first - 0.01
+    assert min(first, second / 2, third / 4) > 0.8 * ConnectionLimits.backoff_first - 0.01
     await sender.close()
     server.close()
 
@@ -440,7 +449,7 @@ async def test_who_falls_silent_is_disconnected_and_who_answers_is_not() -> None
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         peer = Peer(reader, writer)
         await peer.receive()
-        peer.send(Kind.WELCOME, {"node": "hung-0", "incarnation": 1, "position": 0})
+        peer.send(MessageKind.WELCOME, {"node": "hung-0", "incarnation": 1, "position": 0})
         await peer.closed()
         peer.close()
 
@@ -451,10 +460,10 @@ async def test_who_falls_silent_is_disconnected_and_who_answers_is_not() -> None
     to_living.send(note(1))
     await until(rows_of(receiver, 1))
     (living,) = receiver.transport.inbound.connections
-    assert to_living.worth_waiting_for()
+    assert to_living.is_responsive()
     to_hung.send(note(1))
     mute, silent = [Peer(*await asyncio.open_connection(*place)) for _number in range(2)]
-    silent.write(framed(hello("c", "silent-0", "receiver-0", 1)))
+    silent.write(add_length_prefix(hello_message("c", "silent-0", "receiver-0", 1)))
     busy = await Peer.as_node(sender.transport.context, "busy-0", "receiver-0")
     disconnecting = [asyncio.ensure_future(peer.closed()) for peer in (mute, silent)]
     said = 0
@@ -462,8 +471,8 @@ async def test_who_falls_silent_is_disconnected_and_who_answers_is_not() -> None
         said += 1
         busy.rows("busy-0", note=[["receiver-0", "busy-0", said, "x"]])
         await asyncio.sleep(0.01)
-    busy.send(Kind.PING)
-    while await busy.receive() != (Kind.ACK, said):
+    busy.send(MessageKind.PING)
+    while await busy.receive() != (MessageKind.ACK, said):
         pass
 
     async def hung_up() -> bool:

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from bloomish.runtime.network.framing import Kind
+from bloomish.runtime.network.framing import MessageKind
 from bloomish.runtime.network.transport import Transport
 from tests.runtime.network.test_patience import Far, sleep_until
 from tests.runtime.node.support import in_virtual_time
@@ -43,7 +43,7 @@ async def test_nothing_is_dropped_for_a_peer_that_is_slow_to_welcome_a_sender(
     assert far.sender.congested and far.context.loop.times_of("congestion_changed") == [0]
     await sleep_until(3)
     assert not far.sender.congested and "b-0 does nothing for 2 s" in caplog.text
-    far.wire.say(Kind.WELCOME, {"node": "b-0", "position": 0})
+    far.wire.say(MessageKind.WELCOME, {"node": "b-0", "position": 0})
     await sleep_until(4)
     assert far.numbers() == [1, 1, 2, 3, 4]
     assert (far.context.counters.rows_lost, far.context.counters.peers_disconnected) == (0, 0)
@@ -63,8 +63,8 @@ async def test_many_who_wait_for_a_peer_share_one_ping() -> None:
     far = Far()
     await far.gets(1)
     await sleep_until(1)
-    assert all(far.sender.worth_waiting_for() for _ in range(3))
-    assert far.wire.times_of(Kind.PING) == [0, 1]
+    assert all(far.sender.is_responsive() for _ in range(3))
+    assert far.wire.times_of(MessageKind.PING) == [0, 1]
 
 
 @in_virtual_time
@@ -73,7 +73,7 @@ async def test_an_answer_to_earlier_frames_does_not_measure_the_round_trip() -> 
     await far.gets(1, 2)
     for time, number, round_trip in ((11, 1, 0), (13, 2, 3), (14, 2, 3)):
         await sleep_until(time)
-        far.wire.say(Kind.ACK, number)
+        far.wire.say(MessageKind.ACK, number)
         assert far.sender.round_trip == round_trip
 
 
@@ -81,7 +81,7 @@ async def test_an_answer_to_earlier_frames_does_not_measure_the_round_trip() -> 
 async def test_a_peer_that_hangs_up_right_after_its_welcome_is_called_again() -> None:
     far = Far("hung")
     await far.gets(1)
-    far.wire.say(Kind.WELCOME, {"node": "b-0", "position": 0})
+    far.wire.say(MessageKind.WELCOME, {"node": "b-0", "position": 0})
     far.wire.connection.connection_lost(None)
     far.state = "up"
     await sleep_until(1)

@@ -16,20 +16,20 @@ from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM
 from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
-from bloomish.runtime.network.context import Context
-from bloomish.runtime.network.directory import Directory
+from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.framing import (
     LENGTH,
     PROTOCOL,
     FramedConnection,
-    Kind,
-    Malformed,
+    MalformedMessage,
+    MessageKind,
+    add_length_prefix,
     count_rows,
-    framed,
     pack,
     unpack,
 )
 from bloomish.runtime.network.inbound import InboundConnection
+from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.node import Node
 from tests.runtime.node.weather import Receiver
@@ -102,7 +102,10 @@ class Collector(FramedConnection):
 
 
 def test_a_set_may_hold_values_of_several_types() -> None:
-    assert unpack(pack([Kind.PING, frozenset({2, "a", 1, None})])) == (Kind.PING, (None, 1, 2, "a"))
+    assert unpack(pack([MessageKind.PING, frozenset({2, "a", 1, None})])) == (
+        MessageKind.PING,
+        (None, 1, 2, "a"),
+    )
 
 
 @given(
@@ -113,7 +116,7 @@ def test_a_set_may_hold_values_of_several_types() -> None:
 def test_frames_come_out_whole_however_the_stream_is_cut(
     bodies: list[bytes], cuts: list[int]
 ) -> None:
-    stream = b"".join(map(framed, bodies))
+    stream = b"".join(map(add_length_prefix, bodies))
     collector = Collector()
     for size in cuts:
         collector.feed(stream[:size])
@@ -125,7 +128,7 @@ def test_frames_come_out_whole_however_the_stream_is_cut(
 
 def test_a_frame_over_the_limit_is_a_fault_at_its_length() -> None:
     collector = Collector()
-    collector.feed(framed(b"fine") + LENGTH.pack(FRAME_MAXIMUM + 1))
+    collector.feed(add_length_prefix(b"fine") + LENGTH.pack(FRAME_MAXIMUM + 1))
     assert collector.bodies == [b"fine"]
     assert len(collector.faults) == 1
 
@@ -136,7 +139,7 @@ def test_unpack_gives_a_message_or_says_malformed(body: bytes) -> None:
     for read in (unpack, count_rows):
         try:
             read(body)
-        except Malformed:
+        except MalformedMessage:
             continue
 
 
@@ -206,14 +209,16 @@ async def _feed_connection(pieces: Sequence[bytes], greet: bool) -> None:
     node = Node(
         compiled.program,
         evaluator,
-        Transport(Context("receiver-0", directory)),
+        Transport(ConnectionContext("receiver-0", directory)),
         values=Values(compiled.program.lattices, externals.lattices),
     )
     node.begin()
     connection = InboundConnection(node.transport.inbound)
     connection.connection_made(Wire())
     hello = {"protocol": PROTOCOL, "cluster": "c", "from": "sender-0", "to": "receiver-0"}
-    start = framed(pack([Kind.HELLO, hello | {"incarnation": 1}])) if greet else b""
+    start = (
+        add_length_prefix(pack([MessageKind.HELLO, hello | {"incarnation": 1}])) if greet else b""
+    )
     for piece in (start, *pieces):
         while piece and connection.open:
             buffer = connection.get_buffer(-1)
@@ -231,9 +236,9 @@ async def _feed_connection(pieces: Sequence[bytes], greet: bool) -> None:
 @given(
     st.lists(
         st.binary(max_size=60)
-        | (FRAMES | damaged()).map(framed)
-        | st.tuples(st.sampled_from([int(k) for k in Kind]), VALUES, VALUES).map(
-            lambda message: framed(msgpack.packb(list(message)))
+        | (FRAMES | damaged()).map(add_length_prefix)
+        | st.tuples(st.sampled_from([int(k) for k in MessageKind]), VALUES, VALUES).map(
+            lambda message: add_length_prefix(msgpack.packb(list(message)))
         ),
         max_size=5,
     ),

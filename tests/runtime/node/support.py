@@ -12,8 +12,15 @@ from unittest.mock import patch
 
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluator import Tick
-from bloomish.runtime.network.context import Context
-from bloomish.runtime.network.framing import LENGTH, Kind, framed, hello, pack, unpack
+from bloomish.runtime.network.connection_context import ConnectionContext
+from bloomish.runtime.network.framing import (
+    LENGTH,
+    MessageKind,
+    add_length_prefix,
+    hello_message,
+    pack,
+    unpack,
+)
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.simulation.maelstrom.virtual_time import run_in_virtual_time
 from bloomish.runtime.store.store import Store
@@ -127,28 +134,30 @@ class Peer:
         self.writer = writer
 
     @staticmethod
-    async def to(cluster: RunningCluster | Context, node: str) -> Peer:
+    async def to(cluster: RunningCluster | ConnectionContext, node: str) -> Peer:
         """Connect without sending anything."""
         host, port = cluster.directory.find(node)
         return Peer(*await asyncio.open_connection(host, port))
 
     @staticmethod
     async def as_node(
-        cluster: RunningCluster | Context, me: str, node: str, incarnation: int = 99
+        cluster: RunningCluster | ConnectionContext, me: str, node: str, incarnation: int = 99
     ) -> Peer:
         """Connect and pretend to be a node of the cluster."""
         peer = await Peer.to(cluster, node)
         peer.hello(cluster, me, node, incarnation)
         welcome = await peer.receive()
-        assert welcome[0] == Kind.WELCOME, welcome
-        peer.send(Kind.START, 1)
+        assert welcome[0] == MessageKind.WELCOME, welcome
+        peer.send(MessageKind.START, 1)
         return peer
 
     def hello(
-        self, cluster: RunningCluster | Context, me: str, node: str, incarnation: int = 99
+        self, cluster: RunningCluster | ConnectionContext, me: str, node: str, incarnation: int = 99
     ) -> None:
         """Claim to be a node of the cluster."""
-        self.write(framed(hello(cluster.directory.cluster, me, node, incarnation)))
+        self.write(
+            add_length_prefix(hello_message(cluster.directory.cluster, me, node, incarnation))
+        )
 
     def write(self, data: bytes) -> None:
         """Send bytes."""
@@ -156,11 +165,11 @@ class Peer:
 
     def send(self, *message: object) -> None:
         """Send a message."""
-        self.write(framed(pack(message)))
+        self.write(add_length_prefix(pack(message)))
 
     def rows(self, me: str, **channels: list[list[object]]) -> None:
         """Send rows for the channels of Post."""
-        self.send(Kind.ROWS, me, {f"Post.{name}": rows for name, rows in channels.items()})
+        self.send(MessageKind.ROWS, me, {f"Post.{name}": rows for name, rows in channels.items()})
 
     async def receive(self) -> tuple[Any, ...]:
         """Return the next message."""
@@ -182,4 +191,4 @@ class Peer:
 
 def first_acknowledgement(node: Any) -> bytes:
     """Return the frame that acknowledges the first durable message of a node."""
-    return pack([Kind.COMMITTED, node.core.stream, 1, ()])
+    return pack([MessageKind.COMMITTED, node.core.stream, 1, ()])

@@ -20,7 +20,7 @@ from bloomish.checks.snapshot_coverage import LogDependents
 from bloomish.programs.maelstrom import lin_kv
 from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.reachability import accepts
+from bloomish.runtime.network.reachability import accepts_connections
 from bloomish.runtime.network.transport import open_listener
 from bloomish.runtime.node.join import JoinedNode
 from bloomish.runtime.node.start import NodeOptions, serve
@@ -297,10 +297,10 @@ async def test_a_node_that_has_failed_closes_its_port_while_the_program_goes_on(
     cluster = cluster_file(tmp_path, str(HERE / "desk.py"), "desk-0")
     address = ClusterFile.read(cluster).nodes["desk-0"]
     async with join(cluster, name="desk-0", data=tmp_path) as node:
-        assert await accepts(*address, 10)
+        assert await accepts_connections(*address, 10)
         node._thread.loop.call_soon_threadsafe(node._node.stop, "the disk is full")
         assert await node._running == "the disk is full"
-        assert not await accepts(*address, 10)
+        assert not await accepts_connections(*address, 10)
 
 
 @async_test

@@ -26,7 +26,7 @@ from bloomish.programs.multipaxos import Replica
 from bloomish.runtime.evaluate.changes import join_changes, pack_changes, unpack_changes
 from bloomish.runtime.evaluate.evaluator import Arrival, Tick, TickFailed
 from bloomish.runtime.input.row_reader import BadRow, Format, RowReader
-from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.replica.logs import (
     LAGS,

@@ -20,9 +20,9 @@ from bloomish.notation.program import compile
 from bloomish.runtime.client.client import NodeUnavailable
 from bloomish.runtime.evaluate.evaluator import Tick
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.network.context import Context
-from bloomish.runtime.network.directory import Directory
-from bloomish.runtime.network.framing import Kind, pack
+from bloomish.runtime.network.connection_context import ConnectionContext
+from bloomish.runtime.network.framing import MessageKind, pack
+from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.step.durable_delivery import TABLES
@@ -252,7 +252,7 @@ async def test_a_message_whose_effect_was_not_stored_is_not_remembered_as_taken(
     stock = Node(
         compiled.program,
         make_evaluator(compiled.program, compiled.externals, node="stock-0"),
-        Transport(Context("stock-0", Directory("c", {"stock-0": ("127.0.0.1", 1)}))),
+        Transport(ConnectionContext("stock-0", Directory("c", {"stock-0": ("127.0.0.1", 1)}))),
         values=values,
         store=store(),
     )
@@ -260,7 +260,7 @@ async def test_a_message_whose_effect_was_not_stored_is_not_remembered_as_taken(
     with monkeypatch.context() as patch:
         patch.setattr(Store, "apply", no_space)
         rows = pack({"Stock.order": [["stock-0", 7]]})
-        stock.loop.rows_arrived("shop-0", 1, 1, pack([Kind.KEPT, "stream", 1, 1, rows]))
+        stock.loop.rows_arrived("shop-0", 1, 1, pack([MessageKind.KEPT, "stream", 1, 1, rows]))
         stock.loop.wake()
 
         async def has_stopped() -> bool:

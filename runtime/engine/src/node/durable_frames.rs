@@ -1,4 +1,4 @@
-//! Reads and writes the frames of durable channels: see `Kind` in `runtime/network/framing.py`.
+//! Reads and writes the frames of durable channels: see `MessageKind` in `runtime/network/framing.py`.
 
 use crate::store::net_changes::skip;
 use crate::values::wire::{put_array, put_blob, put_int, put_map, put_str};

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from bloomish import Lattice, Program, SetUnion, input, invariant, output, table, variables
-from bloomish.runtime.network.framing import Kind
+from bloomish.runtime.network.framing import MessageKind
 from bloomish.runtime.node.clients import replies
 from bloomish.runtime.node.step import core
 from tests.runtime.node.clients.test_requests import Caller, Versions, made, started
@@ -143,7 +143,7 @@ class Typed(Program):
 
 def test_a_new_client_learns_the_types_and_gets_a_lattice_of_the_user_as_its_carrier() -> None:
     node = made(Typed)
-    kind, columns = node.clients.connected(Caller(node))["collections"]["put"]
+    kind, columns = node.clients.on_connect(Caller(node))["collections"]["put"]
     assert kind == "input"
     assert [column[:2] for column in columns] == [
         ["pair", ["tuple", "int", "str"]],
@@ -185,7 +185,9 @@ async def test_a_client_reads_its_own_write_although_the_series_was_cut_short(mo
     caller = Caller(node)
     caller.ask(1, "insert", "put", [("tea",)])
     node.loop.tick_now()
-    assert caller.got == [(Kind.REPLY, 1, None, (0, ()))] and not node.evaluator.count("kept")
+    assert caller.got == [(MessageKind.REPLY, 1, None, (0, ()))] and not node.evaluator.count(
+        "kept"
+    )
     caller.ask(2, "contents", "kept")
-    assert [update[3] for update in caller.got if update[0] == Kind.UPDATE] == [(("tea",),)]
+    assert [update[3] for update in caller.got if update[0] == MessageKind.UPDATE] == [(("tea",),)]
     await node.close()

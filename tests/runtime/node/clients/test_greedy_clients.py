@@ -18,7 +18,7 @@ from benchmarks.embedded import free_ports
 from bloomish import Program, compile, connect, input, output, table, variables
 from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.runtime.evaluate.changes import pack_changes
-from bloomish.runtime.network.framing import Kind, framed, hello, pack
+from bloomish.runtime.network.framing import MessageKind, add_length_prefix, hello_message, pack
 from bloomish.runtime.node.clients import replies, requests, watched_queries
 from bloomish.runtime.node.clients.intake import LOOK, Quota
 from tests.runtime.node.clients.test_requests import Caller, started, ticks
@@ -79,11 +79,16 @@ def test_answers_that_nobody_reads_take_little_memory(shelf, keys, in_one, is_wa
     def asking(keys, first):
         asked = [["get", ["", ["", 0, []], False, key], False] for key in keys]
         if in_one:
-            return framed(pack([Kind.REQUEST, first, "ask_all", asked]))
-        return b"".join(framed(pack([7, n, "ask", one])) for n, one in enumerate(asked, first))
+            return add_length_prefix(pack([MessageKind.REQUEST, first, "ask_all", asked]))
+        return b"".join(
+            add_length_prefix(pack([7, n, "ask", one])) for n, one in enumerate(asked, first)
+        )
 
     with socket.create_connection(("127.0.0.1", shelf.port), 60) as silent:
-        silent.sendall(framed(hello("", "", "", 1)) + framed(pack([7, 1, "resume", ["me", 0]])))
+        silent.sendall(
+            add_length_prefix(hello_message("", "", "", 1))
+            + add_length_prefix(pack([7, 1, "resume", ["me", 0]]))
+        )
         if is_warm:  # small answers let its quota grow
             silent.sendall(asking("c" * 6_000, 2))
             answers = b""
@@ -149,7 +154,7 @@ class Gate(Program):
 
 
 def errors(caller):
-    return [one[2] for one in caller.got if one[0] == Kind.REPLY and one[2]]
+    return [one[2] for one in caller.got if one[0] == MessageKind.REPLY and one[2]]
 
 
 @pytest.mark.parametrize(("limit", "text"), [("OPEN", ""), ("OPEN_BYTES", "x" * 100)])
@@ -228,7 +233,7 @@ async def test_no_long_answer_begins_while_its_client_has_much_to_read(monkeypat
     assert (caller.got, caller.holds) == ([], {"answers", "working"})
     caller.release("answers")
     await asyncio.sleep(1)
-    assert [one[1] for one in caller.got if one[0] == Kind.REPLY] == [*range(5)]
+    assert [one[1] for one in caller.got if one[0] == MessageKind.REPLY] == [*range(5)]
     assert not caller.holds
     await node.close()
 

@@ -22,9 +22,9 @@ from bloomish import (
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.network.context import Context
-from bloomish.runtime.network.directory import Directory
-from bloomish.runtime.network.framing import Kind, pack, unpack
+from bloomish.runtime.network.connection_context import ConnectionContext
+from bloomish.runtime.network.framing import MessageKind, pack, unpack
+from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.clients import administration, client_session, replies
 from bloomish.runtime.node.clients import requests as clients
@@ -46,7 +46,7 @@ def made(program: type[Program], folder: Path | None = None, trace: Path | None 
     return Node(
         compiled.program,
         make_evaluator(compiled.program, compiled.externals, node="x-0"),
-        Transport(Context("x-0", Directory("c", {"x-0": ("", 1), "y-0": ("", 1)}))),
+        Transport(ConnectionContext("x-0", Directory("c", {"x-0": ("", 1), "y-0": ("", 1)}))),
         values=Values(),
         store=stored(program, folder) if folder is not None else None,
         trace=TraceFile(str(trace), pytest.fail) if trace is not None else None,
@@ -74,7 +74,7 @@ class Caller:
         self.reads_batches = False
         self.holds: set[str] = set()
         self.got: list[tuple[Any, ...]] = []
-        node.clients.connected(self)
+        node.clients.on_connect(self)
 
     def send(self, body: bytes) -> None:
         self.got.append(unpack(body))
@@ -93,23 +93,23 @@ class Caller:
         raise AssertionError(reason)
 
     def ask(self, number: int, verb: str, *arguments: object) -> None:
-        self.node.clients.request(self, (Kind.REQUEST, number, verb, arguments))
+        self.node.clients.request(self, (MessageKind.REQUEST, number, verb, arguments))
 
     def cut(self) -> None:
         self.open = False
-        self.node.clients.disconnected(self)
+        self.node.clients.on_disconnect(self)
 
     async def answers(self) -> list[tuple[Any, ...]]:
         """Return the answers since the last call: number of the request, error, result."""
         await ticks()
         got, self.got = self.got, []
-        return [message[1:] for message in got if message[0] == Kind.REPLY]
+        return [message[1:] for message in got if message[0] == MessageKind.REPLY]
 
     async def changes(self, watch: int) -> list[tuple[Any, ...]]:
         """Return what was added and removed since the last call, and whether it was there first."""
         await ticks()
         got, self.got = self.got, []
-        return [message[3:] for message in got if message[:2] == (Kind.UPDATE, watch)]
+        return [message[3:] for message in got if message[:2] == (MessageKind.UPDATE, watch)]
 
 
 async def ticks() -> None:
@@ -335,7 +335,7 @@ async def test_a_node_forgets_old_answers_that_nobody_confirms(monkeypatch) -> N
     again.ask(7, "resume", "ann", 3)
     anew.ask(8, "resume", "ann", 2)
     assert [(one[1], one[3]) for one in again.got] == [(7, 6), (5, (0, ())), (6, (0, ()))]
-    assert anew.got == [(Kind.REPLY, 8, None, None)]
+    assert anew.got == [(MessageKind.REPLY, 8, None, None)]
     await node.close()
 
 

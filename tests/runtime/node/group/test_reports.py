@@ -10,8 +10,8 @@ from bloomish.cli.status import _node_table
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.network.context import NOT_PRIMARY, Context
-from bloomish.runtime.network.directory import Directory
+from bloomish.runtime.network.connection_context import NOT_PRIMARY, ConnectionContext
+from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.outbound import ELECTION, Outbound
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.node import Node
@@ -70,7 +70,7 @@ def test_the_cure_for_a_node_that_is_down_fits_its_kind():
 @in_virtual_time
 async def test_a_peer_warns_only_of_a_long_election(dead, end):
     places = dict.fromkeys(MEMBERS, ("127.0.0.1", 1))
-    context = Context("teller-0", Directory("c", places, groups=frozenset({"shard-0"})))
+    context = ConnectionContext("teller-0", Directory("c", places, groups=frozenset({"shard-0"})))
     warnings = []
     context.warn = lambda _, text: warnings.append(text)
 
@@ -101,7 +101,7 @@ async def test_the_metrics_of_a_primary_include_its_node():
         compiled = compile(Counts)
         evaluator = make_evaluator(compiled.program, compiled.externals, node=name)
         evaluator.insert("add", [(n,) for n in range(rows)])
-        transport = Transport(Context(name, Directory()))
+        transport = Transport(ConnectionContext(name, Directory()))
         node = Node(compiled.program, evaluator, transport, values=Values())
         node.begin()
         return node

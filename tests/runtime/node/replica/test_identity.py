@@ -10,7 +10,7 @@ import pytest
 from bloomish import NodeUnavailable, SessionLost, connect, join
 from bloomish.programs.log.restoring import new_identity
 from bloomish.runtime.client.service.tokens import Token
-from bloomish.runtime.network.origin import Origin
+from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.node.status.health import health
 from tests.operations.test_commands import HERE, Site
 from tests.programs.test_multipaxos_scripts import elected, proposed, replica

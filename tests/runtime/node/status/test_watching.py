@@ -18,8 +18,8 @@ from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.programs.multipaxos import Replica
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.network.context import Context
-from bloomish.runtime.network.directory import Directory
+from bloomish.runtime.network.connection_context import ConnectionContext
+from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.status import http
@@ -53,7 +53,7 @@ async def test_http_tells_health_readiness_and_metrics(monkeypatch: pytest.Monke
     node = Node(
         program,
         evaluator,
-        Transport(Context("replica-0", directory)),
+        Transport(ConnectionContext("replica-0", directory)),
         values=Values(),
     )
     node.begin()

@@ -26,8 +26,8 @@ from bloomish import (
     use,
     variables,
 )
-from bloomish.runtime.network.context import Limits
-from bloomish.runtime.network.framing import Kind, pack, unpack
+from bloomish.runtime.network.connection_context import ConnectionLimits
+from bloomish.runtime.network.framing import MessageKind, pack, unpack
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.step.commit_schedule import COMMIT_DELAY
 from bloomish.runtime.store import journal
@@ -101,7 +101,7 @@ async def test_what_others_hear_has_reached_the_disk(tmp_path: Path) -> None:
 
     let_hear(send, node)
     for number in (1, 2, 1, 3):
-        arrive(node, pack([Kind.ROWS, "y-0", {"Voter.ask": [["x-0", "y-0", number]]}]))
+        arrive(node, pack([MessageKind.ROWS, "y-0", {"Voter.ask": [["x-0", "y-0", number]]}]))
         await ticks()
     assert heard == [1, 2, 3]
     await node.close()
@@ -214,7 +214,7 @@ async def test_a_leader_asks_for_votes_before_it_writes_its_own(
     caller.ask(2, "insert", "propose", ((1,),))
     assert len(await caller.answers()) == 2
     assert votes == [None] and after_a_crash(program, folder)["vote"] == [(1,)]
-    arrive(node, pack([Kind.ROWS, "y-0", {"Leader.accept": [["x-0", 2]]}]))
+    arrive(node, pack([MessageKind.ROWS, "y-0", {"Leader.accept": [["x-0", 2]]}]))
     await ticks()
     assert votes == [None, [(1,), (2,)]]
     caller.ask(3, "insert", "decide", ((1,),))
@@ -266,7 +266,7 @@ async def test_what_a_node_has_learned_silently_is_on_disk_when_it_tells_it(tmp_
     known: list[object] = []
     let_hear(lambda _body: known.append(after_a_crash(Quiet, folder)["known"]), node)
     for name in ("learn", "ask"):
-        arrive(node, pack([Kind.ROWS, "y-0", {f"Quiet.{name}": [["x-0", 1]]}]))
+        arrive(node, pack([MessageKind.ROWS, "y-0", {f"Quiet.{name}": [["x-0", 1]]}]))
         await ticks()
     assert known == [[(1,)]]
     await node.close()
@@ -287,7 +287,7 @@ class Agent(Program):
 
 
 def tell_news(node: Node, request: str) -> None:
-    arrive(node, pack([Kind.ROWS, "y-0", {"Agent.news": [["x-0", request]]}]))
+    arrive(node, pack([MessageKind.ROWS, "y-0", {"Agent.news": [["x-0", request]]}]))
 
 
 @pytest.mark.parametrize(
@@ -368,20 +368,20 @@ async def test_an_order_counts_once_and_others_hear_of_it_when_it_is_on_disk(
     The peer repeats them while the node restarts.  The repetitions do not count.
     """
     folder = tmp_path / "data"
-    heard: list[Kind] = []
+    heard: list[MessageKind] = []
 
     def hear(body: bytes) -> None:
         tables = after_a_crash(Stock, folder)
         if tables["ordered"] and tables["-taken"] and tables["-outbox"]:
-            heard.append(Kind(unpack(body)[0]))
+            heard.append(MessageKind(unpack(body)[0]))
 
     rows = pack({"Stock.order": [["x-0", 7]]})
-    orders = [pack([Kind.KEPT, "stream", 1, number, rows]) for number in (1, 2)]
+    orders = [pack([MessageKind.KEPT, "stream", 1, number, rows]) for number in (1, 2)]
     node = started(Stock, folder)
     let_hear(hear, node)
     arrive(node, *orders)
     await ticks()
-    assert heard == [Kind.COMMITTED, Kind.ROWS, Kind.KEPT] * 2
+    assert heard == [MessageKind.COMMITTED, MessageKind.ROWS, MessageKind.KEPT] * 2
     await node.close()
     heard.clear()
     node = made(Stock, folder)
@@ -389,11 +389,11 @@ async def test_an_order_counts_once_and_others_hear_of_it_when_it_is_on_disk(
     arrive(node, *orders)
     node.begin()
     await ticks()
-    assert heard == [Kind.KEPT] * 2
-    node.loop.repeat_to("y-0")
-    assert heard == [Kind.KEPT] * 4
-    node.transport.context.limits = Limits(resend_first=0.001)
-    node.loop.repeat_to("y-0")
+    assert heard == [MessageKind.KEPT] * 2
+    node.loop.resend_to("y-0")
+    assert heard == [MessageKind.KEPT] * 4
+    node.transport.context.limits = ConnectionLimits(resend_first=0.001)
+    node.loop.resend_to("y-0")
 
     async def repeated() -> bool:
         return len(heard) > 6
@@ -444,7 +444,7 @@ async def test_a_vote_leaves_before_its_commit_moves_the_full_journal(
     let_hear(lambda body: events.append("vote"), node)
     seen = set()
     for number in range(60):
-        arrive(node, pack([Kind.ROWS, "y-0", {"Voter.ask": [["x-0", "y-0", number]]}]))
+        arrive(node, pack([MessageKind.ROWS, "y-0", {"Voter.ask": [["x-0", "y-0", number]]}]))
         await ticks()
         seen.add(tuple(events))
         events.clear()

@@ -13,8 +13,8 @@ import pytest
 
 from bloomish import ir, launch
 from bloomish.runtime.network.framing import (
-    Kind,
-    Malformed,
+    MalformedMessage,
+    MessageKind,
     count_rows,
     pack,
     rows_in_frame,
@@ -172,8 +172,8 @@ def test_only_durable_rows_for_known_nodes_are_kept() -> None:
     assert (count_rows(plain[1]), count_rows(kept)) == (1, 0)  # lost with the frame
     rows = pack({"order": [["shop", 7]]})
     for wrong in (("1", 1, rows), (1, "1", rows), (1, 1, "rows")):
-        with pytest.raises(Malformed, match="not a message of a durable channel"):
-            shop.receive("stock", pack((Kind.KEPT, "stream", *wrong)))
+        with pytest.raises(MalformedMessage, match="not a message of a durable channel"):
+            shop.receive("stock", pack((MessageKind.KEPT, "stream", *wrong)))
 
 
 def test_a_frame_that_leaves_no_room_for_its_number_is_not_kept(
@@ -199,6 +199,7 @@ def test_messages_with_the_same_key_go_into_different_ticks() -> None:
     stock = DurableDelivery(program, "stock", ("shop", "stock"), "")
     for number, offer in enumerate((("nut", 1), ("bolt", 1), ("nut", 2)), start=1):
         stock.receive(
-            "shop", pack((Kind.KEPT, "first", 1, number, pack({"offer": [("stock", *offer)]})))
+            "shop",
+            pack((MessageKind.KEPT, "first", 1, number, pack({"offer": [("stock", *offer)]}))),
         )
     assert [len(stock.take()) for _tick in range(2)] == [2, 1]

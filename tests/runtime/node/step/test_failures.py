@@ -8,9 +8,9 @@ import pytest
 
 from bloomish import Max, Program, _, connect, input, join, min_, notin, scratch, table, variables
 from bloomish.runtime.client.client import NodeUnavailable, RequestFailed, RowsRejected
-from bloomish.runtime.network.context import Limits
-from bloomish.runtime.network.directory import host_port_text
-from bloomish.runtime.network.framing import Kind, Malformed
+from bloomish.runtime.network.connection_context import ConnectionLimits
+from bloomish.runtime.network.framing import MalformedMessage, MessageKind
+from bloomish.runtime.network.node_directory import host_port_text
 from bloomish.runtime.node.clients import replies
 from bloomish.runtime.node.step import sender
 from bloomish.runtime.store.errors import StoreError
@@ -70,7 +70,10 @@ async def test_a_log_goes_on_without_a_command_that_fails(
 
 @async_test
 async def test_a_rejected_row_can_be_replayed_when_the_cause_is_removed() -> None:
-    async with running(Limits()) as (receiver, place), connect(host_port_text(place)) as client:
+    async with (
+        running(ConnectionLimits()) as (receiver, place),
+        connect(host_port_text(place)) as client,
+    ):
         heard = await client.watch("heard")
         peer = await Peer.as_node(receiver.transport.context, "sender-0", "receiver-0")
         peer.rows("sender-0", note=[["receiver-0", "sender-0", 1, "one"]])
@@ -95,7 +98,7 @@ async def test_a_rejected_row_can_be_replayed_when_the_cause_is_removed() -> Non
 async def test_the_log_shows_values_only_if_it_should(caplog: pytest.LogCaptureFixture) -> None:
     secret = "secret-4711"
     for log_rows in (False, True):
-        async with running(Limits(), log_rows=log_rows) as (receiver, _place):
+        async with running(ConnectionLimits(), log_rows=log_rows) as (receiver, _place):
             peer = await Peer.as_node(receiver.transport.context, "sender-0", "receiver-0")
             peer.rows("sender-0", note=[["receiver-0", "sender-0", secret, "no number"]])
             peer.rows("sender-0", note=[["receiver-0", "sender-0", -4711, "violates"]])
@@ -126,8 +129,8 @@ async def test_a_tick_that_fails_without_arrivals_stops_the_node(
     await ticks()
     answered, (kind, reason, may_return) = caller.got
     caller.got.clear()
-    assert answered == (Kind.REPLY, 1, None, (0, ()))
-    assert (kind, reason, may_return) == (Kind.REFUSED, node.stopped, True)
+    assert answered == (MessageKind.REPLY, 1, None, (0, ()))
+    assert (kind, reason, may_return) == (MessageKind.REFUSED, node.stopped, True)
     assert "a tick fails even without arrived rows: " in reason and "shares" in reason
     caller.ask(2, "insert", "arm", ((1,),))
     caller.ask(3, "contents", "armed")
@@ -149,7 +152,7 @@ async def test_a_node_that_cannot_commit_acknowledges_nothing_and_stops(
         patched.setattr(node.upkeep.store, "commit", full)
         caller.ask(1, "ask", "draw", ("",), False)
         await ticks()
-    assert caller.got == [(Kind.REFUSED, "cannot commit a tick: the disk is full", True)]
+    assert caller.got == [(MessageKind.REFUSED, "cannot commit a tick: the disk is full", True)]
     await node.close()
     assert on_disk(Desk, tmp_path / "data") == {}
 
@@ -187,10 +190,10 @@ async def test_requests_that_make_no_sense_get_an_answer_or_a_closed_door() -> N
         caller.ask(number, *request)
         ((answers, error, result),) = await caller.answers()
         assert (answers, result) == (number, None) and why in error
-    with pytest.raises(Malformed, match="wrong arguments of watch"):
+    with pytest.raises(MalformedMessage, match="wrong arguments of watch"):
         caller.ask(8, "watch", 1, 2, 3)
     for message in ((7, 9, "status"), (7, "9", "status", ()), (7, 9, "status", "")):
-        with pytest.raises(Malformed, match="a request is"):
+        with pytest.raises(MalformedMessage, match="a request is"):
             node.clients.request(caller, message)
     await node.close()
 

@@ -28,7 +28,7 @@ from bloomish import (
 )
 from bloomish.runtime.evaluate.evaluator import FRAME_LIMIT
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.network.framing import Kind, pack, rows_in_frame
+from bloomish.runtime.network.framing import MessageKind, pack, rows_in_frame
 from bloomish.runtime.node.step.core import Core
 from bloomish.runtime.node.step.durable_delivery import DurableDelivery
 from tests.runtime.node.kills import going_on, insert_rows, killed
@@ -60,7 +60,7 @@ class End:
 
     def send(self, *items, wire="down"):
         for item in items:
-            self.delivery.keep([("b", pack([Kind.ROWS, self.name, {wire: [["b", item]]}]))])
+            self.delivery.keep([("b", pack([MessageKind.ROWS, self.name, {wire: [["b", item]]}]))])
         self.commit()
         return [frame for _, frame in self.delivery.due()]
 

@@ -22,8 +22,8 @@ from bloomish.runtime.network.framing import (
     LENGTH,
     START_OF_DURABLE,
     START_OF_ROWS,
-    Kind,
-    framed,
+    MessageKind,
+    add_length_prefix,
     pack,
     unpack,
 )
@@ -91,14 +91,14 @@ class Twin:
 
     def send_all(self, bodies):
         for body in bodies:
-            self.leaves(CLIENT, framed(body))
+            self.leaves(CLIENT, add_length_prefix(body))
 
     def send(self, frames):
         for to, body in frames:
             if to == self.name:
                 self.arrives(self.name, body)
             else:
-                self.leaves(to, framed(body))
+                self.leaves(to, add_length_prefix(body))
 
     def arrives(self, sender, body):
         if body.startswith(START_OF_DURABLE):
@@ -115,7 +115,7 @@ class Twin:
                 self.evaluator.insert(*arguments)
                 self.inserts.append(number)
             else:
-                data = bytearray(framed(body))
+                data = bytearray(add_length_prefix(body))
                 assert self.questions.take(self.evaluator, self.session, data, (0, len(data)))[0]
         return self.finish(now, None)
 
@@ -128,7 +128,7 @@ class Twin:
             parts = packed_rows(added, tick.removed.get(output, ()), False)
             self.send_all([update(WATCH_REQUEST, tick.number, rest) for rest in parts])
         while self.inserts:
-            self.send_all([pack([Kind.REPLY, self.inserts.pop(0), None, [0, []]])])
+            self.send_all([pack([MessageKind.REPLY, self.inserts.pop(0), None, [0, []]])])
         self.questions.find_answers(ticks)
 
     def finish(self, now, done):
@@ -216,7 +216,7 @@ class NativeTwin(Twin):
             return super().step(now, frames, requests)
         self.poller.poll(0)  # after this, sockets are read in the order in which they get bytes
         for name, body in (*frames, *((CLIENT, one) for one in requests)):
-            self.pairs[name][1].sendall(framed(body))
+            self.pairs[name][1].sendall(add_length_prefix(body))
         durable = sum(body.startswith(START_OF_DURABLE) for _, body in frames)
         wants_tick = durable == len(frames) and not requests
         limits = Times(0.0, 60.0, 0.0, 1.0, 0.0, now, wants_tick, clock_runs=False)
@@ -282,8 +282,8 @@ def run_twins(workload, seed, folder, steps=500):
             name, row = work.hostile(chance, word)
         if name not in pairs[one.founders[0]][0].questions.inputs or chance.random() < 0.2:
             seen["insert"] += 1
-            return pack([Kind.REQUEST, number, "insert", [name, [row]]])
-        return pack([Kind.REQUEST, number, "ask", [name, row, False]])
+            return pack([MessageKind.REQUEST, number, "insert", [name, [row]]])
+        return pack([MessageKind.REQUEST, number, "ask", [name, row, False]])
 
     def fails_at_times(word):
         if word.startswith("word") and word.rstrip("!").endswith("7"):

@@ -7,7 +7,7 @@ import pytest
 
 from bloomish import ir
 from bloomish.runtime.evaluate.changes import join_changes, unpack_changes
-from bloomish.runtime.network.framing import Kind, Malformed, pack, rows_in_frame
+from bloomish.runtime.network.framing import MalformedMessage, MessageKind, pack, rows_in_frame
 from bloomish.runtime.node.step import durable_delivery
 from bloomish.runtime.node.step.durable_delivery import DurableDelivery
 
@@ -90,7 +90,7 @@ def play(seed):
             for one in CHANNELS
             if chance.random() < (0.3 if one.fifo else 0.6)
         }
-        return to, pack([Kind.ROWS, sender, rows])
+        return to, pack([MessageKind.ROWS, sender, rows])
 
     for step in range(600):
         name, leaving = chance.choice(NODES), []
@@ -151,7 +151,9 @@ def native(evaluator):
 def test_a_message_of_another_program_has_a_tick_of_its_own(native, evaluator):
     wires = ["order", "unknown", "offer", "hint"]
     for number, wire in enumerate(wires, start=1):
-        native.receive("b", pack((Kind.KEPT, "first", 1, number, pack({wire: [("a", 1, 1)]}))))
+        native.receive(
+            "b", pack((MessageKind.KEPT, "first", 1, number, pack({wire: [("a", 1, 1)]})))
+        )
     for left, taken in [([], ["order"]), ([["unknown"]], []), ([], ["hint", "offer"])]:
         assert [[*rows_in_frame(frame)] for _, frame in native.take()] == left
         assert [*rows_of_tick(evaluator)] == taken
@@ -160,15 +162,15 @@ def test_a_message_of_another_program_has_a_tick_of_its_own(native, evaluator):
 @pytest.mark.parametrize(
     "message",
     [
-        (Kind.KEPT, "first", 1, 1, b"\xc1"),
-        (Kind.KEPT, "first", 1, 1, pack([])),
-        (Kind.KEPT, "first", 1, 1 << 63, pack({})),
-        (Kind.KEPT, 7, 1, 1, pack({})),
-        (Kind.COMMITTED, "first", 1),
-        (Kind.COMMITTED, "first", 1, ("2",)),
+        (MessageKind.KEPT, "first", 1, 1, b"\xc1"),
+        (MessageKind.KEPT, "first", 1, 1, pack([])),
+        (MessageKind.KEPT, "first", 1, 1 << 63, pack({})),
+        (MessageKind.KEPT, 7, 1, 1, pack({})),
+        (MessageKind.COMMITTED, "first", 1),
+        (MessageKind.COMMITTED, "first", 1, ("2",)),
     ],
 )
 def test_nonsense_is_refused_and_changes_nothing(native, message):
-    with pytest.raises(Malformed):
+    with pytest.raises(MalformedMessage):
         native.receive("b", pack(message))
     assert not (native.waiting or native.unfinished)

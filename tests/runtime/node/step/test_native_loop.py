@@ -23,7 +23,14 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.runtime.network.framing import LENGTH, Kind, framed, hello, pack, unpack
+from bloomish.runtime.network.framing import (
+    LENGTH,
+    MessageKind,
+    add_length_prefix,
+    hello_message,
+    pack,
+    unpack,
+)
 from bloomish.runtime.network.outbound import Outbound
 from bloomish.runtime.node.clients.administration import Administration
 from bloomish.runtime.node.clients.requests import ClientRequests
@@ -241,7 +248,7 @@ async def test_python_takes_few_steps_of_durable_channels(tmp_path, monkeypatch,
 async def test_acknowledgements_end_a_run_only_while_a_round_trip_is_measured(
     tmp_path, monkeypatch, is_measuring
 ):
-    deferred, pass_on, ack = [], Lender.pass_on, pack([Kind.ACK, 0])[:-1]
+    deferred, pass_on, ack = [], Lender.pass_on, pack([MessageKind.ACK, 0])[:-1]
 
     def spy(lender, used):
         deferred.extend(use.unread for use in used if use.unread.startswith(ack, 4))
@@ -284,8 +291,8 @@ class Plain:
         self.socket = socket.create_connection(("127.0.0.1", port), timeout=30)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.file = self.socket.makefile("rb")
-        self.socket.sendall(framed(hello("", "", "", 1)))
-        assert self.receive()[0] == Kind.WELCOME
+        self.socket.sendall(add_length_prefix(hello_message("", "", "", 1)))
+        assert self.receive()[0] == MessageKind.WELCOME
 
     def receive(self):
         return unpack(self.file.read(*LENGTH.unpack(self.file.read(4))))
@@ -296,7 +303,9 @@ class Plain:
 
 
 def question(number, name, *values):
-    return framed(pack([Kind.REQUEST, number, "ask", [name, ["", *values], False]]))
+    return add_length_prefix(
+        pack([MessageKind.REQUEST, number, "ask", [name, ["", *values], False]])
+    )
 
 
 @async_test
@@ -379,7 +388,7 @@ async def test_a_request_that_ends_in_a_bug_closes_only_its_connection(
             client = Plain(port)
             client.socket.sendall(question(1, "say", "a"))
             client.receive()
-            client.socket.sendall(framed(pack([Kind.REQUEST, 2, "origin", []])))
+            client.socket.sendall(add_length_prefix(pack([MessageKind.REQUEST, 2, "origin", []])))
             assert client.file.read() == b""
             client.close()
         assert (await node.ask("say", "a")).text == "aa"

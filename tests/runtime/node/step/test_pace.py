@@ -22,7 +22,7 @@ from bloomish import (
     use,
     variables,
 )
-from bloomish.runtime.network.framing import Kind, pack, unpack
+from bloomish.runtime.network.framing import MessageKind, pack, unpack
 from bloomish.runtime.node.step import core, loop
 from bloomish.runtime.node.step.commit_schedule import COMMIT_DELAY
 from bloomish.runtime.trace.trace import TickRecord, read
@@ -37,7 +37,7 @@ name, number, total = variables("name number total")
 
 def order(number: int) -> bytes:
     """Return a durable message for `Kept`."""
-    return pack([Kind.KEPT, "stream", 1, number, pack({"Kept.tell": [("x-0", number)]})])
+    return pack([MessageKind.KEPT, "stream", 1, number, pack({"Kept.tell": [("x-0", number)]})])
 
 
 # ------------------------------------------------------------------- ticks

@@ -23,7 +23,7 @@ from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service import call_encoding
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
-from bloomish.runtime.network.framing import Kind, framed, hello, pack
+from bloomish.runtime.network.framing import MessageKind, add_length_prefix, hello_message, pack
 from bloomish.runtime.node.clients import questions
 from bloomish.runtime.node.clients.requests import ClientRequests
 from bloomish.runtime.store import database, journal, net, tables
@@ -67,9 +67,14 @@ async def replies(requests: list[list[object]]) -> dict[int, str]:
     ours, theirs = socket.socketpair()
     await node.transport.accept_local(theirs)  # type: ignore[attr-defined]
     peer = Peer(*await asyncio.open_connection(sock=ours))
-    peer.write(framed(hello("", "", "", 0)))
+    peer.write(add_length_prefix(hello_message("", "", "", 0)))
     await peer.receive()
-    peer.write(b"".join(framed(pack([Kind.REQUEST, n, *one])) for n, one in enumerate(requests)))
+    peer.write(
+        b"".join(
+            add_length_prefix(pack([MessageKind.REQUEST, n, *one]))
+            for n, one in enumerate(requests)
+        )
+    )
     found = [await peer.receive() for _ in requests]
     peer.close()
     await node.close()

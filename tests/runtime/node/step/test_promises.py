@@ -10,9 +10,9 @@ from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.network.context import Context, Limits
-from bloomish.runtime.network.directory import Directory, host_port_text
-from bloomish.runtime.network.framing import Kind, pack
+from bloomish.runtime.network.connection_context import ConnectionContext, ConnectionLimits
+from bloomish.runtime.network.framing import MessageKind, pack
+from bloomish.runtime.network.node_directory import Directory, host_port_text
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.step.durable_delivery import TABLES
@@ -21,7 +21,7 @@ from tests.runtime.network.test_links import listen
 from tests.runtime.node.support import async_test, until
 
 number, to, total = variables("number to total")
-SELDOM = Limits(resend_first=1e6, resend_last=1e6, backoff_last=0.1, keepalive=0.1)
+SELDOM = ConnectionLimits(resend_first=1e6, resend_last=1e6, backoff_last=0.1, keepalive=0.1)
 
 
 class Counting(Program):
@@ -49,7 +49,7 @@ def node(address: str, directory: Directory, disk: Path | None = None, start: in
     return Node(
         program,
         make_evaluator(program, node=address),
-        Transport(Context(address, directory, start, SELDOM)),
+        Transport(ConnectionContext(address, directory, start, SELDOM)),
         values=Values(),
         store=store(disk) if disk is not None else None,
     )
@@ -68,7 +68,7 @@ async def test_a_message_that_comes_before_the_node_knows_what_it_has_taken(
     tmp_path: Path,
 ) -> None:
     """The acknowledgement was lost, so the sender repeats a message while the node starts."""
-    message = pack([Kind.KEPT, "stream", 1, 1, pack({"Counting.tell": [["a-0", 7]]})])
+    message = pack([MessageKind.KEPT, "stream", 1, 1, pack({"Counting.tell": [["a-0", 7]]})])
     for start in (1, 2):
         one = node("a-0", Directory("c"), tmp_path, start)
         if start == 1:

@@ -13,7 +13,7 @@ from threading import Semaphore, Timer
 import pytest
 import uvloop
 
-from bloomish.runtime.network.framing import Kind, pack, unpack
+from bloomish.runtime.network.framing import MessageKind, pack, unpack
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.step import commits
 from bloomish.runtime.store import store, syncer
@@ -69,7 +69,7 @@ def disk(monkeypatch: pytest.MonkeyPatch) -> Iterator[Disk]:
 
 
 async def ask_for_vote(node: Node, ballot: int) -> None:
-    arrive(node, pack([Kind.ROWS, "y-0", {"Voter.ask": [["x-0", "y-0", ballot]]}]))
+    arrive(node, pack([MessageKind.ROWS, "y-0", {"Voter.ask": [["x-0", "y-0", ballot]]}]))
     await ticks()
 
 
@@ -109,14 +109,14 @@ async def test_a_node_does_not_run_far_ahead_of_its_disk(
 async def test_messages_of_durable_channels_wait(tmp_path: Path, disk: Disk) -> None:
     node, heard = started(Stock, tmp_path), []
     let_hear(lambda body: heard.append(unpack(body)[0]), node)
-    order = pack([Kind.KEPT, "stream", 1, 1, pack({"Stock.order": [["x-0", 7]]})])
+    order = pack([MessageKind.KEPT, "stream", 1, 1, pack({"Stock.order": [["x-0", 7]]})])
     for _ in range(2):
         arrive(node, order)
         await ticks()
-        node.loop.repeat_to("y-0")
+        node.loop.resend_to("y-0")
     assert heard == []
     await disk.finish(node)
-    assert heard[:3] == [Kind.COMMITTED, Kind.ROWS, Kind.KEPT]
+    assert heard[:3] == [MessageKind.COMMITTED, MessageKind.ROWS, MessageKind.KEPT]
     disk.may.release(10)
     await node.close()
 

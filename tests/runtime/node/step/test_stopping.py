@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from bloomish import Address, Program, channel, table, variables
-from bloomish.runtime.network.framing import Kind, pack
+from bloomish.runtime.network.framing import MessageKind, pack
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.store.errors import StoreError
 from tests.runtime.node.clients.test_requests import Caller, made, started, ticks
@@ -41,7 +41,7 @@ async def test_a_durable_row_whose_commit_has_failed_never_leaves(
     await insert(node, "know", ("y-0", 2))
     assert node.stopped
     arrive(node, first_acknowledgement(node))
-    node.loop.repeat_to("y-0")
+    node.loop.resend_to("y-0")
     await asyncio.sleep(10)
     await node.close()
     assert peer.sent == [(0, 1)]
@@ -80,7 +80,7 @@ async def test_a_node_that_has_stopped_says_why_and_takes_no_tick(reason: str, t
     node.stop(reason)
     arrive(node, frame("Busy.do", (2,)))
     await ticks()
-    assert (caller.got, node.core.tick_number) == ([(Kind.REFUSED, told, True)], 1)
+    assert (caller.got, node.core.tick_number) == ([(MessageKind.REFUSED, told, True)], 1)
     await node.close()
 
 
@@ -91,7 +91,7 @@ async def test_a_node_commits_a_last_time_and_opens_no_connection_to_acknowledge
     node = started(Kept, tmp_path)
     heard: list[bytes] = []
     let_hear(heard.append, node)
-    arrive(node, pack([Kind.KEPT, "stream", 1, 1, pack({"Kept.tell": [("x-0", 7)]})]))
+    arrive(node, pack([MessageKind.KEPT, "stream", 1, 1, pack({"Kept.tell": [("x-0", 7)]})]))
     await ticks()
     await node.close()
     assert (heard, on_disk(Kept, tmp_path)["heard"]) == ([], [(0, 1)])

@@ -29,8 +29,8 @@ from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.programs.log.ordering import Replicated, SequencedPeer
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.network.context import Context
-from bloomish.runtime.network.directory import Directory
+from bloomish.runtime.network.connection_context import ConnectionContext
+from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.step.added_rules import rules_of_node
@@ -70,7 +70,7 @@ async def test_only_the_view_and_its_readers_fail_until_the_rows_fit_again(which
     node = Node(
         program,
         make_evaluator(rules, node="x-0", which=which),
-        Transport(Context("x-0", Directory("c", {"x-0": ("", 1)}))),
+        Transport(ConnectionContext("x-0", Directory("c", {"x-0": ("", 1)}))),
         values=Values(),
         suspended=suspended,
     )

@@ -24,7 +24,7 @@ from bloomish import (
     variables,
 )
 from bloomish.runtime.network.counters import Counters, ThrottledLog
-from bloomish.runtime.network.framing import Kind, pack, rows_in_frame
+from bloomish.runtime.network.framing import MessageKind, pack, rows_in_frame
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.step import core, loop, sender
 from bloomish.runtime.store.errors import StoreError
@@ -53,7 +53,7 @@ class Queue:
         self.bytes += len(body)
         self.sent += [(now(), row[-1]) for rows in rows_in_frame(body).values() for row in rows]
 
-    def worth_waiting_for(self) -> bool:
+    def is_responsive(self) -> bool:
         return not self.unreachable
 
     async def close(self, patience: float) -> None:
@@ -68,7 +68,7 @@ async def insert(node: Node, collection: str, *rows: tuple[Any, ...]) -> None:
 
 
 def frame(channel: str, *rows: tuple[Any, ...]) -> bytes:
-    return pack([Kind.ROWS, "y-0", {channel: [("x-0", *row) for row in rows]}])
+    return pack([MessageKind.ROWS, "y-0", {channel: [("x-0", *row) for row in rows]}])
 
 
 @in_virtual_time
@@ -310,7 +310,7 @@ async def test_a_flood_of_one_warning_hides_no_other(caplog: pytest.LogCaptureFi
         arrive(node, frame(f"Unknown.{count}", (1,)))
     assert len(caplog.messages) == ThrottledLog.FIRST
     caplog.clear()
-    arrive(node, pack([Kind.KEPT, "stream", 1, 1, pack({"Busy.do": [("x-0", "no")]})]))
+    arrive(node, pack([MessageKind.KEPT, "stream", 1, 1, pack({"Busy.do": [("x-0", "no")]})]))
     arrive(node, frame("Busy.do", (4,), (101,)))
     await ticks()
     refused, rejected, violated = caplog.messages

@@ -20,7 +20,7 @@ from bloomish.programs import chat
 from bloomish.runtime.client.client import Change, NodeUnavailable
 from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.network.certificates import add_certificates
-from bloomish.runtime.network.framing import Kind
+from bloomish.runtime.network.framing import MessageKind
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.operate.cluster.launcher import StartFailed
 from tests.runtime.node.support import (
@@ -405,7 +405,7 @@ async def test_a_node_with_anothers_certificate_is_refused(tmp_path: Path) -> No
         peer = Peer(*await asyncio.open_connection(host, port, ssl=impostor))
         peer.hello(cluster, "sender-1", "receiver-0")
         assert await peer.receive() == (
-            Kind.REFUSED,
+            MessageKind.REFUSED,
             "it claims to be sender-1, but its certificate is for sender-0, not for sender-1",
         )
     for kind in ("pem", "key"):

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from bloomish import Program, invariant, periodic, table, variables
-from bloomish.runtime.network.framing import Kind, pack
+from bloomish.runtime.network.framing import MessageKind, pack
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import (
     SECOND,
@@ -36,7 +36,7 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 
 number = variables("number")
 
-TWO_ROWS = pack([Kind.ROWS, "a", {"x": [[1], [2]]}])
+TWO_ROWS = pack([MessageKind.ROWS, "a", {"x": [[1], [2]]}])
 COUNT = 10_000
 
 
@@ -89,7 +89,7 @@ def test_a_split_message_arrives_row_by_row() -> None:
     _, ((first, one), (second, other)) = network.send(0, "a", "b", TWO_ROWS)
     assert (one.rows, other.rows) == ({"x": ((1,),)}, {"x": ((2,),)})
     assert second - first > SLOWEST
-    single = pack([Kind.ROWS, "a", {"x": [[1]]}])
+    single = pack([MessageKind.ROWS, "a", {"x": [[1]]}])
     assert len(network.send(0, "a", "b", single)[1]) == len(network.happened) == 1
     message, arrivals = network.send(7, "a", "a", TWO_ROWS)
     assert arrivals == [(7 + LOOPBACK, message)]

@@ -11,7 +11,7 @@ RECORD = 1 << 14
 """The most bytes that one record holds."""
 
 
-class Records:
+class TlsRecords:
     """The TLS records of one connection.  `protocol` is asyncio's private TLS protocol object."""
 
     def __init__(self, protocol: Any) -> None:

@@ -1,6 +1,6 @@
 """The state that all connections of a node share: limits, counters and the node's callbacks.
 
-A node has one `Context`, which `transport.py` passes to all connections.
+A node has one `ConnectionContext`, which `transport.py` passes to all connections.
 """
 
 from __future__ import annotations
@@ -10,9 +10,9 @@ from collections.abc import Callable, Mapping, Sequence, Sized
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Protocol
 
+from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.network.counters import Counters, ThrottledLog
-from bloomish.runtime.network.directory import Directory
-from bloomish.runtime.network.origin import Origin
+from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.tls import Credentials
 
 Span = tuple[int, int]
@@ -22,7 +22,7 @@ NOT_PRIMARY = "is not the primary of"
 
 
 @dataclass(frozen=True)
-class Limits:
+class ConnectionLimits:
     """Limits on queues and waiting times.  Sizes are in bytes, times in seconds."""
 
     queue_limit: int = 64 << 20
@@ -96,7 +96,7 @@ class LoopCallbacks(Protocol):
     def batch_arrived(self) -> None:
         """Finish one read from the socket, after all its frames have been passed on."""
 
-    def repeat_to(self, peer: str) -> None:
+    def resend_to(self, peer: str) -> None:
         """Send again what a peer may have lost, because its last connection broke."""
 
     def frames_dropped(self, peer: str, first: int, count: int) -> None:
@@ -106,7 +106,7 @@ class LoopCallbacks(Protocol):
 class ClientCallbacks(Protocol):
     """The callbacks through which connections report to the code that answers clients."""
 
-    def connected(self, client: ClientConnection) -> dict[str, Any]:
+    def on_connect(self, client: ClientConnection) -> dict[str, Any]:
         """Return the fields about this node that the WELCOME message sends to a client."""
 
     def request(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
@@ -115,32 +115,32 @@ class ClientCallbacks(Protocol):
     def take_questions(self, client: ClientConnection, buffer: bytearray, span: Span) -> int:
         """Take the leading frames in `span` that hold questions.  Return their size in bytes."""
 
-    def disconnected(self, client: ClientConnection) -> None:
+    def on_disconnect(self, client: ClientConnection) -> None:
         """Forget a client."""
 
     def congestion_changed(self) -> None:
         """React to a queue that has gone over its limit, or has come back below it."""
 
 
-class Greeter(Protocol):
+class HandshakeHandler(Protocol):
     """Decides in each handshake whether rows may flow: see `node/guards/greetings.py`."""
 
-    def greeting(self, peer: str) -> dict[str, Any]:
-        """Return this node's greeting for a peer."""
+    def handshake_fields(self, peer: str) -> dict[str, Any]:
+        """Return this node's part of the handshake with a peer."""
 
-    def greeted(self, peer: str, greeting: Mapping[str, Any] | None) -> str:
-        """Take note of a peer's greeting.  Return why no rows may flow between the two, or ""."""
+    def on_handshake(self, peer: str, greeting: Mapping[str, Any] | None) -> str:
+        """Take note of a peer's handshake.  Return why no rows may flow between the two, or ""."""
 
 
 @dataclass
-class Context:
+class ConnectionContext:
     """What all connections of a node share."""
 
     address: str
     directory: Directory
     incarnation: int = 1
     """A number that differs for each process of a node."""
-    limits: Limits = field(default_factory=Limits)
+    limits: ConnectionLimits = field(default_factory=ConnectionLimits)
     credentials: Credentials | None = None
     counters: Counters = field(default_factory=Counters)
     log_rows: bool = False
@@ -153,7 +153,7 @@ class Context:
     """How a new cluster would differ, if the node keeps a plan for the sake of its store."""
     departed: set[str] = field(default_factory=set)
     """Nodes that have left the log.  Nobody keeps trying to reach them."""
-    greeter: Greeter | None = None
+    greeter: HandshakeHandler | None = None
     primary: Primary | None = None
     """If this node is replicated: who runs it here."""
     primaries: dict[str, Primary] = field(default_factory=dict)
@@ -176,13 +176,13 @@ class Context:
         """Which cluster this node belongs to."""
         return Origin(self.identity, self.adopted)
 
-    def greeting(self, peer: str) -> dict[str, Any] | None:
+    def handshake_fields(self, peer: str) -> dict[str, Any] | None:
         """Return what this node tells a peer about disks and rosters."""
-        return self.greeter.greeting(peer) if self.greeter else None
+        return self.greeter.handshake_fields(peer) if self.greeter else None
 
-    def greeted(self, peer: str, greeting: Mapping[str, Any] | None) -> str:
+    def on_handshake(self, peer: str, greeting: Mapping[str, Any] | None) -> str:
         """Take note of a peer's greeting.  Return why no rows may flow between the two, or ""."""
-        return self.greeter.greeted(peer, greeting) if self.greeter else ""
+        return self.greeter.on_handshake(peer, greeting) if self.greeter else ""
 
 
 class PeerQueue(Protocol):
@@ -210,14 +210,14 @@ class PeerQueue(Protocol):
     def send(self, body: bytes) -> None:
         """Send a frame now, or when the peer can take it."""
 
-    def worth_waiting_for(self) -> bool:
+    def is_responsive(self) -> bool:
         """Return whether the peer seems to work."""
 
 
 class NodeTransport(Protocol):
     """The transport that carries the rows of a node to its peers."""
 
-    context: Context
+    context: ConnectionContext
 
     @property
     def outbound(self) -> Mapping[str, PeerQueue]:
@@ -234,7 +234,7 @@ class NodeTransport(Protocol):
     def outbound_to(self, peer: str) -> PeerQueue:
         """Return the queue to a peer."""
 
-    def received(self) -> dict[str, list[int]]:
+    def peer_positions(self) -> dict[str, list[int]]:
         """Return the incarnation of each peer, and the number of its last frame."""
 
     async def close(self, patience: float) -> None:

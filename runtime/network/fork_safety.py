@@ -13,13 +13,13 @@ from weakref import WeakSet
 _own: WeakSet[socket] = WeakSet()
 
 
-def not_inherited(own: socket) -> socket:
+def close_on_fork(own: socket) -> socket:
     """Mark a socket so that forked children do not keep it open, and return it."""
     _own.add(own)
     return own
 
 
-def _release_all() -> None:
+def _release_sockets() -> None:
     """Replace each socket by the null device. Its descriptor stays taken, so a close is safe."""
     with open(os.devnull, "rb") as null:
         for own in _own:
@@ -28,4 +28,4 @@ def _release_all() -> None:
     _own.clear()
 
 
-os.register_at_fork(after_in_child=_release_all)
+os.register_at_fork(after_in_child=_release_sockets)
