@@ -19,7 +19,7 @@ PYTEST = -m pytest -n $(AT_ONCE) --dist worksteal
 # A quick selection that uses every dependency, and all that depends on the version of Python.
 SELECTION := --tier quick tests/releases/test_surface.py tests/releases/test_formats.py \
 	tests/language/test_messages.py tests/analysis/sql/test_verdicts.py \
-	tests/readers/test_pydatalog.py tests/runtime/node/replica/test_digests.py \
+	tests/readers/test_pydatalog.py tests/runtime/node/replica/test_code_digests.py \
 	tests/runtime/network/test_certificates.py tests/runtime/network/test_framing.py \
 	tests/runtime/client/test_future_wakeup.py tests/runtime/network/test_native_tls.py \
 	tests/runtime/client/service/test_fast_path_calls.py

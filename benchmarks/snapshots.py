@@ -20,8 +20,8 @@ from bloomish.programs.log.interface import BLOCK
 from bloomish.programs.multipaxos import Replica
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.framing import rows_in_frame
-from bloomish.runtime.node.step.added_rules import rules_of_node
 from bloomish.runtime.node.step.core import Core
+from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 
 log = logging.getLogger(__name__)
 
@@ -86,6 +86,6 @@ def run(quick: bool) -> Iterator[Row]:
     program = compile(Replica).program
     for rows in (20_000,) if quick else (100_000, 1_000_000):
         log.info("a snapshot of %s rows", f"{rows:,}")
-        ours, alone = longest_step(rules_of_node(program)[0], rows), longest_step(program, rows)
+        ours, alone = longest_step(add_runtime_rules(program)[0], rows), longest_step(program, rows)
         figure = at_most(f"longest step of a snapshot, {rows:,} rows", "ms", ours, 100)
         yield replace(figure, peer_name="its rules alone", peer=alone, ratio=ours / alone)

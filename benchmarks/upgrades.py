@@ -26,7 +26,7 @@ from benchmarks.data import BLOOMISH
 from benchmarks.embedded import free_ports
 from benchmarks.row import Row, at_most, beside
 from bloomish import RemoteNode, RequestFailed, connect
-from bloomish.runtime.node.step.upkeep import TIDY_DELAY
+from bloomish.runtime.node.step.store_maintenance import TIDY_DELAY
 
 log = logging.getLogger(__name__)
 NAMES = ("hotel-0", "hotel-1", "hotel-2")

@@ -3,10 +3,10 @@
 The way of a row from one node to another:
 
 1. `network/inbound.py` receives a frame of rows and checks who has sent it.
-2. `Loop.rows_arrived` in `node/step/loop.py` lets the evaluator check each row against its channel,
-   and keeps the valid rows for the next tick.
+2. `TickLoop.rows_arrived` in `node/step/tick_loop.py` lets the evaluator check each row against its
+   channel, and keeps the valid rows for the next tick.
 3. `Core.tick` in `node/step/core.py` runs the rules, and says what must be on disk.
-   `Loop.step` lets `node/step/commits.py` commit that to `store/store.py`.
+   `TickLoop.step` lets `node/step/commit_pipeline.py` commit that to `store/store.py`.
 4. After that, `network/outbound.py` sends rows to other nodes, and `node/clients/requests.py`
    answers clients and sends them new outputs.
 

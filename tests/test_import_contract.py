@@ -60,9 +60,9 @@ EXCEPTIONS = {
     ("bloomish/notation/printer_names.py", "bloomish"),
     ("bloomish/notation/program.py", "bloomish"),
     # A start refuses the plans that `coordinate` refuses after a few runs.
-    ("runtime/node/refuted.py", "bloomish.runtime.simulation.explore.refusing"),
+    ("runtime/node/plan_validation.py", "bloomish.runtime.simulation.explore.refusing"),
     # The members of a replicated node run this program, which no file of the user names.
-    ("runtime/node/group/keeper.py", "bloomish.programs.protocols.keeper"),
+    ("runtime/node/group/keeper_program.py", "bloomish.programs.protocols.keeper"),
     # Old names of modules.
     ("programs/__init__.py", "bloomish.deprecated.log"),
     ("programs/serving/__init__.py", "bloomish.deprecated.serving"),

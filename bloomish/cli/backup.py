@@ -22,7 +22,7 @@ from bloomish.files import destination, is_stream
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.guards.needs import needs_its_disk
+from bloomish.runtime.node.safety_checks.requirements import depends_on_own_disk
 from bloomish.runtime.operate.backup import Replicas, Taken, has_one_log, take_backup
 from bloomish.runtime.operate.backup_files import is_backup
 from bloomish.runtime.operate.continuous.folder import require_unlisted
@@ -151,7 +151,7 @@ def backup(
     _write_backup(target, partial(take_backup, file, replicas, target, doubts.append, chosen))
     if replicas.left_out:
         click.echo(f"not included: the own tables of {', '.join(replicas.left_out)}", err=True)
-        if any(needs_its_disk(declared.of(name).program) for name in replicas.left_out):
+        if any(depends_on_own_disk(declared.of(name).program) for name in replicas.left_out):
             click.echo("  help: `--all-nodes` includes them", err=True)
     for doubt in doubts:
         print_warning(doubt)

@@ -19,9 +19,9 @@ from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.readers.text_decoding import input_lines
 from bloomish.runtime.input.record_splitting import json_records
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.group.single import is_of_a_member
-from bloomish.runtime.node.replica.versions import Version, adopt
-from bloomish.runtime.node.start import node_program
+from bloomish.runtime.node.group.standalone_store import is_member_store
+from bloomish.runtime.node.replica.program_versions import Version, adoption_rewrites
+from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup_files import copied_store, is_backup, without_warnings
 from bloomish.runtime.operate.imported import Reread, require_own_rows, signed
@@ -75,7 +75,7 @@ def data(
     store = destination(store)  # the other files of a store lie beside it, not beside a link
     missing = missing_endings(store)
     try:
-        if is_of_a_member(store):
+        if is_member_store(store):
             raise BloomishError(
                 f"{store} is the store of a member of a group, which keeps its rows packed",
                 cure="take a `bloomish backup`, and restore it into a new folder. That has the "
@@ -85,7 +85,7 @@ def data(
             running = None
             if cluster_file is not None and is_format_2(store):
                 file = ClusterFile.read(cluster_file)
-                running = node_program(file, store.stem, store.parent)[1].program
+                running = load_node_program(file, store.stem, store.parent)[1].program
             with _readable(store, missing, accept_loss) as source:
                 _write_lines(
                     map(
@@ -107,7 +107,9 @@ def data(
         with closing(Reread(input_lines(), store.parent)) as lines:
             version = _version_for(file, store.stem, lines)
             require_own_rows(lines, store, version.program, allow_empty)
-            count = import_rows(store, version.program, TABLES, lines, adopt(version), allow_empty)
+            count = import_rows(
+                store, version.program, TABLES, lines, adoption_rewrites(version), allow_empty
+            )
     except StoreInUse as fault:
         raise BloomishError(f"{store}: its node is running", cure="stop the node first") from fault
     except StoreError as fault:
@@ -149,7 +151,7 @@ def _version_for(file: ClusterFile, node: str, lines: Iterable[str]) -> Version:
     An export may have the tables of a log that a new cluster would not get.  The node keeps it.
     """
     if not file.spec.coordinate or file.spec.mechanism:
-        return node_program(file, node)[1]
+        return load_node_program(file, node)[1]
     records = (value for _, value, _ in json_records(enumerate(lines, 1)))
     named = {
         (str(record.get("table")), "row" in record)
@@ -157,13 +159,13 @@ def _version_for(file: ClusterFile, node: str, lines: Iterable[str]) -> Version:
         if isinstance(record, dict)
     }
     tables = {table for table, has_rows in named if has_rows}
-    version = node_program(file, node, exported={table for table, _ in named})[1]
+    version = load_node_program(file, node, exported={table for table, _ in named})[1]
     if lacking := tables - {
         collection.name for collection in (*version.program.collections, *TABLES)
     }:
         with suppress(CannotBeCoordinated):
             with_log = replace(file, spec=replace(file.spec, mechanism="paxos"))
-            _, logged = node_program(with_log, node)
+            _, logged = load_node_program(with_log, node)
             if lacking <= {collection.name for collection in logged.program.collections}:
                 return logged
     return version

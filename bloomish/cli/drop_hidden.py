@@ -13,7 +13,7 @@ from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.service import SERVING
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
-from bloomish.runtime.node.status.health import service_of
+from bloomish.runtime.node.status.health import service_status_of
 from bloomish.runtime.operate.cluster.statuses import as_operator, ready_replicas
 
 REQUEST = f"{SERVING}.drop_request"
@@ -50,7 +50,7 @@ def drop_hidden(
 
 async def _drop_hidden_tables(file: ClusterFile, wanted: Sequence[str]) -> None:
     ready = await ready_replicas(file)
-    hidden = {name: service_of(status).get("hidden", []) for name, status in ready.items()}
+    hidden = {name: service_status_of(status).get("hidden", []) for name, status in ready.items()}
     known = sorted({hidden_part["table"] for parts in hidden.values() for hidden_part in parts})
     if unknown := [name for name in wanted if name not in known]:
         raise BloomishError(
@@ -75,7 +75,7 @@ async def _drop_hidden_rows(file: ClusterFile, name: str, table: str) -> None:
     async with as_operator(name, cluster=file.path) as node:
         while any(
             hidden_part["table"] == table
-            for hidden_part in service_of(await node.status())["hidden"]
+            for hidden_part in service_status_of(await node.status())["hidden"]
         ):
             await node.insert(REQUEST, [(table,)])
             await asyncio.sleep(POLL)

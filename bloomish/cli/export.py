@@ -19,7 +19,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.readers.text_decoding import read_text
 from bloomish.runtime.network.cluster_file import BadClusterFile, ClusterFile
 from bloomish.runtime.network.node_directory import host_port_text
-from bloomish.runtime.node.group.keeper import on_processes
+from bloomish.runtime.node.group.keeper_program import expand_groups
 from bloomish.runtime.operate.export.kubernetes import (
     APPLY,
     ApiOptions,
@@ -206,7 +206,7 @@ def _systemd_unit_files(cluster: Path, file: ClusterFile, machines: str | None) 
             f"{cluster} lists nodes already, and a node that moved would lose its data",
             cure="leave out `--machines`; for a new cluster, delete the lines below `[nodes]`",
         )
-    declared = on_processes(roles(load_target(file.spec), tuple(file.nodes)))
+    declared = expand_groups(roles(load_target(file.spec), tuple(file.nodes)))
     if machines is not None:
         file = replace(
             file, nodes=placed(declared, [machine.strip() for machine in machines.split(",")])

@@ -24,7 +24,7 @@ import click
 
 from bloomish.analysis.result_cache import PACKAGE
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.node.reloading import FOLDER
+from bloomish.runtime.node.reload_environment import FOLDER
 from bloomish.runtime.operate.cluster.cluster import require_of_a_run
 from bloomish.targets.spec import TargetSpec
 

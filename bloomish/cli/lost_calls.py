@@ -21,7 +21,7 @@ from bloomish.runtime.client.client import NodeUnavailable
 from bloomish.runtime.input.row_reader import row_json
 from bloomish.runtime.inspect.query.stopped_store import read_store
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.status.health import former_members, service_of
+from bloomish.runtime.node.status.health import former_members, service_status_of
 from bloomish.runtime.operate import lost_calls as lost
 from bloomish.runtime.operate.cluster.statuses import as_operator, statuses_of
 
@@ -76,7 +76,7 @@ async def _of_cluster(file: ClusterFile, forgets: bool, as_json: bool) -> int:
         if isinstance(status, str):
             failures.append(f"{name}: {status}")
             continue
-        service = service_of(status)
+        service = service_status_of(status)
         if service.get("lost") or (name in former and service["pending"]):
             has_found = True
             try:

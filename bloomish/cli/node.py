@@ -18,8 +18,8 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import HostPort, parse_host_port
 from bloomish.runtime.node.listener import node_listener
-from bloomish.runtime.node.replica.versions import ChangedFunction
-from bloomish.runtime.node.start import NodeOptions, serve
+from bloomish.runtime.node.replica.program_versions import ChangedFunction
+from bloomish.runtime.node.startup import NodeOptions, serve
 from bloomish.runtime.node.step import event_loop
 from bloomish.runtime.operate.replacing import TRACE, begins_with, require_replaceable
 from bloomish.runtime.store.shapes import UpgradeRefused

@@ -15,7 +15,12 @@ from bloomish.ir.service import SERVING
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import ClockStatus
-from bloomish.runtime.node.status.clocks import CORRECT_CLOCK, NOTICED, duration, wrong_clocks
+from bloomish.runtime.node.status.clocks import (
+    CORRECT_CLOCK,
+    NOTICED,
+    clock_skew_warnings,
+    format_duration,
+)
 from bloomish.runtime.operate.cluster.statuses import answering, as_operator
 
 SET_TIME_BACK, SETBACKS, GROUPS = (
@@ -63,7 +68,7 @@ async def _clocks_by_service(file: ClusterFile) -> list[Clocks]:
     ready = {name: status for name, status in replicas.items() if not status["why_not_ready"]}
     if not ready:
         raise BloomishError("no replica of a service is ready", cure="see `bloomish status`")
-    if wrong := "\n".join(f"{name}: {text}" for name, text in wrong_clocks(replicas)):
+    if wrong := "\n".join(f"{name}: {text}" for name, text in clock_skew_warnings(replicas)):
         raise BloomishError(wrong, cure=f"first {CORRECT_CLOCK}")
     services: dict[frozenset[str], dict[str, ClockStatus]] = {}
     for name, status in ready.items():
@@ -104,4 +109,4 @@ async def _reset_agreed_time(file: ClusterFile, clocks: Clocks) -> None:
                 await node.insert(SET_TIME_BACK, [(total,)])  # repeated, in case the node crashes
                 await asyncio.sleep(POLL)
                 rows = await node.contents(SETBACKS)
-        click.echo(f"{role}: the agreed time went back by {duration(max(0.0, ahead[name]))}")
+        click.echo(f"{role}: the agreed time went back by {format_duration(max(0.0, ahead[name]))}")

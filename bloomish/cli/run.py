@@ -47,8 +47,8 @@ from bloomish.runtime.input.end_of_input import EndOfInput, is_beyond_any_waterm
 from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing
-from bloomish.runtime.node.replica.membership import membership_inputs
-from bloomish.runtime.node.status.dropped import drop_counts, drop_text
+from bloomish.runtime.node.replica.log_lookup import membership_inputs
+from bloomish.runtime.node.status.dropped_rows_text import drop_counts, drop_text
 from bloomish.runtime.operate.cluster.cluster import (
     Restart,
     RunningCluster,

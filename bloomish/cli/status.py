@@ -21,10 +21,10 @@ from bloomish.ir.errors import pluralize
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import Statuses
-from bloomish.runtime.node.status.clocks import duration
-from bloomish.runtime.node.status.groups import hosted_nodes, members_of, primaries
-from bloomish.runtime.node.status.health import health, newest_backup
-from bloomish.runtime.node.status.pipes import sink_text, source_text
+from bloomish.runtime.node.status.clocks import format_duration
+from bloomish.runtime.node.status.group_status import hosted_nodes, member_reports, primaries
+from bloomish.runtime.node.status.health import assess_health, newest_backup
+from bloomish.runtime.node.status.pipe_status import sink_text, source_text
 from bloomish.runtime.operate.cluster.statuses import (
     PATIENCE,
     escrow_rights,
@@ -97,7 +97,7 @@ def status(
             "--web-writes, --web-cert, --web-cert-key and --web-authorize need --web."
         )
     statuses = asyncio.run(statuses_of(file, patience=patience))
-    found = health(statuses)
+    found = assess_health(statuses)
     problems = found.problems
     if form == "json":
         nodes = {
@@ -154,7 +154,7 @@ def _escrow_rights_lines(statuses: Statuses) -> Iterator[str]:
 
 def _primary_lines(statuses: Statuses) -> Iterator[str]:
     hosted = hosted_nodes(statuses)
-    members = members_of(statuses)
+    members = member_reports(statuses)
     for node, name in primaries(statuses).items():
         line = f"{node}: the primary is {name}, in reign {members[node][name]['reign']:,}"
         rejected = hosted[node]["rejected_rows"]
@@ -207,7 +207,7 @@ def _timer_and_task_lines(statuses: Statuses) -> Iterator[str]:
 
 def _backup_lines(statuses: Statuses) -> Iterator[str]:
     if backup := newest_backup(statuses):
-        yield f"backup: has all changes up to {duration(backup['age_seconds'])} ago"
+        yield f"backup: has all changes up to {format_duration(backup['age_seconds'])} ago"
 
 
 def _node_table(statuses: Statuses) -> Table:

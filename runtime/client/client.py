@@ -493,7 +493,10 @@ class RemoteNode(SharedState):
         return int(await self._session.request("replay", numbers))
 
     async def introduce(self, replica: str, disk: str) -> tuple[str, bool, str]:
-        """Tell the node the disk of another replica: see `runtime/node/replica/founding.py`."""
+        """Tell the node the disk of another replica.
+
+        See `runtime/node/replica/log_bootstrap.py`.
+        """
         answer = await self._session.request("introduce", replica, disk)
         return str(answer[0]), bool(answer[1]), str(answer[2])
 

@@ -123,7 +123,10 @@ class ClientCallbacks(Protocol):
 
 
 class HandshakeHandler(Protocol):
-    """Decides in each handshake whether rows may flow: see `node/guards/greetings.py`."""
+    """Decides in each handshake whether rows may flow.
+
+    See `node/safety_checks/disk_handshake.py`.
+    """
 
     def handshake_fields(self, peer: str) -> dict[str, Any]:
         """Return this node's part of the handshake with a peer."""

@@ -6,8 +6,8 @@ rows only in its own name.  A connection that breaks these rules is closed, coun
 logged; the node and its other connections go on.
 
 A frame of rows takes this way: `frame_received` -> `_rows_received` ->
-`Loop.rows_arrived`, where the evaluator checks each row against its channel.  After the
-last frame of a read, `batch_done` -> `Loop.batch_arrived` starts the tick.
+`TickLoop.rows_arrived`, where the evaluator checks each row against its channel.  After the
+last frame of a read, `batch_done` -> `TickLoop.batch_arrived` starts the tick.
 """
 
 from __future__ import annotations

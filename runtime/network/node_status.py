@@ -22,7 +22,10 @@ class StallStatus(TypedDict):
 
 
 class LogStatus(TypedDict):
-    """A log, as one replica sees it.  `LogState` in `node/replica/logs.py` explains each key."""
+    """A log, as one replica sees it.
+
+    `LogState` in `node/replica/log_state.py` explains each key.
+    """
 
     path: str
     slot: int
@@ -238,7 +241,10 @@ class LoadingStatus(TypedDict):
 
 
 class GuardsStatus(TypedDict):
-    """What shows a lost disk or another cluster file: see `node/guards/greetings.py`."""
+    """What shows a lost disk or another cluster file.
+
+    See `node/safety_checks/disk_handshake.py`.
+    """
 
     disk: str
     replaces: Sequence[str]

@@ -33,7 +33,7 @@ from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.listener import node_listener
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.start import NodeOptions, keep_running, node_program
+from bloomish.runtime.node.startup import NodeOptions, load_node_program, run_until_stopped
 from bloomish.runtime.node.step.event_loop import EventLoop
 
 
@@ -59,11 +59,11 @@ class JoinedNode(RemoteNode):
         loop = asyncio.get_running_loop()
 
         def starts(node: Node) -> None:
-            loop.call_soon_threadsafe(self._started, node)
+            loop.call_soon_threadsafe(self._on_started, node)
 
         # Load the program in this thread, because the user's file may set signal handlers, or this
         # thread may be in the middle of importing it.
-        program = node_program(self._file, self._name, options.data)
+        program = load_node_program(self._file, self._name, options.data)
         if (group := program[0].node_of(self._name)) != self._name:
             raise BloomishError(
                 f"{self._name} is a member of the group {group}, which may run its node elsewhere",
@@ -71,7 +71,9 @@ class JoinedNode(RemoteNode):
             )
         options = replace(options, task_loop=loop)
         told = self._told_to_stop
-        node = keep_running(self._file, self._name, options, self._listener, told, starts, program)
+        node = run_until_stopped(
+            self._file, self._name, options, self._listener, told, starts, program
+        )
         running = asyncio.wrap_future(self._thread.start(node))
         # The program may go on after its node has failed.  With an open port, peers and operators
         # would take the node for busy, and wait for it.
@@ -86,15 +88,15 @@ class JoinedNode(RemoteNode):
         """Stop the node, and free its thread and its address even if this task is cancelled."""
         if not self._thread.loop.is_closed():
             self._thread.loop.call_soon_threadsafe(self._told_to_stop.set)
-        running.add_done_callback(self._free)
+        running.add_done_callback(self._release_resources)
         await asyncio.wait({running})
 
-    def _free(self, _: object) -> None:
+    def _release_resources(self, _: object) -> None:
         if not self._thread.loop.is_closed():
             self._thread.stop()
         self._listener.close()
 
-    def _started(self, node: Node) -> None:
+    def _on_started(self, node: Node) -> None:
         if self._node is None:
             # The program lives as long as the node.  Unless it is frozen, the garbage collector
             # pauses the process for 0.1 seconds each time that it scans the program.
@@ -125,14 +127,14 @@ class JoinedNode(RemoteNode):
         """
         try:
             await super().open()
-            await self._until_ready()
+            await self._wait_until_ready()
         except NodeUnavailable:
             if self._node is None or not self._node.stopped:
                 raise
         if self._running.done() or (self._node is not None and self._node.stopped):
             raise BloomishError(f"the node has stopped: {await asyncio.shield(self._running)}")
 
-    async def _until_ready(self) -> None:
+    async def _wait_until_ready(self) -> None:
         assert self._node is not None
         if self._node.founding is not None and not self._node.founding.begun:
             return

@@ -1,10 +1,10 @@
 """One running node: puts its parts together, and begins, stops and closes them.
 
-`loop.py` takes rows in and ticks, and `native_loop.py` lets the engine do that without Python.
-`commit_schedule.py` and `commit_pipeline.py` write to the disk, and `sender.py` and `repeats.py`
-send to the peers.  `observer.py` logs what is unusual, and `recorder.py` writes the trace.
-`clients/requests.py` answers the requests of applications, and `administration.py` those of
-operators.  `upkeep.py` keeps the store small.
+`tick_loop.py` takes rows in and ticks, and `native_loop.py` lets the engine do that without Python.
+`commit_schedule.py` and `commit_pipeline.py` write to the disk, and `frame_sender.py` and
+`retransmission.py` send to the peers.  `event_reporter.py` logs what is unusual, and
+`trace_recorder.py` writes the trace.  `clients/requests.py` answers the requests of applications,
+and `admin_requests.py` those of operators.  `store_maintenance.py` keeps the store small.
 """
 
 from __future__ import annotations
@@ -21,35 +21,35 @@ from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import STALL
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.network.connection_context import NodeTransport
-from bloomish.runtime.node.clients.administration import Administration
-from bloomish.runtime.node.clients.copies import Copies
-from bloomish.runtime.node.clients.holds import Holds
+from bloomish.runtime.node.clients.admin_requests import AdminRequests
+from bloomish.runtime.node.clients.backup_barrier import BackupBarriers
 from bloomish.runtime.node.clients.requests import ClientRequests
-from bloomish.runtime.node.group.commits import GroupCommits
-from bloomish.runtime.node.group.disk import GroupDisk
-from bloomish.runtime.node.guards.greetings import Greetings
-from bloomish.runtime.node.pipes.sinks import Sinks
-from bloomish.runtime.node.pipes.sources import Sources
-from bloomish.runtime.node.replica.founding import Founding
-from bloomish.runtime.node.replica.membership import present_in_logs
+from bloomish.runtime.node.clients.store_copies import StoreCopyServer
+from bloomish.runtime.node.group.fenced_commits import GroupCommits
+from bloomish.runtime.node.group.replicated_disk import GroupDisk
+from bloomish.runtime.node.pipes.sink_requests import SinkRequests
+from bloomish.runtime.node.pipes.source_requests import SourceRequests
+from bloomish.runtime.node.replica.log_bootstrap import LogBootstrap
+from bloomish.runtime.node.replica.log_lookup import log_collections_named
+from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
 from bloomish.runtime.node.replica.repairs import RepairFiles
-from bloomish.runtime.node.replica.stalls import note_beside
-from bloomish.runtime.node.replica.trials import MigrationTrial
+from bloomish.runtime.node.replica.stalls import open_marker_file
+from bloomish.runtime.node.safety_checks.disk_handshake import DiskHandshake
+from bloomish.runtime.node.status.event_reporter import EventReporter
 from bloomish.runtime.node.status.latencies import Latencies
-from bloomish.runtime.node.status.memory_watch import MemoryWatch
-from bloomish.runtime.node.status.observer import Observer
-from bloomish.runtime.node.status.recorder import Recorder
-from bloomish.runtime.node.status.traffic import Traffic
+from bloomish.runtime.node.status.memory_monitor import MemoryMonitor
+from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
+from bloomish.runtime.node.status.traffic_counters import TrafficCounters
+from bloomish.runtime.node.step.commit_pipeline import CommitPipeline
 from bloomish.runtime.node.step.commit_schedule import CommitSchedule
-from bloomish.runtime.node.step.commits import Commits
 from bloomish.runtime.node.step.core import Core
 from bloomish.runtime.node.step.durable_delivery import Frames
-from bloomish.runtime.node.step.loop import Loop
-from bloomish.runtime.node.step.repeats import Repeats
-from bloomish.runtime.node.step.sender import Sender
-from bloomish.runtime.node.step.suspended import SuspendedViews
-from bloomish.runtime.node.step.timers import Periodic
-from bloomish.runtime.node.step.upkeep import Upkeep
+from bloomish.runtime.node.step.frame_sender import FrameSender
+from bloomish.runtime.node.step.retransmission import Retransmitter
+from bloomish.runtime.node.step.store_maintenance import StoreMaintenance
+from bloomish.runtime.node.step.suspended_views import SuspendedViews
+from bloomish.runtime.node.step.tick_loop import TickLoop
+from bloomish.runtime.node.step.timers import PeriodicTimer
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.trace.trace import TraceFile
 
@@ -68,10 +68,10 @@ class Node:
         *,
         values: Values,
         store: Store | GroupDisk | None = None,
-        founding: Founding | None = None,
-        greetings: Greetings | None = None,
+        founding: LogBootstrap | None = None,
+        greetings: DiskHandshake | None = None,
         suspended: SuspendedViews | None = None,
-        trial: MigrationTrial | None = None,
+        trial: MigrationDryRun | None = None,
         trace: TraceFile | None = None,
         on_stop: Callable[[str], None] = lambda reason: None,
     ) -> None:
@@ -103,7 +103,7 @@ class Node:
             sender.send(frames)
 
         def on_synced() -> None:
-            self.commits.disk_has_synced()
+            self.commits.on_disk_synced()
 
         def to_self(body: bytes) -> None:
             self.loop.own_rows_arrived(body)
@@ -120,51 +120,59 @@ class Node:
             suspended=suspended,
             trial=trial,
             is_lent=evaluator.name == "engine",
-            note=note_beside(store.path) if store and present_in_logs(program, STALL) else None,
+            note=open_marker_file(store.path)
+            if store and log_collections_named(program, STALL)
+            else None,
         )
-        recorder = Recorder(trace, program, evaluator, context) if trace is not None else None
+        recorder = (
+            NodeTraceRecorder(trace, program, evaluator, context) if trace is not None else None
+        )
         repair_files = RepairFiles(context.address, store.path if store else None)
-        traffic = Traffic(program, latencies)
+        traffic = TrafficCounters(program, latencies)
         if disk is None:
-            commits = Commits(core, store, context.counters, latencies.commit, on_synced)
+            commits = CommitPipeline(core, store, context.counters, latencies.commit, on_synced)
         else:
             commits = GroupCommits(disk, core, context.counters, latencies.commit, on_synced)
-            context.gate = commits.leave
+            context.gate = commits.send_after_commit
         self.gate = commits
         """Holds back what the node says until it may leave."""
-        self.sender = sender = Sender(transport, commits, traffic, recorder, to_self)
-        self.upkeep = upkeep = Upkeep(self, store, program.service, core.erasures)
+        self.sender = sender = FrameSender(transport, commits, traffic, recorder, to_self)
+        self.upkeep = upkeep = StoreMaintenance(self, store, program.service, core.erasures)
         self.commits = schedule = CommitSchedule(
             self, commits, sender, upkeep, context.counters, always_waits=trace is not None
         )
-        self._repeats = Repeats(core, transport, sender, recorder, has_standing_sends(program))
-        self.observer = Observer(program, context, core, recorder, repair_files, self._switch)
-        self.loop = loop = Loop(
+        self._repeats = Retransmitter(
+            core, transport, sender, recorder, has_standing_sends(program)
+        )
+        self.observer = EventReporter(
+            program, context, core, recorder, repair_files, self._switch_version
+        )
+        self.loop = loop = TickLoop(
             self, context, core, schedule, sender, self._repeats, self.observer, latencies.tick
         )
         sender.on_undeliverable = loop.undeliverable
         self.clients = clients = ClientRequests(
             program, values, self, loop, schedule, traffic, self.observer
         )
-        self.administration = Administration(
+        self.administration = AdminRequests(
             program, self, loop, clients, upkeep, repair_files, recorder
         )
-        sources = Sources(program, evaluator, clients)
-        sinks = Sinks(program, core, clients)
+        sources = SourceRequests(program, evaluator, clients)
+        sinks = SinkRequests(program, core, clients)
         core.dropped_rows.origin_of = sources.origin_of
         self.administration.sources = sources.status
         self.administration.sinks = sinks.status
         clients.verbs |= sources.verbs | sinks.verbs
-        self.copies = Copies(context.address, self, upkeep, clients.replies)
-        self.memory = MemoryWatch(program, self, core, context, loop.wake)
-        self.holds = Holds(self)
+        self.copies = StoreCopyServer(context.address, self, upkeep, clients.replies)
+        self.memory = MemoryMonitor(program, self, core, context, loop.wake)
+        self.holds = BackupBarriers(self)
         clients.verbs |= self.administration.verbs | self.memory.verbs
         if disk is None:  # otherwise the keeper has the store
             clients.verbs |= self.copies.verbs | self.holds.verbs
         context.loop = loop
         context.clients = loop.audience = clients
         self._periodics = [
-            Periodic(collection.period, partial(loop.fired, collection.name))
+            PeriodicTimer(collection.period, partial(loop.on_timer, collection.name))
             for collection in program.collections
             if collection.kind == "periodic"
         ]
@@ -191,7 +199,7 @@ class Node:
     def why_not_ready(self) -> str:
         """Return why this node should get no requests now, or ""."""
         if self.founding is not None and not self.founding.begun:
-            return self.founding.waits_for()
+            return self.founding.waiting_reason()
         if self.greetings is not None and (why := self.greetings.why_not_ready()):
             return why
         if self.core.checksums.is_outvoted:
@@ -211,10 +219,10 @@ class Node:
         if reason:
             self.log.error("%s", reason)
         self.observer.event("stop", reason)
-        self.clients.node_stops(reason or f"{self.address} has been stopped")
+        self.clients.announce_stop(reason or f"{self.address} has been stopped")
         self._on_stop(reason)
 
-    def _switch(self, version: str) -> None:
+    def _switch_version(self, version: str) -> None:
         self.next_version = version
         self.stop()
 

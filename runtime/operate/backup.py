@@ -37,9 +37,9 @@ from bloomish.runtime.evaluate.selection import Selection
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_status import LogStatus, Status
 from bloomish.runtime.node.replica.checksums import differences_text
-from bloomish.runtime.node.replica.log_tail import followed_log
-from bloomish.runtime.node.replica.membership import log_prefixes
-from bloomish.runtime.node.replica.versions import Version, version_of
+from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.log_tail import backed_up_log
+from bloomish.runtime.node.replica.program_versions import Version, version_of
 from bloomish.runtime.operate.backup_files import (
     OpenedBackup,
     archived,
@@ -274,7 +274,7 @@ def position_of(program: ir.Program, groups: Sequence[Mapping[str, Iterable[Any]
         return max(tables.get(name, ()), default=(0.0,))
 
     agreed = max(row(tables, TIME)[0] - row(tables, SETBACKS)[0] for tables in groups)
-    if (log := followed_log(program)) is None:
+    if (log := backed_up_log(program)) is None:
         return Position(agreed, "", 0, 0)
     (slot, base), (applied,), (_, version) = (
         row(groups[0], log + name) for name in (CURRENT, APPLIED, RUNNING)

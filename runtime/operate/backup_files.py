@@ -15,7 +15,7 @@ from bloomish import ir
 from bloomish.files import WriteFailed, destination, draft_folder, writing
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.text_decoding import file_lines
-from bloomish.runtime.node.replica.versions import Version
+from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.imported import require_whole_export
 from bloomish.runtime.store.copies import ENDINGS

@@ -22,8 +22,8 @@ from zipfile import BadZipFile, ZipFile
 from bloomish.files import destination
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import ADOPTED, CONFIGURATION, DISK, IDENTITY, SALT
-from bloomish.runtime.node.guards.greetings import NOTE
-from bloomish.runtime.node.replica.founding import DISKS
+from bloomish.runtime.node.replica.log_bootstrap import DISKS
+from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.operate.backup_files import ZIP, member
 from bloomish.runtime.operate.replacing import begins_with
 from bloomish.runtime.store.copies import sync_file

@@ -15,7 +15,7 @@ from typing import cast
 from bloomish.files import writing
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.programs.log.restoring import Tables
-from bloomish.runtime.node.replica.founding import DISKS, IDENTITY
+from bloomish.runtime.node.replica.log_bootstrap import DISKS, IDENTITY
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import Group, Replicas, require_one_moment
 from bloomish.runtime.operate.backup_files import (

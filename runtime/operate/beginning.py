@@ -1,4 +1,7 @@
-"""Founds or restores a cluster whose replicas wait with empty disks: see `replica/waiting.py`."""
+"""Founds or restores a cluster whose replicas wait with empty disks.
+
+See `replica/bootstrap_wait.py`.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
 from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
-from bloomish.runtime.node.replica.waiting import SENT
+from bloomish.runtime.node.replica.bootstrap_wait import SENT
 from bloomish.runtime.store.copies import PIECE
 
 POLL = 0.5

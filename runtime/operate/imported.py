@@ -23,8 +23,8 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import SERVING
 from bloomish.programs.log.interface import APPLIED, CONFIGURATION, DISK, OWN_TO_A_DISK, RESERVED
 from bloomish.runtime.input.record_splitting import json_records
-from bloomish.runtime.node.replica.membership import log_prefixes, membership_inputs
-from bloomish.runtime.node.replica.sessions import senders
+from bloomish.runtime.node.replica.log_lookup import log_prefixes, membership_inputs
+from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.transfer import export_rows
@@ -107,7 +107,7 @@ def require_own_rows(
     tables = membership_inputs(program, *OWN_TO_A_DISK)
     if not tables:
         return
-    tables += tuple(sender + RESERVED for sender in senders(program))
+    tables += tuple(sender + RESERVED for sender in sender_prefixes(program))
     theirs, given = _survey(lines, tables)
     _require_end(given, program, "the input")
     is_own = all(line["node"] == store.stem for line in theirs if "node" in line)

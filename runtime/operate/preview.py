@@ -38,10 +38,10 @@ from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
-from bloomish.runtime.node.group.single import as_single, is_of_a_member
-from bloomish.runtime.node.pipes.rules import with_pipes
-from bloomish.runtime.node.reloading import is_reloading
-from bloomish.runtime.node.replica.versions import OURS, Version, version_of, with_digest
+from bloomish.runtime.node.group.standalone_store import is_member_store, write_standalone_store
+from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
+from bloomish.runtime.node.reload_environment import is_reloading
+from bloomish.runtime.node.replica.program_versions import OURS, Version, find_by_digest, version_of
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import ANSWER
 from bloomish.runtime.operate.backup_files import NODES, SQLITE, ZIP, copied_store, without_warnings
@@ -153,7 +153,7 @@ def preview(target: TargetSpec, old: str) -> Preview:
             for role, version in _versions(replace(target, text=old)).items():
                 _compare(found, version.program, _successor(role, new, old), None)
         for copy in stores or ():
-            store = as_single(copy, Path(folder)) if is_of_a_member(copy) else copy
+            store = write_standalone_store(copy, Path(folder)) if is_member_store(copy) else copy
             program = saved_program(store)
             if program is None:
                 raise BloomishError(f"{old} is damaged, or too old to name its program")
@@ -174,7 +174,7 @@ def preview(target: TargetSpec, old: str) -> Preview:
 def _versions(spec: TargetSpec) -> dict[str, Version]:
     declared = roles(load_target(spec))
     return {
-        role.name: version_of(with_pipes(role.program, declared), role.externals)
+        role.name: version_of(add_pipe_rules(role.program, declared), role.externals)
         for role in declared.roles
     }
 
@@ -317,7 +317,7 @@ def _changed_functions(
         # replicas keep its code.
         is_kept = goes_back and len(candidates) == len(present)
         is_kept |= is_reloading() and isinstance(declaration, ir.FunctionDecl)
-        if not is_kept and with_digest(declaration, declaration.digest, candidates) is None:
+        if not is_kept and find_by_digest(declaration, declaration.digest, candidates) is None:
             yield name
 
 

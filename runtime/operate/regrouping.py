@@ -32,8 +32,8 @@ from bloomish.ir.service import SECRET_KEY, SERVING, Written
 from bloomish.programs.log.interface import APPLIED, CONFIGURATION, IDENTITY, SALT
 from bloomish.programs.serving.partitions.keys import group_of_key
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.node.replica.membership import log_prefixes
-from bloomish.runtime.node.replica.versions import Version
+from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.store.lazy_rows import LazyRows
 from bloomish.runtime.store.migrations import Tables
 from bloomish.runtime.store.shapes import durable_tables, first_rows

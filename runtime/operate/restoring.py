@@ -31,9 +31,9 @@ from bloomish.programs.log.restoring import (
     new_sender,
     undecided,
 )
-from bloomish.runtime.node.replica.membership import log_prefixes
-from bloomish.runtime.node.replica.sessions import senders
-from bloomish.runtime.node.status.clocks import inserted_clocks
+from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
+from bloomish.runtime.node.status.clocks import agreed_time_tables
 from bloomish.runtime.node.step.durable_delivery import TABLES
 
 FENCE = (ir.Column("token", ir.Lattice("Max", (ir.Plain("int"),))),)
@@ -101,7 +101,7 @@ def restored(
     for table in program.collections:
         if table.kind == "table" and table.durable and table.columns == FENCE:
             shared[table.name] = [(raised(row[0], now),) for row in tables.get(table.name, ())]
-    for name in inserted_clocks(program):
+    for name in agreed_time_tables(program):
         shared[name] = [(min(row[0], now),) for row in tables.get(name, ())]
     logs = log_prefixes(program)
     jump = partial(raised, now=now)
@@ -119,7 +119,7 @@ def restored(
             own |= {name: [] for name in LOST_TABLES if name in tables}
         for log in logs:
             own |= new_disk(log, disk)
-        for sender in senders(program):
+        for sender in sender_prefixes(program):
             # Only the first replica sends the commands that the restored state lacks.  No replica
             # may send the other commands again.
             to_send = undecided(sender, logs, tables, source) if place == 0 else set()

@@ -1,9 +1,9 @@
 """Backs up all nodes of a running program together, and restores them.
 
-The copies form one state that a power failure could have left: see `node/clients/holds.py`.  Such a
-*whole* backup is a zip file with `nodes.json`, and with the store NAME.sqlite of each node.  For a
-replicated node, that is the store which it would have alone.  So a restore can replicate a role, or
-end its replication.
+The copies form one state that a power failure could have left: see
+`node/clients/backup_barrier.py`.  Such a *whole* backup is a zip file with `nodes.json`, and with
+the store NAME.sqlite of each node.  For a replicated node, that is the store which it would have
+alone.  So a restore can replicate a role, or end its replication.
 """
 
 from __future__ import annotations
@@ -30,16 +30,16 @@ from bloomish.runtime.client.store_download import (
 )
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_status import Status, Statuses
-from bloomish.runtime.node.group.keeper import portable_name
-from bloomish.runtime.node.group.single import as_single, is_of_a_member
-from bloomish.runtime.node.guards.greetings import NOTE
-from bloomish.runtime.node.guards.needs import fixed_rosters
-from bloomish.runtime.node.guards.rosters import difference
-from bloomish.runtime.node.replica.founding import IDENTITY
-from bloomish.runtime.node.replica.membership import log_prefixes
-from bloomish.runtime.node.replica.versions import version_of
-from bloomish.runtime.node.start import node_program
-from bloomish.runtime.node.status.groups import primaries
+from bloomish.runtime.node.group.keeper_program import portable_name
+from bloomish.runtime.node.group.standalone_store import is_member_store, write_standalone_store
+from bloomish.runtime.node.replica.log_bootstrap import IDENTITY
+from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.program_versions import version_of
+from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
+from bloomish.runtime.node.safety_checks.requirements import fixed_rosters
+from bloomish.runtime.node.safety_checks.stored_rosters import roster_difference
+from bloomish.runtime.node.startup import load_node_program
+from bloomish.runtime.node.status.group_status import primaries
 from bloomish.runtime.node.status.health import has_votes
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import fetch_all, in_thread
@@ -241,7 +241,7 @@ def _archive(
         for source in sources:
             path = folder / f"{source}.sqlite"
             role = declared.of(declared.node_of(source))
-            path = as_single(path, folder) if is_of_a_member(path) else path
+            path = write_standalone_store(path, folder) if is_member_store(path) else path
             version = version_of(role.program, role.externals)
             with opened_backup(path, target, version, as_written=True) as opened:
                 rows += opened.store.count()
@@ -303,7 +303,7 @@ def send_whole(
     with TemporaryDirectory() as folder:
         restored = restore_whole(backup, declared, folder, progress)
         waiting = (*restored.folders, *restored.absent)
-        versions = {name: portable_name(node_program(file, name)[1]) for name in waiting}
+        versions = {name: portable_name(load_node_program(file, name)[1]) for name in waiting}
         asyncio.run(require_waiting(file, versions, patience, progress))
         # A single node stops waiting when all its peers answer.  So the groups start last.
         names = sorted(restored.folders, key=lambda name: name != declared.node_of(name))
@@ -337,7 +337,7 @@ def _require_same_nodes(
         raise BloomishError(
             f"{backup} has the rows of {unknown[0]}, and no such node is listed\n{same}"
         )
-    if found := difference(dict(rosters), _rosters(declared)):
+    if found := roster_difference(dict(rosters), _rosters(declared)):
         raise BloomishError(
             f"{backup} was taken with {found[0]}, but now there are {found[1]}. The rules place "
             f"rows or close windows by these nodes\n{same}"

@@ -1,4 +1,4 @@
-"""Does for a simulated machine what `transfers.py` does for a real one."""
+"""Does for a simulated machine what `snapshot_transfer.py` does for a real one."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class SimulatedFiles:
     def _later(self, longest: float, event, *arguments) -> None:
         self._world.after(longest * self._chance.random() ** 3, event, *arguments, on=self._machine)
 
-    def copies_first(self, rows: int) -> bool:
+    def uses_file_transfer(self, rows: int) -> bool:
         if not self._is_opening and self._chance.random() < 0.8:
             self._is_opening = True
             self._later(0.05, self._open)
@@ -36,14 +36,14 @@ class SimulatedFiles:
         machine.sync()
         if machine.up and machine.core.snapshots.waits_for_copy(self._files.log):
             self.given = machine.disk.stored(self._program)
-            machine.core.snapshots.copy(self._files.log)
+            machine.core.snapshots.copy_tables(self._files.log)
             machine._wake()
 
     def drop_file(self) -> None:
         self.given = None
 
-    def look(self) -> None:
-        if not self._is_taking and (wanted := self._files.wanted()):
+    def start_fetch_if_needed(self) -> None:
+        if not self._is_taking and (wanted := self._files.awaited_file()):
             self._is_taking = True
             self._later(1.0, self._fetch, *wanted)
 
@@ -54,7 +54,7 @@ class SimulatedFiles:
 
     def _fetch(self, name: str, reached) -> None:
         machine, log, giver = self._machine, self._files.log, self._reached(name)
-        is_offered = bool(giver) and giver.core.snapshots.offered(log) == reached[:2]
+        is_offered = bool(giver) and giver.core.snapshots.offered_snapshot(log) == reached[:2]
         is_offered = is_offered and self._files.is_ahead(reached)
         theirs = giver.core.snapshots.files.given if is_offered else None
         if theirs is None or theirs[log + APPLIED] != [(reached.position,)]:
@@ -75,7 +75,7 @@ class SimulatedFiles:
 
     def _install(self, theirs) -> None:
         machine, files = self._machine, self._files
-        writes = machine.core.last_tick(machine.now, partial(files.insert, theirs))
+        writes = machine.core.tick_while_stopped(machine.now, partial(files.insert, theirs))
         if files.is_installed and self._chance.random() < 0.9:  # or it crashes before the rename
             self._world.happened["snapshot as a file"] += 1
             own = machine.disk.stored(self._program)

@@ -30,18 +30,18 @@ from bloomish.runtime.evaluate.machine_faults import NOTE_BYTES
 from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
 from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.network.framing import START_OF_DURABLE, rows_in_frame
-from bloomish.runtime.node.replica import logs, membership
+from bloomish.runtime.node.replica import log_lookup, log_state
 from bloomish.runtime.node.replica.checksums import PERIOD
 from bloomish.runtime.node.replica.file_snapshots import FileSnapshots
-from bloomish.runtime.node.replica.repairs import Repaired
-from bloomish.runtime.node.replica.sessions import insert_start
-from bloomish.runtime.node.replica.trials import MigrationTrial
-from bloomish.runtime.node.replica.versions import Version
-from bloomish.runtime.node.status.clock_watch import SOON
+from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
+from bloomish.runtime.node.replica.program_versions import Version
+from bloomish.runtime.node.replica.repairs import RepairResult
+from bloomish.runtime.node.replica.sender_sessions import insert_start_rows
+from bloomish.runtime.node.status.clock_monitor import SOON
 from bloomish.runtime.node.status.clocks import TrustedClock, clock_status
-from bloomish.runtime.node.step import added_rules
+from bloomish.runtime.node.step import runtime_rules
 from bloomish.runtime.node.step.commit_schedule import COMMIT_DELAY
-from bloomish.runtime.node.step.core import Core, Sync
+from bloomish.runtime.node.step.core import Core, SyncPolicy
 from bloomish.runtime.node.step.durable_delivery import Frames
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
@@ -73,8 +73,8 @@ class Software:
         self._rosters = every | {role: self.founders}
         self.version = version
         self.program, self._externals = version.program, version.externals
-        self.rules, self.suspended = added_rules.rules_of_node(self.program)
-        (self.log,) = membership.log_prefixes(self.program)
+        self.rules, self.suspended = runtime_rules.add_runtime_rules(self.program)
+        (self.log,) = log_lookup.log_prefixes(self.program)
         self.periodics = [one for one in self.program.collections if one.kind == "periodic"]
         self._plans = PlanCache(self._rosters)
         self._evaluators: dict[str, tuple[Any, object]] = {}
@@ -195,7 +195,7 @@ class Machine:
         self.note = bytearray(NOTE_BYTES)
         self.last_note: bytes | None = None
         """The note at the moment at which a function has ended the process."""
-        self.repairs: list[Repaired] = []
+        self.repairs: list[RepairResult] = []
         """What the files in its data folder would have."""
         world.all[name] = self
 
@@ -224,20 +224,20 @@ class Machine:
             send_early=lambda frames: self.world.send(self, frames),
             suspended=replace(software.suspended, views={}),
             note=self.note,
-            trial=MigrationTrial.of(software.program, offered, self.evaluator),
+            trial=MigrationDryRun.for_upgrade(software.program, offered, self.evaluator),
         )
         self.core.tail = tail or self.core.tail
         if self.core.stalls:
             self.core.stalls.watch.find_spare_memory = lambda: self.world.spare_memory(self)
-        if files := FileSnapshots.of(self.evaluator):
+        if files := FileSnapshots.enable(self.evaluator):
             self.core.snapshots.files = SimulatedFiles(self, files, software.program)
             if has_installed:
-                files.settle()
+                files.mark_installed()
         self._trusted, self._has_heard_clocks = TrustedClock(), False
         if software.program.service is None:
             self._compare_clocks()
         now = self.clock + self.life * 1e-6  # here, a start takes no time
-        insert_start(software.program, self.evaluator, now, str(self.life) * self.disk.is_new)
+        insert_start_rows(software.program, self.evaluator, now, str(self.life) * self.disk.is_new)
         if self.disk.is_new:
             if self.disk_name:
                 self.evaluator.insert(software.log + interface.NEW_DISK, [(self.disk_name,)])
@@ -270,7 +270,7 @@ class Machine:
 
     def receive(self, sender: str, body: bytes) -> None:
         if body.startswith(START_OF_DURABLE):
-            self.world.send(self, self.core.durable_arrived(sender, body))
+            self.world.send(self, self.core.receive_durable(sender, body))
             self._sync_soon()
         else:
             assert not self.evaluator.receive(body).refused
@@ -290,7 +290,7 @@ class Machine:
     def _compare(self) -> None:
         """Do what `replica/checksum_exchange.py` does."""
         world, mine = self.world, self.core.checksums
-        if mine.look(world.now * PERIOD / COMPARE):
+        if mine.start_if_due(world.now * PERIOD / COMPARE):
             self._wake()
         while mine.step():
             pass
@@ -301,14 +301,14 @@ class Machine:
             for one in others
             if one.up and one.identity == self.identity
         }
-        if self.core.compare(theirs):
+        if self.core.compare_checksums(theirs):
             self._wake()
         world.happened["compared"] += any(mine.sums.keys() & one for one in theirs.values())
         world.happened["differs"] += bool(mine.differences)
         world.after(COMPARE / 3, self._compare, on=self)
 
     def _compare_clocks(self) -> None:
-        """Do what `clock_watch.py` does."""
+        """Do what `clock_monitor.py` does."""
         world = self.world
         keepers = self.core.members or world.all.keys()
         heard = [
@@ -316,7 +316,7 @@ class Machine:
             for name, one in world.all.items()
             if name in keepers and one.up and world.cut.isdisjoint(permutations((name, self.name)))
         ]
-        self._trusted.hear([one.clock - world.now for one in heard], len(keepers))
+        self._trusted.record_offsets([one.clock - world.now for one in heard], len(keepers))
         self._has_heard_clocks |= 2 * sum(not one.clock_error for one in heard) > len(keepers)
         world.after(SOON, self._compare_clocks, on=self)
 
@@ -345,9 +345,9 @@ class Machine:
         if ready.repaired and ready.repaired.changes:
             self.repairs.append(ready.repaired)
         self.disk.write(core.writes())
-        if ready.sync is Sync.NOW:
+        if ready.sync is SyncPolicy.NOW:
             self.sync()
-        elif ready.sync is Sync.SOON:
+        elif ready.sync is SyncPolicy.SOON:
             self._sync_soon()
         if not self.up:
             return
@@ -362,7 +362,7 @@ class Machine:
         version, possible = "", False
         if ready.done.shown:
             switch = [world.software.log + interface.SWITCH]
-            version, possible = logs.demanded_version(switch, ready.done.shown, self.evaluator)
+            version, possible = log_state.demanded_version(switch, ready.done.shown, self.evaluator)
         if possible:
             world.happened["switch"] += 1
             self.sync()
@@ -403,7 +403,7 @@ class Machine:
             self.crash()
             return
         self.disk.sync()
-        self.world.send(self, self.core.synced())
+        self.world.send(self, self.core.mark_synced())
 
     # -- looking
 
@@ -424,7 +424,7 @@ class Machine:
             "disk_free_bytes": None,
             "identity": self.identity,
             "unreachable": [to for sender, to in self.world.cut if sender == self.name],
-            "undecided_seconds": self.core.logs.waited(self.now),
+            "undecided_seconds": self.core.logs.undecided_seconds(self.now),
             "logs": [asdict(log) for log in self.core.logs.states()],
             "differences": self.core.checksums.differences,
             "outvoted": self.core.checksums.is_outvoted,

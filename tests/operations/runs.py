@@ -21,7 +21,7 @@ from typing import Any
 
 from bloomish.programs.log.interface import ADD, REMOVE
 from bloomish.runtime.node.replica.learners import INVITE
-from bloomish.runtime.node.status.health import Health, health
+from bloomish.runtime.node.status.health import Health, assess_health
 from bloomish.runtime.operate import restoring
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
 from tests.operations.machines import Machine, Machines, Software
@@ -186,7 +186,7 @@ class Run:
         self.faulty = faulty
 
     def _health(self) -> Health:
-        return health({one.name: one.status() for one in self._machines()})
+        return assess_health({one.name: one.status() for one in self._machines()})
 
     def _problems(self) -> list[str]:
         return self._health().problems

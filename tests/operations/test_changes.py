@@ -23,7 +23,7 @@ from bloomish.ir.operation_signatures import unrecognised_retries
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.tokens import NEW
-from bloomish.runtime.node.replica.versions import version_of
+from bloomish.runtime.node.replica.program_versions import version_of
 from bloomish.runtime.store.migrations import needs_trial
 from bloomish.runtime.store.upgrade import check_upgrade, upgraded
 from bloomish.targets.load import load

@@ -11,7 +11,7 @@ import pytest
 from benchmarks.embedded import free_ports
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.framing import LENGTH, add_length_prefix
-from bloomish.runtime.node.status.health import health, is_unknown
+from bloomish.runtime.node.status.health import assess_health, is_unknown
 from bloomish.runtime.operate.cluster.statuses import statuses_of
 from tests.operations import guests
 from tests.runtime.node.replicas import REPLICAS
@@ -73,13 +73,13 @@ async def test_no_flipped_bit_gets_into_a_replica_or_into_a_status(tmp_path):
         async def is_healthy() -> bool:
             await asyncio.sleep(0.1)
             statuses.update(await statuses_of(file))
-            return not health(statuses).problems
+            return not assess_health(statuses).problems
 
         await until(is_healthy)
         identity, noise.share = statuses[REPLICAS[0]]["identity"], 0.1
         while min(noise.flipped["peers"], noise.flipped["status"]) < 40:
             await is_healthy()
-            assert not any(HARM.search(one.cure) for one in health(statuses).findings)
+            assert not any(HARM.search(one.cure) for one in assess_health(statuses).findings)
             assert all(is_unknown(one) or one["identity"] == identity for one in statuses.values())
         noise.share = 0.0
         await until(is_healthy)

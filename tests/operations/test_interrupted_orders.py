@@ -16,7 +16,7 @@ import pytest
 from bloomish import BloomishError
 from bloomish.programs.log.interface import Configuration
 from bloomish.runtime.node.replica import stalls
-from bloomish.runtime.node.start import NodeOptions
+from bloomish.runtime.node.startup import NodeOptions
 from bloomish.runtime.operate.pipes import nodes
 from tests.operations.cashbook import until, version, words
 from tests.operations.slips import each_full_disk, each_kill

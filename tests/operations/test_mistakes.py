@@ -15,7 +15,7 @@ from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.node.replica.checksums import Checksums
 from bloomish.runtime.node.replica.stalls import Stalls
 from bloomish.runtime.node.status.clocks import TrustedClock
-from bloomish.runtime.node.status.health import health
+from bloomish.runtime.node.status.health import assess_health
 from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
 from tests.operations import runs
@@ -139,7 +139,7 @@ def test_status_lists_the_calls_that_the_copy_of_a_replaced_disk_has_answered() 
     run._wait("answer", lambda: run.acknowledged)
     run._wait("list", lambda: service_status(old.evaluator)["lost"])
     service = service_status(old.evaluator)
-    found = health({B: old.status() | {"service": service, "why_not_ready": ""}})
+    found = assess_health({B: old.status() | {"service": service, "why_not_ready": ""}})
     assert f"members have changed: {service['lost'][0]}" in found.problems[0]
 
 
@@ -228,7 +228,12 @@ def test_a_mistake_does_harm_without_each_repair(fault: str) -> None:
 
 TAKEN_OUT = {
     "identities": (Origin, "is_foreign_to", "coordinated", "report of the foreign disk"),
-    "trusted clocks": (TrustedClock, "hear", "coordinated_with_time", "moved the agreed time"),
+    "trusted clocks": (
+        TrustedClock,
+        "record_offsets",
+        "coordinated_with_time",
+        "moved the agreed time",
+    ),
     "checksums": (Checksums, "compare", "coordinated", "report of the difference"),
     "stalls": (Stalls, "is_fault", "coordinated_with_function", f"{LOST}|other rows"),
     "the sync after a function": (

@@ -20,7 +20,7 @@ import pytest
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.migrations import VOID
 from bloomish.programs.serving.partitions import cuts
-from bloomish.runtime.node.clients.followers import report_of
+from bloomish.runtime.node.clients.backup_followers import make_backup_report
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate import backup_restore
 from bloomish.runtime.operate.backup import Group, Replicas, position_of
@@ -117,7 +117,7 @@ class Operator(test_changes.Operator):
             return
         for machine in self.plans.sample(machines, len(machines)):
             wish = self.follower.wish(wants_entries=self.plans.random() < 0.7)
-            if report := report_of(machine.core, machine.identity, wish, machine.clock):
+            if report := make_backup_report(machine.core, machine.identity, wish, machine.clock):
                 self.follower.take(report, self.time)
         if self.plans.random() < 0.05:
             self.common.happened["crash of the follower"] += 1
@@ -137,7 +137,7 @@ class Operator(test_changes.Operator):
 
     def _copy(self, machine: Machine) -> None:
         wish = self.follower.wish(wants_entries=False)
-        has_state = report_of(machine.core, machine.identity, wish, 0.0)
+        has_state = make_backup_report(machine.core, machine.identity, wish, 0.0)
         machine.sync()
         if has_state and machine.up and not machine.evaluator.count(VOID):
             self.follower.roll()

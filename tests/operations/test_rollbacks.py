@@ -22,7 +22,7 @@ from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.tokens import NEW
-from bloomish.runtime.node.replica.versions import version_of
+from bloomish.runtime.node.replica.program_versions import version_of
 from bloomish.runtime.store.upgrade import check_upgrade, unfit_rows
 from bloomish.targets.load import load
 from tests.operations.machines import Machine, Software

@@ -10,9 +10,9 @@ import pytest
 from bloomish import ir
 from bloomish.programs.log.interface import ADD, REMOVE
 from bloomish.runtime.evaluate.evaluators import is_engine_built
-from bloomish.runtime.node.replica import logs, sessions
-from bloomish.runtime.node.step import added_rules, core, durable_delivery, suspended
-from bloomish.runtime.node.step.rejected_rows import UnrecoverableTick
+from bloomish.runtime.node.replica import log_state, sender_sessions
+from bloomish.runtime.node.step import core, durable_delivery, runtime_rules, suspended_views
+from bloomish.runtime.node.step.tick_recovery import UnrecoverableTick
 from bloomish.runtime.operate import restoring
 from tests.operations.__main__ import main
 from tests.operations.machines import Machine, Software
@@ -105,7 +105,7 @@ def test_nothing_is_lost_in_a_campaign(capsys: pytest.CaptureFixture[str]) -> No
 
 
 def sessions_by_name_alone(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(sessions, "session_of", lambda node, disk, now: node)
+    patch.setattr(sender_sessions, "session_of", lambda node, disk, now: node)
 
 
 def restored_senders_keep_their_sessions(patch: pytest.MonkeyPatch) -> None:
@@ -114,7 +114,7 @@ def restored_senders_keep_their_sessions(patch: pytest.MonkeyPatch) -> None:
 
 
 def fixed_rosters(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(added_rules, "following_members", lambda program: program)
+    patch.setattr(runtime_rules, "bind_rosters_to_members", lambda program: program)
 
 
 def tokens_begin_again(patch: pytest.MonkeyPatch) -> None:
@@ -122,8 +122,12 @@ def tokens_begin_again(patch: pytest.MonkeyPatch) -> None:
 
 
 def health_counts_no_votes(patch: pytest.MonkeyPatch) -> None:
-    states = logs.Logs.states
-    patch.setattr(logs.Logs, "states", lambda self: (replace(s, votes=True) for s in states(self)))
+    states = log_state.LogStateReader.states
+    patch.setattr(
+        log_state.LogStateReader,
+        "states",
+        lambda self: (replace(s, votes=True) for s in states(self)),
+    )
 
 
 def any_member_may_lead(patch: pytest.MonkeyPatch) -> None:
@@ -137,8 +141,10 @@ def any_member_may_lead(patch: pytest.MonkeyPatch) -> None:
 
         return replace(program, rules=tuple(map(unguarded, program.rules)))
 
-    following = added_rules.following_members
-    patch.setattr(added_rules, "following_members", lambda program: following(planted(program)))
+    following = runtime_rules.bind_rosters_to_members
+    patch.setattr(
+        runtime_rules, "bind_rosters_to_members", lambda program: following(planted(program))
+    )
 
 
 def answers_before_the_sync(patch: pytest.MonkeyPatch) -> None:
@@ -148,7 +154,7 @@ def answers_before_the_sync(patch: pytest.MonkeyPatch) -> None:
 def unwitnessed_answers_before_the_sync(patch: pytest.MonkeyPatch) -> None:
     """Let no member notice that a crash has taken votes."""
     answers_before_the_sync(patch)
-    patch.setattr(sessions, "STARTED", "no input")
+    patch.setattr(sender_sessions, "STARTED", "no input")
 
 
 def messages_wait_for_who_has_left(patch: pytest.MonkeyPatch) -> None:
@@ -158,13 +164,17 @@ def messages_wait_for_who_has_left(patch: pytest.MonkeyPatch) -> None:
 
 
 def no_view_is_suspended(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(suspended.SuspendedViews, "suspend", lambda self, failure, last_resort: [])
+    patch.setattr(suspended_views.SuspendedViews, "suspend", lambda self, failure, last_resort: [])
 
 
 def views_resume_by_the_clock(patch: pytest.MonkeyPatch) -> None:
     """Let a replica that restarts try a view again at another place of the log than the others."""
-    holding = suspended._holding
-    patch.setattr(suspended, "_holding", lambda graph, needed, brief: holding(graph, (), brief))
+    holding = suspended_views._suspension_state_rules
+    patch.setattr(
+        suspended_views,
+        "_suspension_state_rules",
+        lambda graph, needed, brief: holding(graph, (), brief),
+    )
 
 
 OTHER_RULES = (fixed_rosters, any_member_may_lead, views_resume_by_the_clock)

@@ -8,7 +8,7 @@ import pytest
 
 from bloomish.ir.service import SERVING
 from bloomish.runtime.evaluate.evaluators import is_engine_built
-from bloomish.runtime.node.replica.admission import NO_MEMORY, SHORTAGE
+from bloomish.runtime.node.replica.admission_control import NO_MEMORY, SHORTAGE
 from tests.operations import test_groups
 from tests.operations.machines import Machine, Software
 from tests.operations.runs import Run, software

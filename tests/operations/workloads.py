@@ -14,7 +14,7 @@ from bloomish.programs.serving import records
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.tokens import NEW
-from bloomish.runtime.node.replica.versions import Version, version_of
+from bloomish.runtime.node.replica.program_versions import Version, version_of
 from bloomish.targets.roles import roles
 from bloomish.targets.spec import TargetSpec
 

@@ -20,7 +20,7 @@ SHOWS_EXAMPLES = (
     "bloomish/cli/demo/",
     "bloomish/deprecated/",
     # Lists the functions of release 0.1.0 by the paths that they had then.
-    "runtime/node/replica/token_digests.py",
+    "runtime/node/replica/legacy_digests.py",
 )
 
 

@@ -164,7 +164,7 @@ def test_a_store_keeps_its_log_through_a_change_of_the_rules(release, tmp_path, 
 def test_a_store_keeps_coordination_that_no_plan_has(tmp_path, monkeypatch, caplog):
     """This release plays one that can no longer plan the log."""
     monkeypatch.setattr(
-        "bloomish.runtime.node.replica.kept_plans.load_with_stored_plan", lambda *_: None
+        "bloomish.runtime.node.replica.stored_plan.load_with_stored_plan", lambda *_: None
     )
     folder = unpacked(HERE / "0.1.0-format3", "one_desk-killed", tmp_path)
     writes = json.loads((folder / "writes.json").read_text())
@@ -182,7 +182,7 @@ def test_a_store_keeps_coordination_that_is_now_refused(tmp_path, monkeypatch):
     def refuse(spec):
         raise CannotBeCoordinated("a log would silence a rule")
 
-    monkeypatch.setattr("bloomish.runtime.node.start.load_target", refuse)
+    monkeypatch.setattr("bloomish.runtime.node.startup.load_target", refuse)
     folder = unpacked(HERE / "0.2.0", "one_desk-killed", tmp_path)
     writes = json.loads((folder / "writes.json").read_text())
     asyncio.run(open_and_write(SCENARIOS["one_desk"], folder, **writes))

@@ -10,8 +10,8 @@ import pytest
 from bloomish.cli.main import run
 from bloomish.ir.json import decode_value
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.replica.versions import open_version
-from bloomish.runtime.node.start import node_program
+from bloomish.runtime.node.replica.program_versions import open_version
+from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.upgrade import is_format_2
 from bloomish.version import __version__
@@ -29,7 +29,7 @@ def old_store(tmp_path, name="tables", node="tables-0", release=FORMAT_2):
 
 
 def tables(path, cluster):
-    _, version = node_program(ClusterFile.read(cluster), path.stem, path.parent)
+    _, version = load_node_program(ClusterFile.read(cluster), path.stem, path.parent)
     _, store = open_version(path, path.stem, version)
     with closing(store):
         return {name: set(rows) for name, rows in store.tables().items()}

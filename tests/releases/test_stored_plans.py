@@ -11,8 +11,8 @@ import pytest
 from bloomish import connect, join
 from bloomish.cli.data import _version_for
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.replica.kept_plans import kept_in
-from bloomish.runtime.node.start import node_program
+from bloomish.runtime.node.replica.stored_plan import stored_mechanisms
+from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.shapes import durable_tables
 from bloomish.runtime.store.transfer import export_rows
@@ -213,8 +213,8 @@ async def update_bosses(released, tmp_path):
     stated = OWNERS.replace("# a line", 'assume("copies", chosen)')
     (tmp_path / f"{tmp_path.name}.py").write_text(stated)
     for name in ("boss-0", "board-0"):
-        _, version = node_program(ClusterFile.read(file), name, tmp_path)
-        assert kept_in(version.program, name).logs == {"board": "order", "boss": "order2"}
+        _, version = load_node_program(ClusterFile.read(file), name, tmp_path)
+        assert stored_mechanisms(version.program, name).logs == {"board": "order", "boss": "order2"}
 
 
 @pytest.mark.parametrize("window", ["", WINDOW], ids=["no waits", "other waits"])

@@ -12,7 +12,7 @@ from bloomish.analysis.services.compiler.view_materialization import ViewPropert
 from bloomish.ir.service import Written
 from bloomish.programs.services.shop import Shop
 from bloomish.runtime.client.keepalive import MOVE, monitor_connection
-from bloomish.runtime.node.status.health import _warnings_of
+from bloomish.runtime.node.status.health import _node_warnings
 from tests.runtime.client.service.test_calls import until
 from tests.services.programs import slow
 from tests.services.visits import notes_of
@@ -124,7 +124,9 @@ def test_a_due_rule_that_fails_on_one_row_fires_for_the_others(node):
     for row in [("bad", 0.0, 0.0), ("good", 0.0, 1.0), ("never", None, 1.0), ("zero", 0.0, 2.0)]:
         node.ask("issue", *row)
     until(lambda: [row[0] for row in node.contents("passes")] == ["bad", "never"])
-    (problem,) = (one for one, _ in _warnings_of(node.status(), ()) if "expire.due fails: " in one)
+    (problem,) = (
+        one for one, _ in _node_warnings(node.status(), ()) if "expire.due fails: " in one
+    )
     assert 'passes("bad", 0.0, 0.0)' in problem
 
 

@@ -24,7 +24,7 @@ from bloomish.ir import limits
 from bloomish.ir.service import FIRST_RANKS
 from bloomish.programs.log.interface import OFFERS, RUNS
 from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
-from bloomish.runtime.node.replica.membership import membership_inputs
+from bloomish.runtime.node.replica.log_lookup import membership_inputs
 from bloomish.runtime.node.step.core import Core
 
 n, x, xs, y, ys = variables("n x xs y ys")

@@ -19,8 +19,8 @@ from bloomish.ir.migrations import (
     service_rules_digest,
 )
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.replica.versions import open_version
-from bloomish.runtime.node.start import node_program
+from bloomish.runtime.node.replica.program_versions import open_version
+from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.store.history import misread_rows
 from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade
 from tests.operations.slips import despite_kills
@@ -212,7 +212,7 @@ def test_an_offer_from_before_the_switch_does_not_outlast_it(tmp_path):
         store, versions = tmp_path / "bank-0" / "bank-0.sqlite", []
         for source in (CENTS, EUROS):
             bank.write(source)
-            versions.append(node_program(ClusterFile.read(bank.site.file), "bank-0")[1])
+            versions.append(load_node_program(ClusterFile.read(bank.site.file), "bank-0")[1])
             open_version(store, "bank-0", versions[-1])[1].close()
         for demanded in (versions[0].name, ""):
             with pytest.raises(UpgradeRefused, match=RAN_BEFORE):

@@ -14,8 +14,8 @@ from bloomish.cli.main import run
 from bloomish.ir.migrations import CLOSING, FINISHED, OUTCOME, VOID, migration_digest
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.replica.versions import Version
-from bloomish.runtime.node.step import upkeep
+from bloomish.runtime.node.replica.program_versions import Version
+from bloomish.runtime.node.step import store_maintenance
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import Replicas
 from bloomish.runtime.operate.backup_restore import restore_backup
@@ -266,7 +266,7 @@ def test_a_number_that_is_written_during_an_upgrade_calls_it_off(tmp_path):
         install(WIDER, "till-0")
         site.nodes["till-0"].ask("visit", 2**53 + 1)
         with patch(
-            "bloomish.runtime.node.replica.versions.check_rows"
+            "bloomish.runtime.node.replica.program_versions.check_rows"
         ):  # as if it had not got the row yet
             install(WIDER, "till-1")
         until(lambda: ROUNDS in site.run("status")[1])
@@ -522,7 +522,7 @@ KINDS = """
 def test_a_node_goes_on_from_memory_while_it_writes_its_new_tables(
     tmp_path, monkeypatch, is_written
 ):
-    monkeypatch.setattr(upkeep, "TIDY_DELAY", 0.0 if is_written else 1000.0)
+    monkeypatch.setattr(store_maintenance, "TIDY_DELAY", 0.0 if is_written else 1000.0)
     one, long = "\ncluster = Cluster(till=Till * 1)\n", "a name that needs more than a word"
     with started(tmp_path, "old.py", HEAD + OLD + KINDS + one) as node:
         node.ask("add", 1, long, "a@x")

@@ -2,7 +2,7 @@
 
 from decimal import Decimal
 
-from bloomish.runtime.node.replica.digests import code_digest, known_digests
+from bloomish.runtime.node.replica.code_digests import code_digest, known_digests
 
 TAX = Decimal("1.19")
 

@@ -1,6 +1,6 @@
 """Reads and follows the rows of one object in a view.
 
-The node filters them: see `node/clients/ranges.py`.
+The node filters them: see `node/clients/range_requests.py`.
 
 Rows come without the name of the object, so they begin with their key.  A key that is gone is a row
 with no other column.  Long work is done in steps, because the node may share this event loop.

@@ -9,11 +9,11 @@
 //!
 //! | work | here | in Python |
 //! |---|---|---|
-//! | take a step | `node/steps.rs` | `runtime/node/step/loop.py` |
+//! | take a step | `node/steps.rs` | `runtime/node/step/tick_loop.py` |
 //! | decide what may leave before a sync | `node/core.rs` | `runtime/node/step/core.py` |
 //! | encrypt | `node/tls.rs` | `ssl` |
 //! | write a commit | `store/journal.rs` | `runtime/store/journal.py` |
-//! | read a question, pack its answer | `node/requests.rs`, `answers.rs` | `runtime/node/clients/questions.py` |
+//! | read a question, pack its answer | `node/requests.rs`, `answers.rs` | `runtime/node/clients/pending_questions.py` |
 //! | check the arguments of a call | `python/arguments.rs` | `runtime/client/service/call_encoding.py` |
 //! | read and write frames | `values/wire.rs` | `runtime/evaluate/reference/frame_codec.py` |
 //! | read the lines of a source | `python/source_lines.rs` | `runtime/input/stream_records.py` |

@@ -18,7 +18,7 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.selection import Selection
 from bloomish.runtime.inspect.query.pending_writes import UNLOGGED
 from bloomish.runtime.inspect.query.row_source import RowSource
-from bloomish.runtime.node.clients.reading import as_written
+from bloomish.runtime.node.clients.incremental_reads import source_form
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.errors import StoreError, StoreInUse
 from bloomish.runtime.store.store import Store
@@ -45,7 +45,7 @@ def open_stopped_store(
     if program.service is None:
         return whole
     held = {name for name in tables if not name.startswith(f"{SERVING}.")} | {UNLOGGED.collection}
-    return replace(whole, program=as_written(program), read=whole.rows, held=held)
+    return replace(whole, program=source_form(program), read=whole.rows, held=held)
 
 
 def read_store(path: Path) -> tuple[str, ir.Program, dict[str, list[Row]]]:

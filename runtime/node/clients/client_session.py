@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, MIB, Row
 from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.network.framing import MessageKind, pack
-from bloomish.runtime.node.clients.intake import OpenQuestions, Quota
+from bloomish.runtime.node.clients.backpressure import OpenQuestions, Quota
 
 UNCONFIRMED = 32 << 20
 """How many bytes of answers a node keeps for a client.  Beyond that, it forgets the oldest."""
@@ -99,7 +99,7 @@ class ClientSession:
             else:
                 self.send_all(
                     [
-                        _reply(output, *numbered_row)
+                        _reply_message(output, *numbered_row)
                         for numbered_row in zip(numbers, rows, strict=True)
                     ]
                 )
@@ -120,7 +120,7 @@ class ClientSession:
                 break
             numbers.append(unsent.popleft()[1])
             rows.append(row)
-        self.quota.answered(len(rows), sum(map(len, rows)))
+        self.quota.record_answers(len(rows), sum(map(len, rows)))
         return output, numbers, rows
 
     def keep(self, bodies: Sequence[bytes], confirmed: int = 0) -> None:
@@ -139,7 +139,7 @@ class ClientSession:
         while self._size + _KEEPING * len(self._unconfirmed) > UNCONFIRMED:
             self.confirm(self._confirmed + 1)
 
-    def remembers(self, answers: int) -> bool:
+    def has_answers_after(self, answers: int) -> bool:
         """Return whether the node still has every answer after the first `answers` ones."""
         return answers >= self._confirmed
 
@@ -155,7 +155,7 @@ class ClientSession:
             self._size -= len(self._unconfirmed.popleft())
             self._confirmed += 1
 
-    def send_again(self) -> None:
+    def resend_answers(self) -> None:
         """Send the answers that the client lacks."""
         if self.client is not None:
             for body in self._unconfirmed:
@@ -173,7 +173,7 @@ def _answers_message(output: str, numbers: list[int], rows: list[bytes]) -> byte
     return b"".join((start, _array_header(len(rows)), *rows))
 
 
-def _reply(output: str, number: int, row: bytes) -> bytes:
+def _reply_message(output: str, number: int, row: bytes) -> bytes:
     """Return a reply with a packed row, or an error if the reply is too large for a client."""
     body = pack((_REPLY, number, None, (output, None)))[:-1] + row
     if len(body) <= FRAME_MAXIMUM:

@@ -10,7 +10,7 @@ from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, Row
 from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.network.framing import MessageKind, pack
 from bloomish.runtime.node.clients.client_session import ClientSession
-from bloomish.runtime.node.clients.reading import RequestError
+from bloomish.runtime.node.clients.incremental_reads import RequestError
 from bloomish.runtime.node.step.core import Core
 
 CHUNK = 20_000
@@ -21,12 +21,12 @@ WORKING = 1_000
 """While this many long answers for a client are under way, its next requests wait."""
 
 
-def reply(to: ClientConnection | ClientSession, request: int, result: object) -> None:
+def send_reply(to: ClientConnection | ClientSession, request: int, result: object) -> None:
     """Send the result of a request."""
     to.send(pack([MessageKind.REPLY, request, None, result]))
 
 
-def refuse(
+def send_error(
     to: ClientConnection | ClientSession, request: int, why: str, kind: str | None = None
 ) -> None:
     """Say why a request has no result."""
@@ -47,7 +47,7 @@ class Replies:
         """
         size = 0
         for rest in packed_rows(rows, (), True):
-            body = update(request, self._core.tick_number, rest)
+            body = update_message(request, self._core.tick_number, rest)
             client.initial_bytes += len(body)
             size += len(body)
             client.send(body)
@@ -60,9 +60,9 @@ class Replies:
 
         async def answer() -> None:
             try:
-                reply(client, request, await work)
+                send_reply(client, request, await work)
             except RequestError as fault:
-                refuse(client, request, str(fault), fault.kind)
+                send_error(client, request, str(fault), fault.kind)
 
         def ended(task: asyncio.Task[None]) -> None:
             tasks.remove(task)
@@ -81,7 +81,7 @@ class Replies:
 # same for all clients, so they are packed once, and the first three are put in front of them.
 
 
-def update(watch: int, tick: int, rest: bytes) -> bytes:
+def update_message(watch: int, tick: int, rest: bytes) -> bytes:
     """Return an UPDATE message: an array of six elements, which ends with the three of `rest`."""
     return b"\x96" + pack([MessageKind.UPDATE, watch, tick])[1:] + rest
 
@@ -90,17 +90,15 @@ def packed_rows(added: Sequence[Row], removed: Sequence[Row], first: bool) -> It
     """Yield the last three elements of as many UPDATE messages as the rows need."""
     for start in range(0, max(len(added), len(removed)), CHUNK):
         chunk = slice(start, start + CHUNK)
-        yield from _halved_until_small(added[chunk], removed[chunk], first)
+        yield from _split_to_fit(added[chunk], removed[chunk], first)
 
 
-def _halved_until_small(
-    added: Sequence[Row], removed: Sequence[Row], first: bool
-) -> Iterator[bytes]:
+def _split_to_fit(added: Sequence[Row], removed: Sequence[Row], first: bool) -> Iterator[bytes]:
     body = pack([added, removed, first])[1:]
     rows = max(len(added), len(removed))
     if len(body) <= UPDATE_MAXIMUM or rows == 1:
         yield body
         return
     half = rows // 2
-    yield from _halved_until_small(added[:half], removed[:half], first)
-    yield from _halved_until_small(added[half:], removed[half:], first)
+    yield from _split_to_fit(added[:half], removed[:half], first)
+    yield from _split_to_fit(added[half:], removed[half:], first)

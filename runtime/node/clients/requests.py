@@ -7,7 +7,7 @@ first gets the current rows, and then what each tick adds and removes, in one me
 
 Requests are handled in the order in which a client makes them.  If the queue to some
 peer is full, inserts wait.  If clients have much to read, requests for contents wait.  The
-node reads nothing more from a client whose request waits.  `intake.py` bounds its questions.
+node reads nothing more from a client whose request waits.  `backpressure.py` bounds its questions.
 """
 
 from __future__ import annotations
@@ -38,27 +38,33 @@ from bloomish.runtime.evaluate.selection import SelectionTooBig
 from bloomish.runtime.network.connection_context import ClientConnection, NodeTransport, Span
 from bloomish.runtime.network.framing import EFFECTS, REQUEST, MalformedMessage, MessageKind, pack
 from bloomish.runtime.node.clients.client_session import ClientSession
-from bloomish.runtime.node.clients.description import Description
-from bloomish.runtime.node.clients.questions import Questions
-from bloomish.runtime.node.clients.ranges import Clients, Ranges
-from bloomish.runtime.node.clients.reading import (
-    Reading,
+from bloomish.runtime.node.clients.incremental_reads import (
+    IncrementalReads,
     RequestError,
     TooBigToAnswer,
-    read_selections,
+    parse_selections,
 )
-from bloomish.runtime.node.clients.replies import Replies, packed_rows, refuse, reply, update
+from bloomish.runtime.node.clients.pending_questions import PendingQuestions
+from bloomish.runtime.node.clients.program_description import ProgramDescription
+from bloomish.runtime.node.clients.range_requests import RangeHost, RangeRequests
+from bloomish.runtime.node.clients.replies import (
+    Replies,
+    packed_rows,
+    send_error,
+    send_reply,
+    update_message,
+)
 from bloomish.runtime.node.clients.watched_queries import WatchedQueries
-from bloomish.runtime.node.guards.greetings import Greetings
-from bloomish.runtime.node.replica.founding import Founding
-from bloomish.runtime.node.replica.waiting import Waiting
-from bloomish.runtime.node.status.memory_watch import MemoryWatch
-from bloomish.runtime.node.status.observer import Observer
-from bloomish.runtime.node.status.traffic import Traffic
+from bloomish.runtime.node.replica.bootstrap_wait import BootstrapWait
+from bloomish.runtime.node.replica.log_bootstrap import LogBootstrap
+from bloomish.runtime.node.safety_checks.disk_handshake import DiskHandshake
+from bloomish.runtime.node.status.event_reporter import EventReporter
+from bloomish.runtime.node.status.memory_monitor import MemoryMonitor
+from bloomish.runtime.node.status.traffic_counters import TrafficCounters
 from bloomish.runtime.node.step.commit_schedule import CommitSchedule
 from bloomish.runtime.node.step.core import Core
-from bloomish.runtime.node.step.life import Life
-from bloomish.runtime.node.step.loop import Loop
+from bloomish.runtime.node.step.lifecycle import Lifecycle
+from bloomish.runtime.node.step.tick_loop import TickLoop
 
 WATCHABLE = ("output", "invariant")
 REJECTED_SHOWN = 100
@@ -81,21 +87,21 @@ REMEMBERED = 60.0
 """Seconds that a node remembers a client whose connection is lost."""
 
 
-class Host(Life, Protocol):
+class RequestHost(Lifecycle, Protocol):
     """The parts of a node that `ClientRequests` needs to answer clients."""
 
     core: Core
-    founding: Founding | None
-    greetings: Greetings | None
-    memory: MemoryWatch
+    founding: LogBootstrap | None
+    greetings: DiskHandshake | None
+    memory: MemoryMonitor
     transport: NodeTransport
-    waiting: Waiting | None
+    waiting: BootstrapWait | None
 
     def why_not_ready(self) -> str:
         """Return why the node should get no requests now, or ""."""
 
 
-class Awaited(NamedTuple):
+class ClientExpectations(NamedTuple):
     """What the native loop must know about the clients."""
 
     questions: int
@@ -107,7 +113,7 @@ class Awaited(NamedTuple):
 
 
 @dataclass(slots=True, eq=False)
-class _Insert:
+class _PendingInsert:
     """An insert whose rows are in the next tick."""
 
     session: ClientSession
@@ -116,7 +122,7 @@ class _Insert:
     rows: Sequence[Row]
 
 
-class _Undecided(NamedTuple):
+class _PendingDecidedRequest(NamedTuple):
     """A request `decided`, with the commands and messages that the node had sent before it."""
 
     client: ClientConnection
@@ -132,11 +138,11 @@ class ClientRequests:
         self,
         program: ir.Program,
         values: Values,
-        node: Host,
-        loop: Loop,
+        node: RequestHost,
+        loop: TickLoop,
         commits: CommitSchedule,
-        traffic: Traffic,
-        observer: Observer,
+        traffic: TrafficCounters,
+        observer: EventReporter,
     ) -> None:
         self._program = program
         self._values = values
@@ -146,7 +152,7 @@ class ClientRequests:
         self._commits = commits
         self._is_traced = observer.recorder is not None
         self._observed = observer.outputs
-        self._description = Description(program)
+        self._description = ProgramDescription(program)
         self._early: list[tuple[ClientConnection, tuple[Any, ...]]] = []
         """Requests that came before the first tick."""
         self._early_bytes = Counter[ClientConnection]()
@@ -161,32 +167,37 @@ class ClientRequests:
         self._watchers: dict[str, dict[tuple[ClientConnection, int], None]] = {}
         """By collection: clients and the ids of their `watch` requests, in order."""
         self._watch_counts = Counter[ClientConnection]()
-        self._inserts: list[_Insert] = []
+        self._inserts: list[_PendingInsert] = []
         """Inserts to answer after the next tick."""
         self._postponed: deque[tuple[ClientConnection, tuple[Any, ...]]] = deque()
         """Requests that wait: at most one of each client."""
         self.verbs: dict[str, Callable[..., None]] = {
-            "resume": self._resume,
-            "confirm": self._confirm,
-            "insert": self._insert,
-            "ask": self._ask,
-            "give_up": self._give_up,
-            "timeout": self._timeout,
-            "changed": self._changed,
-            "watch": self._watch,
-            "unwatch": self._unwatch,
-            "contents": self._contents,
-            "select": self._select,
+            "resume": self._handle_resume,
+            "confirm": self._handle_confirm,
+            "insert": self._handle_insert,
+            "ask": self._handle_ask,
+            "give_up": self._handle_give_up,
+            "timeout": self._handle_timeout,
+            "changed": self._handle_changed,
+            "watch": self._handle_watch,
+            "unwatch": self._handle_unwatch,
+            "contents": self._handle_contents,
+            "select": self._handle_select,
             "program": self._send_program,
-            "decided": self._decided,
+            "decided": self._handle_decided,
         }
-        """The function that answers each request.  `administration.py` has more of them."""
+        """The function that answers each request.  `admin_requests.py` has more of them."""
         self.replies = Replies(node.core)
-        self._reading = Reading(program)
-        offered = Clients(self._find, self.replies, commits.for_clients, self._watch_changed)
-        self._ranges = Ranges(program, node.core.evaluator, values, self._reading, offered)
+        self._reading = IncrementalReads(program)
+        offered = RangeHost(
+            self._find_collection,
+            self.replies,
+            commits.commit_for_clients,
+            self._update_watched_outputs,
+        )
+        self._ranges = RangeRequests(program, node.core.evaluator, values, self._reading, offered)
         self.verbs |= {"range": self._ranges.read, "range_changes": self._ranges.changes}
-        self._undecided: list[_Undecided] = []
+        self._undecided: list[_PendingDecidedRequest] = []
         """Requests that wait until all commands below the given numbers are in a log."""
         ephemeral = ephemeral_collections(program)
         self._views = {
@@ -194,7 +205,7 @@ class ClientRequests:
         }
         """Collections that have current rows, not only events."""
         self.traffic = traffic
-        self.questions = Questions(program, self._views, traffic.latencies.answer, traffic)
+        self.questions = PendingQuestions(program, self._views, traffic.latencies.answer, traffic)
         outputs = (
             collection.name
             for collection in program.collections
@@ -212,11 +223,11 @@ class ClientRequests:
         """Tell the evaluator which outputs nobody watches, because listing rows takes time."""
         self._core.evaluator.hide(self._watchable.difference(self._watchers))
 
-    def concerned_by(self, done: Series) -> bool:
+    def is_affected_by(self, done: Series) -> bool:
         """Return whether clients will be told something about these ticks."""
         return bool(self._inserts or (done.shown and (self._watchers or self.questions)))
 
-    def awaited(self) -> Awaited | None:
+    def expectations(self) -> ClientExpectations | None:
         """Return what the clients wait for, as the native loop needs it.
 
         Return None if some client's request needs Python to handle the next tick.
@@ -227,7 +238,7 @@ class ClientRequests:
         outputs = [name for name in self._watchers if name not in self._observed]
         inserts_wait = bool(self._postponed) or self.congested
         counts = traffic.counts_calls, traffic.counts_rows
-        return Awaited(
+        return ClientExpectations(
             len(self.questions.asked), outputs, bool(self._watched_queries), inserts_wait, counts
         )
 
@@ -283,9 +294,9 @@ class ClientRequests:
             session.client = None
             if session.name:
                 loop = asyncio.get_running_loop()
-                session.forgetting = loop.call_later(REMEMBERED, self._forget, session)
+                session.forgetting = loop.call_later(REMEMBERED, self._forget_session, session)
             else:
-                self._forget(session)
+                self._forget_session(session)
         self._undecided = [
             undecided for undecided in self._undecided if undecided.client is not client
         ]
@@ -298,12 +309,12 @@ class ClientRequests:
         del self._watch_counts[client]
         self.congestion_changed()
 
-    def _forget(self, session: ClientSession) -> None:
+    def _forget_session(self, session: ClientSession) -> None:
         """Forget a client that has not come back."""
         self._sessions.pop(session.name, None)
-        self.questions.forget(session)
+        self.questions.forget_session(session)
 
-    def node_stops(self, reason: str) -> None:
+    def announce_stop(self, reason: str) -> None:
         """Tell all clients why the node stops."""
         for client in tuple(self._clients):
             client.send(pack([MessageKind.REFUSED, reason, True]))
@@ -321,18 +332,18 @@ class ClientRequests:
         if message[2:3] in READS and self._loop.tick_wanted:
             self._loop.tick_now()
         if _may_show_changes(message):
-            self._commits.now_or_stop()
+            self._commits.commit_or_stop()
         if not self._node.stopped:
-            self._answer(client, message)
+            self._dispatch_request(client, message)
 
     def take_early_requests(self) -> None:
         """Answer the requests that have waited for the first tick."""
         requests, self._early = self._early, []
         for client, message in requests:
             client.release("early")
-            self._take_up(client, message)
+            self._handle_postponed(client, message)
 
-    def _answer(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
+    def _dispatch_request(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
         if len(message) != 4 or type(message[1]) is not int or not isinstance(message[3], tuple):
             raise MalformedMessage("a request is [7, id, verb, arguments]")
         _, request, verb, arguments = message
@@ -355,7 +366,7 @@ class ClientRequests:
         except TypeError as fault:
             raise MalformedMessage(f"wrong arguments of {verb}: {fault}") from fault
         except (RequestError, RowRefused) as fault:
-            refuse(to, request, str(fault))
+            send_error(to, request, str(fault))
 
     def take_questions(self, client: ClientConnection, buffer: bytearray, span: Span) -> int:
         """Take the leading frames in `span` that hold questions.  Return their size in bytes."""
@@ -367,15 +378,15 @@ class ClientRequests:
             return 0
         size, count = self.questions.take(self._core.evaluator, session, buffer, span)
         if size:
-            self._loop.asked()
-            self._has_asked(session, count, size)
+            self._loop.on_question()
+            self._count_questions(session, count, size)
         return size
 
-    def _has_asked(self, session: ClientSession, count: int, size: int) -> None:
+    def _count_questions(self, session: ClientSession, count: int, size: int) -> None:
         """Count new questions of a session, and stop reading from it if it has reached a limit."""
         if (client := session.client) is not None:
             session.open_questions.add(client, count, size)
-            is_used_up = session.quota.use(count, self._core.tick_number)
+            is_used_up = session.quota.try_charge(count, self._core.tick_number)
             if is_used_up and "quota" not in client.holds:
                 client.hold("quota")
                 self._throttled.append((session, client))
@@ -400,36 +411,38 @@ class ClientRequests:
             for peer in self._core.delivery.behind()
         )
 
-    def _resume(self, client: ClientConnection, request: int, name: str, answers: int) -> None:
+    def _handle_resume(
+        self, client: ClientConnection, request: int, name: str, answers: int
+    ) -> None:
         """Go on with the session of a client whose connection was lost."""
         new = self._clients[client]
         session = self._sessions.get(name)
-        if session is not None and not session.remembers(answers):
+        if session is not None and not session.has_answers_after(answers):
             if session.forgetting is not None:
                 session.forgetting.cancel()
             session.client = None
             session.name = ""
-            self.questions.forget(session)
+            self.questions.forget_session(session)
             session = None
         if session is None:
             new.begin(name, answers)
             self._sessions[name] = new
-            reply(client, request, None)
+            send_reply(client, request, None)
             return
         if session.forgetting is not None:
             session.forgetting.cancel()
         session.client = client
         self._clients[client] = session
         session.confirm(answers)
-        reply(client, request, session.taken)
-        session.send_again()
+        send_reply(client, request, session.taken)
+        session.resend_answers()
 
-    def _confirm(self, client: ClientConnection, request: int, answers: int) -> None:
+    def _handle_confirm(self, client: ClientConnection, request: int, answers: int) -> None:
         """Forget the answers that the client confirms it has received."""
         self._clients[client].confirm(answers)
-        reply(client, request, None)
+        send_reply(client, request, None)
 
-    def _insert(
+    def _handle_insert(
         self, session: ClientSession, request: int, collection: str, rows: Sequence[Row]
     ) -> None:
         """Put rows into the next tick.  `after_ticks` sends the reply later."""
@@ -440,11 +453,11 @@ class ClientRequests:
         self, session: ClientSession, request: int, collection: str, rows: Sequence[Row]
     ) -> None:
         """Answer an insert after the tick that has its rows."""
-        self._inserts.append(_Insert(session, request, collection, rows))
+        self._inserts.append(_PendingInsert(session, request, collection, rows))
 
     def put(self, collection: str, rows: Sequence[Row]) -> None:
         """Put the rows of a client into the next tick.  Raise RequestError or RowRefused."""
-        declared = self._find(collection)
+        declared = self._find_collection(collection)
         if declared.kind != "input":
             raise RequestError(
                 f"clients can insert only into inputs; "
@@ -453,21 +466,21 @@ class ClientRequests:
         if self._refusal:
             raise RequestError(self._refusal)
         self._core.evaluator.insert(collection, rows)
-        self._loop.inserted(collection, rows)
+        self._loop.on_insert(collection, rows)
 
-    def _ask(
+    def _handle_ask(
         self, session: ClientSession, request: int, collection: str, row: Row, again: bool
     ) -> None:
         """Put a question into the next tick.  A later tick answers.
 
         If the question comes again after a restart, a view may have its answer already.
         """
-        if self._find(collection).columns[0].name != REQUEST:
+        if self._find_collection(collection).columns[0].name != REQUEST:
             raise RequestError(f"{collection} takes no questions: it has no column {REQUEST}")
         if self._core.suspended.views:
-            for output in self.questions.answering(collection):
-                self._find(output)
-        session.open_questions.check()
+            for output in self.questions.answering_outputs(collection):
+                self._find_collection(output)
+        session.open_questions.require_capacity()
         name = f"{session.prefix}.{request}"
         if again:
             self.questions.ask(name, session, request, collection)
@@ -476,21 +489,21 @@ class ClientRequests:
                 return
         self.put(collection, [(name, *row[1:])])
         self.questions.ask(name, session, request, collection)
-        self._has_asked(session, 1, len(pack(row)))
+        self._count_questions(session, 1, len(pack(row)))
 
-    def _give_up(self, client: ClientConnection, request: int, question: int) -> None:
+    def _handle_give_up(self, client: ClientConnection, request: int, question: int) -> None:
         """Forget a question, because its client has stopped waiting."""
         self.questions.give_up(self._clients[client], question)
-        reply(client, request, None)
+        send_reply(client, request, None)
 
-    def _timeout(self, client: ClientConnection, request: int, seconds: float) -> None:
+    def _handle_timeout(self, client: ClientConnection, request: int, seconds: float) -> None:
         """Note the time-out of the client's next questions, including calls of a service."""
         if not seconds > 0:
             raise RequestError("a time-out is a positive number of seconds")
         self._clients[client].waits(request, seconds)
-        reply(client, request, None)
+        send_reply(client, request, None)
 
-    def _changed(
+    def _handle_changed(
         self, client: ClientConnection, request: int, connection: str, query: str, arguments: Row
     ) -> None:
         """Reply True when the answer of a query may have changed; False if the node cannot tell.
@@ -499,27 +512,27 @@ class ClientRequests:
         not the current one, the client may have missed a change, so the reply is True at once.
         """
         if connection != self._connections[client]:
-            return reply(client, request, True)
+            return send_reply(client, request, True)
         try:
             is_waiting = self._watched_queries.add((client, request), query, arguments)
         except LookupError:
             raise RequestError(f"{query} has other parameters") from None
         if not is_waiting:
-            reply(client, request, False)
+            send_reply(client, request, False)
 
     def tables_changed(self, packed: Mapping[str, bytes]) -> None:
         """Tell the clients whose queries may have other answers now."""
         if self._watched_queries:
-            for client, request in self._watched_queries.take_concerned(packed):
-                reply(client, request, True)
+            for client, request in self._watched_queries.pop_affected_waiters(packed):
+                send_reply(client, request, True)
 
-    def _watch(self, client: ClientConnection, request: int, collection: str) -> None:
-        declared = self._find(collection)
+    def _handle_watch(self, client: ClientConnection, request: int, collection: str) -> None:
+        declared = self._find_collection(collection)
         if declared.kind not in WATCHABLE:
             raise RequestError(
                 f"clients can watch only outputs; {collection} is {with_article(declared.kind)}"
             )
-        _check_room(self._watch_counts[client], "watches")
+        _check_connection_limit(self._watch_counts[client], "watches")
         watchers = self._watchers.setdefault(collection, {})
         self._watch_counts[client] += (client, request) not in watchers
         watchers[client, request] = None
@@ -527,12 +540,12 @@ class ClientRequests:
         is_view = collection in self._views
         if is_view:
             self.replies.send_rows(client, request, self._core.evaluator.contents(collection))
-        reply(client, request, is_view)
+        send_reply(client, request, is_view)
 
-    def _unwatch(self, client: ClientConnection, request: int, watch: int) -> None:
+    def _handle_unwatch(self, client: ClientConnection, request: int, watch: int) -> None:
         self._end_watch(client, watch)
         self._watched_queries.remove((client, watch))
-        reply(client, request, None)
+        send_reply(client, request, None)
 
     def _end_watch(self, client: ClientConnection, watch: int) -> None:
         for name, watchers in tuple(self._watchers.items()):
@@ -540,25 +553,25 @@ class ClientRequests:
                 del watchers[client, watch]
                 self._watch_counts[client] -= 1
             if not watchers:
-                self._watch_changed(name)
+                self._update_watched_outputs(name)
 
-    def _watch_changed(self, name: str) -> None:
+    def _update_watched_outputs(self, name: str) -> None:
         """Keep an output in `_watchers` for as long as it is watched, or has followed ranges."""
         if not self._watchers.setdefault(name, {}) and name not in self._ranges.followed:
             del self._watchers[name]
         self.hide_unread_outputs()
 
-    def _contents(self, client: ClientConnection, request: int, collection: str) -> None:
-        self._find(collection)
+    def _handle_contents(self, client: ClientConnection, request: int, collection: str) -> None:
+        self._find_collection(collection)
         self.replies.send_rows(client, request, self._core.evaluator.contents(collection))
-        reply(client, request, None)
+        send_reply(client, request, None)
 
-    def _select(self, client: ClientConnection, request: int, *asked: object) -> None:
+    def _handle_select(self, client: ClientConnection, request: int, *asked: object) -> None:
         """Send the rows of each selection, and after them an empty row."""
 
         def steps() -> Iterator[int]:
-            selections = read_selections(asked, self._find, self._values)
-            if not self._commits.for_clients():
+            selections = parse_selections(asked, self._find_collection, self._values)
+            if not self._commits.commit_for_clients():
                 raise RequestError("the node has stopped")
             try:
                 found = self._core.evaluator.select(selections)
@@ -591,23 +604,25 @@ class ClientRequests:
         has_queue = any(LOCAL_ORDER in guard.by for guard in program.guards)
         return has_queue or any(rule.head in durable for rule in program.rules)
 
-    def _decided(self, client: ClientConnection, request: int) -> None:
+    def _handle_decided(self, client: ClientConnection, request: int) -> None:
         """Reply once the logs and queues have all rows that this node has sent to them so far."""
         core = self._core
         if not (core.logs.sends_commands or self._feeds_a_queue):
             raise RequestError(
                 "this node sends nothing to a log: an insert is safe when it returns"
             )
-        _check_room(
+        _check_connection_limit(
             sum(undecided.client is client for undecided in self._undecided), "`decided` requests"
         )
         messages = core.delivery.last_numbers() if core.delivery.sends else {}
-        self._undecided.append(_Undecided(client, request, core.logs.next_numbers(), messages))
+        self._undecided.append(
+            _PendingDecidedRequest(client, request, core.logs.next_numbers(), messages)
+        )
         self._answer_decided()
 
     def _answer_decided(self) -> None:
         for client, request in self._take_decided():
-            reply(client, request, None)
+            send_reply(client, request, None)
 
     def _take_decided(self) -> list[tuple[ClientConnection, int]]:
         """Return the requests whose rows have arrived now, and forget them."""
@@ -625,7 +640,7 @@ class ClientRequests:
         self._undecided = waiting
         return decided
 
-    def _find(self, collection: str) -> ir.Collection:
+    def _find_collection(self, collection: str) -> ir.Collection:
         declared = self._collections.get(collection)
         if declared is None:
             known = ", ".join(sorted(self._collections))
@@ -636,18 +651,18 @@ class ClientRequests:
             raise RequestError(why)
         return declared
 
-    def tell_of_gap(self) -> None:
+    def notify_watch_gap(self) -> None:
         """Tell each client that watches events that its watch has restarted, and may have a gap."""
         for name in self._watchers.keys() - self._views:
             for client, watch in tuple(self._watchers.get(name, ())):
-                reply(client, watch, False)
+                send_reply(client, watch, False)
 
     def end_suspended_watches(self) -> None:
         """End the watches of suspended views, which would look empty."""
         for name, watchers in tuple(self._watchers.items()):
             if why := self._core.suspended.why(name):
                 for client, watch in tuple(watchers):
-                    refuse(client, watch, why)
+                    send_error(client, watch, why)
                     self._end_watch(client, watch)
 
     def congestion_changed(self) -> None:
@@ -670,9 +685,9 @@ class ClientRequests:
                 self._postponed.append((client, message))
             else:
                 client.release("postponed")
-                self._take_up(client, message)
+                self._handle_postponed(client, message)
 
-    def _take_up(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
+    def _handle_postponed(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
         """Handle a request that has waited, unless its connection is closed by now."""
         if client.open:
             try:
@@ -700,7 +715,7 @@ class ClientRequests:
                 for tick in ticks:
                     self._send_updates(tick)
             for insert in inserts:
-                reply(insert.session, insert.request, self._outcome(insert, rejected))
+                send_reply(insert.session, insert.request, self._insert_outcome(insert, rejected))
             for entry in rejected:
                 name = str(entry.row[0]) if entry.collection in self.questions.inputs else ""
                 if name in self.questions:
@@ -709,7 +724,7 @@ class ClientRequests:
             if ticks:
                 self.questions.find_answers(ticks)
             for client, request in decided:
-                reply(client, request, None)
+                send_reply(client, request, None)
             for session, client in throttled:
                 session.quota.renew()
                 client.release("quota")
@@ -723,13 +738,15 @@ class ClientRequests:
             if not added and not removed:
                 continue
             if name in self._ranges.followed:
-                self._ranges.changed(name, added, removed)
+                self._ranges.record_changes(name, added, removed)
             if watchers:
                 for rest in packed_rows(added, removed, False):
                     for client, watch in tuple(watchers):
-                        client.send(update(watch, tick.number, rest))
+                        client.send(update_message(watch, tick.number, rest))
 
-    def _outcome(self, insert: _Insert, rejected: Sequence[RejectedRow]) -> list[object]:
+    def _insert_outcome(
+        self, insert: _PendingInsert, rejected: Sequence[RejectedRow]
+    ) -> list[object]:
         """Return how many rows of an insert were rejected, and the first of them with reasons."""
         reasons = {
             entry.row: entry.reason for entry in rejected if entry.collection == insert.collection
@@ -749,7 +766,7 @@ class ClientRequests:
         return [len(pairs), pairs[:REJECTED_SHOWN]]
 
 
-def _check_room(count: int, what: str) -> None:
+def _check_connection_limit(count: int, what: str) -> None:
     if count >= STANDING:
         raise RequestError(
             f"this connection has {STANDING:,} {what} already",

@@ -41,7 +41,7 @@ Waiter = tuple[ClientConnection, int]
 """A client, and the number of its request."""
 
 
-class Interest(NamedTuple):
+class WatchedRows(NamedTuple):
     """The rows that a client waits on: those of one table with a given value in one column."""
 
     table: str
@@ -54,9 +54,9 @@ class WatchedQueries:
 
     def __init__(self, program: ir.Program) -> None:
         self._compiled = program.service
-        self._routes = cache(self._routes_of)
+        self._routes = cache(self._read_paths_of)
         self._known_columns = cache(self._known_columns_of)
-        self._interests: dict[Waiter, set[Interest]] = {}
+        self._interests: dict[Waiter, set[WatchedRows]] = {}
         self._waiters: dict[str, dict[int, dict[object, set[Waiter]]]] = {}
         """The waiting requests, by table, then by column, then by value."""
         self._weights: dict[Waiter, int] = {}
@@ -77,7 +77,7 @@ class WatchedQueries:
         if (routes := self._routes(query)) is None or self._held[client] + weight > HELD:
             return False
         self._interests[waiter] = interests = {
-            Interest(table, place, value)
+            WatchedRows(table, place, value)
             for table, place, route in routes
             for value in values_at(route, "", arguments)
         }
@@ -104,7 +104,7 @@ class WatchedQueries:
             self.remove(waiter)
         del self._held[client]
 
-    def take_concerned(self, packed: Mapping[str, bytes]) -> set[Waiter]:
+    def pop_affected_waiters(self, packed: Mapping[str, bytes]) -> set[Waiter]:
         """Return the waiters that these changes of tables concern, and forget them."""
         watched = {name: packed[name] for name in packed.keys() & {PENDING, *self._waiters}}
         found: set[Waiter] = set()
@@ -112,18 +112,18 @@ class WatchedQueries:
             table for table in watched if table != PENDING and len(watched[table]) > LARGE
         ]:
             del watched[name]
-            found.update(self._concerned_by(name, ()))
+            found.update(self._waiters_affected_by(name, ()))
         if watched:
             for name, (removed, added) in unpack_changes(join_changes(watched)):
                 for row in (*removed, *added):
                     changed_rows = self._pending_rows(row) if name == PENDING else [(name, row)]
                     for table, known in changed_rows:
-                        found.update(self._concerned_by(table, known))
+                        found.update(self._waiters_affected_by(table, known))
         for waiter in found:
             self.remove(waiter)
         return found
 
-    def _concerned_by(self, table: str, row: Sequence[object]) -> Iterator[Waiter]:
+    def _waiters_affected_by(self, table: str, row: Sequence[object]) -> Iterator[Waiter]:
         """Yield the waiters that a row may concern.  `row` may have only its first columns."""
         for place, waiters in self._waiters.get(table, {}).items():
             if place >= len(row):
@@ -153,7 +153,7 @@ class WatchedQueries:
         replaces = any(rule.head == table and rule.op != "<+" for rule in rules)
         return service.key_size(table) if replaces or table in service.counters else None
 
-    def _routes_of(self, query: str) -> list[tuple[str, int, Route]] | None:
+    def _read_paths_of(self, query: str) -> list[tuple[str, int, Route]] | None:
         """Return (table, column, source of its value) for each way in which a query reads rows.
 
         Return None if a write here is not the only thing that can change the answer: the query

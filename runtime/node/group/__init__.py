@@ -7,12 +7,12 @@ Each *member* is an ordinary replica of a log, and runs the *keeper*.  The prima
 
 | file | what it does |
 |---|---|
-| `keeper.py` | makes the keeper's program for a role, and reads the role's program from it |
-| `cells.py` | turns rows into the keeper's cells, and back |
-| `disk.py` | the store of the hosted node, whose commits are commands; no I/O |
-| `commits.py` | holds back all that the hosted node says, until the group has confirmed its reign |
+| `keeper_program.py` | makes the keeper's program for a role, and reads the role's from it |
+| `row_encoding.py` | turns rows into the keeper's cells, and back |
+| `replicated_disk.py` | the store of the hosted node, whose commits are commands; no I/O |
+| `fenced_commits.py` | holds back the hosted node's output until the group confirms its term |
 | `member.py` | claims a reign, and starts and stops the hosted node |
-| `bundles.py` | lets a busy primary wake its followers less often |
-| `seeds.py` | lets a group begin with the store of a single node |
-| `single.py` | makes such a store from that of a member, for backups and tools |
+| `frame_batching.py` | lets a busy primary wake its followers less often |
+| `initial_store.py` | lets a group begin with the store of a single node |
+| `standalone_store.py` | makes such a store from that of a member, for backups and tools |
 """

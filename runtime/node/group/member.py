@@ -19,11 +19,14 @@ from bloomish.runtime.network.connection_context import NOT_PRIMARY
 from bloomish.runtime.network.inbound import Inbound
 from bloomish.runtime.network.node_status import GroupStatus
 from bloomish.runtime.network.transport import Transport
-from bloomish.runtime.node.group.bundles import Bundles
-from bloomish.runtime.node.group.cells import stored_in
-from bloomish.runtime.node.group.commits import GroupCommits
-from bloomish.runtime.node.group.disk import BEGUN, GroupDisk, tables_for
-from bloomish.runtime.node.group.keeper import (
+from bloomish.runtime.node.group.fenced_commits import GroupCommits
+from bloomish.runtime.node.group.frame_batching import FrameBatcher
+from bloomish.runtime.node.group.initial_store import (
+    find_initial_store,
+    read_initial_store,
+    retire_initial_store,
+)
+from bloomish.runtime.node.group.keeper_program import (
     ACCEPT,
     CLAIM,
     COMMIT,
@@ -32,16 +35,17 @@ from bloomish.runtime.node.group.keeper import (
     STORED,
     SUSPECT,
     VACANCY,
-    Head,
+    LogHead,
     hosted_text,
-    text_of,
+    portable_text,
 )
-from bloomish.runtime.node.group.seeds import read_seed, retire_seed, seed_of
-from bloomish.runtime.node.group.single import read_member
-from bloomish.runtime.node.guards.greetings import NOTE
+from bloomish.runtime.node.group.replicated_disk import BEGUN, GroupDisk, tables_for_version
+from bloomish.runtime.node.group.row_encoding import decode_cells
+from bloomish.runtime.node.group.standalone_store import read_member_store
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.replica.peers import ask_all
-from bloomish.runtime.node.replica.versions import Version
+from bloomish.runtime.node.replica.peer_requests import ask_all
+from bloomish.runtime.node.replica.program_versions import Version
+from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.store.database import PROGRAM
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.shapes import UpgradeRefused
@@ -61,7 +65,7 @@ ROWS_PER_BEAT = 2_000
 
 
 @dataclass(frozen=True)
-class Hosting:
+class HostingCallbacks:
     """How a member runs the hosted node."""
 
     node: str
@@ -74,28 +78,28 @@ class Hosting:
     """Runs a node until the event is set.  The function is called when the node has begun."""
 
 
-def require_fitting_rows(store: Path, hosted: Version) -> None:
+def require_compatible_rows(store: Path, hosted: Version) -> None:
     """Raise BloomishError unless a new version of the hosted program can follow the stored one.
 
     Call this before the member offers that version, because the log switches without asking.
     """
     try:
         saved = saved_program(store) if store.exists() else None
-        if saved is None or hosted_text(saved) in ("", text_of(hosted.program)):
+        if saved is None or hosted_text(saved) in ("", portable_text(hosted.program)):
             return
-        stored = read_member(store)
+        stored = read_member_store(store)
         # After a switch that has failed, the rows are still those of the version before it.
-        if text_of(hosted.program) != stored.notes.get(PROGRAM):
+        if portable_text(hosted.program) != stored.notes.get(PROGRAM):
             check_upgrade(parse_stored_program(hosted_text(saved)), hosted.program, store)
-        tables_for(hosted, stored, store)
+        tables_for_version(hosted, stored, store)
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
 
 
-class Member:
+class GroupMember:
     """One member of a group, for as long as one node runs its keeper."""
 
-    def __init__(self, keeper: Node, hosting: Hosting) -> None:
+    def __init__(self, keeper: Node, hosting: HostingCallbacks) -> None:
         self._keeper = keeper
         self._hosting = hosting
         self._claim = (0, "")
@@ -105,12 +109,12 @@ class Member:
         self._news = asyncio.Event()
         """Set when a claim or the first commit may have taken effect, or a reign has ended."""
         self._has_ended = asyncio.Event()
-        self._seed = seed_of(hosting.data, hosting.node)
+        self._seed = find_initial_store(hosting.data, hosting.node)
         keeper.transport.context.hosted = self._inbound
         keeper.administration.group = self._status
-        keeper.holds.speaker = self._running
+        keeper.holds.speaker = self._running_node
 
-    def _running(self) -> Node | None:
+    def _running_node(self) -> Node | None:
         node = self._node
         return node if node is not None and node.begun and node.stopped is None else None
 
@@ -122,8 +126,8 @@ class Member:
         return self._node.transport.inbound
 
     def _status(self) -> GroupStatus:
-        head = Head.of(self._keeper.evaluator)
-        node = self._running()
+        head = LogHead.from_keeper(self._keeper.evaluator)
+        node = self._running_node()
         hosted = node.administration.status() if node else None
         if node and hosted and node.gate.is_syncing:
             hosted["idle_seconds"] = 0.0  # messages may wait for that commit
@@ -139,7 +143,7 @@ class Member:
         self._keeper.evaluator.insert(collection, [row])
         self._keeper.loop.wake()
 
-    async def _look(self) -> None:
+    async def _wait_for_news(self) -> None:
         """Wait for news, or for a moment."""
         timer = asyncio.get_running_loop().call_later(LOOK, self._news.set)
         await self._news.wait()
@@ -152,15 +156,15 @@ class Member:
         """Claim each reign that this member should have.  Stop the keeper if the node fails."""
         try:
             while True:
-                await self._look()
-                head = Head.of(self._keeper.evaluator)
+                await self._wait_for_news()
+                head = LogHead.from_keeper(self._keeper.evaluator)
                 if (head.reign, head.life) == self._claim and head.life:
-                    await self._reign(head.reign)
+                    await self._run_as_primary(head.reign)
                     self._claim = (head.reign, "")
                 elif self._claim[0] <= head.reign:
                     self._claim_if_due(head)
                 if self._seed is not None and head.number and self._has_rows():
-                    retire_seed(self._seed)
+                    retire_initial_store(self._seed)
                     self._seed = None
         except (BloomishError, StoreError, UpgradeRefused, OSError) as fault:
             self._keeper.stop(f"cannot run {self._hosting.node}: {fault}")
@@ -168,22 +172,22 @@ class Member:
             self._keeper.stop(f"a reign ended in a bug of bloomish:\n{traceback.format_exc()}")
 
     def _has_rows(self) -> bool:
-        return BEGUN in stored_in(self._keeper.evaluator.contents(STORED)).notes
+        return BEGUN in decode_cells(self._keeper.evaluator.contents(STORED)).notes
 
-    def _claim_if_due(self, head: Head) -> None:
+    def _claim_if_due(self, head: LogHead) -> None:
         keeper = self._keeper
         keeper.loop.on_changes = None
         is_vacant = (head.reign + 1,) in keeper.evaluator.contents(VACANCY)
         if is_vacant or head.holder == keeper.address:  # then an earlier life or reign has ended
             self._claim = (head.reign + 1, token_hex(8))
             patience = PATIENCE + keeper.evaluator.count(STORED) // ROWS_PER_BEAT
-            keeper.loop.on_changes = self._changed
+            keeper.loop.on_changes = self._make_head_callback
             self._insert(CLAIM, (*self._claim, patience))
 
-    def _changed(self) -> Callable[[], None]:
-        return partial(self._follow, Head.of(self._keeper.evaluator))
+    def _make_head_callback(self) -> Callable[[], None]:
+        return partial(self._on_log_applied, LogHead.from_keeper(self._keeper.evaluator))
 
-    def _follow(self, head: Head) -> None:
+    def _on_log_applied(self, head: LogHead) -> None:
         """Take note of a head that is on this member's disk."""
         node = self._node
         disk = self._disk
@@ -191,30 +195,30 @@ class Member:
             self._has_ended.set()
         if node is not None:
             assert isinstance(node.gate, GroupCommits)
-            node.gate.follow(head)
-        elif disk is None or disk.follow(head):
+            node.gate.on_log_applied(head)
+        elif disk is None or disk.on_log_applied(head):
             self._news.set()
 
     # -- a reign
 
-    async def _reign(self, reign: int) -> None:
+    async def _run_as_primary(self, reign: int) -> None:
         """Run the hosted node until this member is deposed, or loses touch with its group."""
         keeper = self._keeper
         hosting = self._hosting
         self._has_ended = asyncio.Event()
         wires = {collection.name: collection.wire for collection in keeper.program.collections}
-        bundles = Bundles(keeper.address, wires[ACCEPT], wires[DECIDE], self._write)
+        bundles = FrameBatcher(keeper.address, wires[ACCEPT], wires[DECIDE], self._send_frames)
         keeper.sender.bundles = bundles
         watching = asyncio.create_task(self._watch_commits(bundles))
         try:
             self._disk = disk = await self._prepared_disk(reign)
             disk.start_commit()
             while disk.is_committing and not self._has_ended.is_set():
-                await self._look()
-            if self._has_ended.is_set() or Head.of(keeper.evaluator).reign != reign:
+                await self._wait_for_news()
+            if self._has_ended.is_set() or LogHead.from_keeper(keeper.evaluator).reign != reign:
                 return
             if self._seed is not None and not disk.is_new:
-                retire_seed(self._seed)
+                retire_initial_store(self._seed)
             self._seed = None
             keeper.log.info("this member is the primary of %s, in reign %s", hosting.node, reign)
             self._node = node = hosting.make(disk, lambda _: self._has_ended.set())
@@ -240,17 +244,19 @@ class Member:
         keeper = self._keeper
         hosting = self._hosting
         path = (hosting.data or Path()) / f"{keeper.address}.sqlite"
-        stored = stored_in(keeper.evaluator.contents(STORED))
+        stored = decode_cells(keeper.evaluator.contents(STORED))
         disk = GroupDisk(hosting.version, stored, reign, partial(self._insert, COMMIT), path)
         if disk.is_new and self._seed is None:
-            await self._require_no_seed()
-        elif disk.is_new and self._seed and (seed := read_seed(self._seed, hosting.version)):
-            disk.begin_with(seed)
+            await self._require_no_initial_store()
+        elif (
+            disk.is_new and self._seed and (seed := read_initial_store(self._seed, hosting.version))
+        ):
+            disk.load_initial_store(seed)
         if NOTE not in disk.notes():  # peers must not hear of a name that the group may forget
             disk.set_note(NOTE, json.dumps({"disk": token_hex(8)}))
         return disk
 
-    async def _require_no_seed(self) -> None:
+    async def _require_no_initial_store(self) -> None:
         """Raise BloomishError if this member would begin empty, and another one has the rows."""
 
         async def has_seed(other: RemoteNode) -> bool:
@@ -268,7 +274,7 @@ class Member:
                 cure="start this member again when another one is the primary",
             )
 
-    def _write(self, peer: str, bodies: Sequence[bytes]) -> None:
+    def _send_frames(self, peer: str, bodies: Sequence[bytes]) -> None:
         assert isinstance(self._keeper.transport, Transport)
         self._keeper.transport.outbound_to(peer).send_all(bodies)
 
@@ -278,7 +284,7 @@ class Member:
         others = sorted(keeper.core.members - {keeper.address})
         return [] if keeper.evaluator.count(SUSPECT) else others
 
-    async def _watch_commits(self, bundles: Bundles) -> None:
+    async def _watch_commits(self, bundles: FrameBatcher) -> None:
         """End the reign if a command waits for too long.  Clients then look for another primary.
 
         This counts looks, so that the time in which the process was busy or paused does not count.

@@ -1,1 +1,44 @@
-"""The parts of a log's replica: members, snapshots, checksums, repairs, stalls and versions."""
+"""What a node does as a replica of a log, beside the rules of the log.
+
+The log and its members:
+
+- `log_lookup.py`: finds the logs of a program.
+- `log_state.py`: reads the state of each log.
+- `log_rule_builder.py`: helps to write the rules that a node adds to a log.
+- `peer_requests.py`: sends requests to other nodes.
+- `log_bootstrap.py`: decides whether a replica bootstraps a log, or joins one that exists.
+- `bootstrap_wait.py`: lets a replica with an empty disk wait for a bootstrap or a restore.
+- `learners.py`: lets a replica follow a log before it has a vote.
+- `member_rosters.py`: lets rosters follow the members of the log.
+- `sender_sessions.py`: gives the senders of a node with an empty disk a new session.
+- `stalls.py`: decides when a replica stalls in a command.
+- `admission_control.py`: refuses calls that add rows while a member lacks memory.
+
+Retention and snapshots:
+
+- `log_retention.py`: retains entries for a member that is away for a short time.
+- `command_retention.py`: retains commands until every member has applied them.
+- `log_tail.py`: retains the latest entries until a continuous backup has them.
+- `erasure_tracking.py`: decides when the bytes of deleted rows must be erased.
+- `snapshots.py`: sends a snapshot in blocks, without blocking the sender.
+- `file_snapshots.py`: the rules for a snapshot that travels as a copy of the store.
+- `snapshot_transfer.py`: serves, fetches and installs such a copy.
+
+Divergence:
+
+- `table_digests.py`: keeps the digests of tables up to date.
+- `checksums.py`: takes checksums at one position of the log, and compares them.
+- `checksum_exchange.py`: asks the other members for their checksums.
+- `repairs.py`: replaces rows that differ from those of a majority.
+
+Upgrades:
+
+- `program_versions.py`: chooses the version of the program that a replica runs.
+- `code_digests.py`: digests of the Python functions of a version.
+- `legacy_digests.py`: the digests that release 0.1.0 stored.
+- `version_withdrawal.py`: takes back the offer of a version.
+- `migration_dry_run.py`: tries the migrations of an offered version.
+- `stored_code.py`: stores the source of a version's functions, for a rollback.
+- `stored_plan.py`: keeps the coordination that the store was written with.
+- `stored_windows.py`: keeps the windows that the store was written with.
+"""

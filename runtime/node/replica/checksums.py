@@ -29,7 +29,7 @@ from bloomish.checks.snapshot_coverage import log_dependents
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.programs.log.interface import APPLIED, BUSY, INSTALLED, ROUND, RUNNING, STEP
 from bloomish.runtime.evaluate.evaluator import Evaluator
-from bloomish.runtime.node.replica.membership import log_prefixes
+from bloomish.runtime.node.replica.log_lookup import log_prefixes
 from bloomish.runtime.node.replica.snapshots import copied_tables
 from bloomish.runtime.node.replica.table_digests import TableDigests
 
@@ -62,16 +62,16 @@ Sums = Mapping[str, str]
 """The checksum of each table."""
 
 
-def with_pauses(program: ir.Program) -> ir.Program:
+def add_pause_rules(program: ir.Program) -> ir.Program:
     """Add rules with which each log can pause before a round."""
     logs = log_prefixes(program)
     names = {collection.name for collection in program.collections}
     if not all(names >= {log + ROUND, log + STEP} for log in logs):
         return program
-    return reduce(_with_pause, logs, program)
+    return reduce(_add_pause_to_log, logs, program)
 
 
-def _with_pause(program: ir.Program, log: str) -> ir.Program:
+def _add_pause_to_log(program: ir.Program, log: str) -> ir.Program:
     def unless_stopped(rule: ir.Rule) -> ir.Rule:
         absent = (ir.Atom(log + name, rule.args[:1], negated=True) for name in (AIM, STOP))  # type: ignore[arg-type]
         return replace(rule, body=(*rule.body, *absent))
@@ -92,7 +92,7 @@ def _with_pause(program: ir.Program, log: str) -> ir.Program:
     return replace(program, collections=(*program.collections, *added), rules=rules)
 
 
-def determined(program: ir.Program, tables: Collection[str]) -> list[str]:
+def log_written_tables(program: ir.Program, tables: Collection[str]) -> list[str]:
     """Return the given tables that only logs write.
 
     A program's snapshots may include a table that also gets local rows; such a table is left out.
@@ -136,8 +136,8 @@ class Checksums:
             collection.name.endswith(AIM) for collection in evaluator.program.collections
         )
         self.signals = [log + PAUSED for log in self._logs if self._pauses]
-        """The node need only call `serve` while one of these collections has rows, and once more
-        after they are empty again.
+        """The node need only call `checksum_if_paused` while one of these collections has rows, and
+        once more after they are empty again.
         """
         self.sums: dict[str, Sums] = {}
         """The checksums of this replica, by position in the log, the oldest first."""
@@ -171,7 +171,7 @@ class Checksums:
     @cached_property
     def tables(self) -> list[str]:
         """The tables that must be equal at all replicas."""
-        return determined(self._program, copied_tables(self._evaluator.program))
+        return log_written_tables(self._program, copied_tables(self._evaluator.program))
 
     @cached_property
     def _digests(self) -> TableDigests:
@@ -179,33 +179,33 @@ class Checksums:
 
     # -- summing
 
-    def follow(self, packed: Mapping[str, bytes]) -> None:
+    def record_commit(self, packed: Mapping[str, bytes]) -> None:
         """Record the changes of a commit, to keep the checksums up to date.
 
         Changes from before the first scan are covered by that scan.
         """
         if self._rounds:
-            self._digests.follow(packed)
+            self._digests.record_commit(packed)
 
-    def look(self, now: float) -> bool:
+    def start_if_due(self, now: float) -> bool:
         """Begin or plan a checksum, if one is due.
 
         Return whether this has inserted a row, so that the node must tick.
         """
         if self._rounds:
-            self._digests.catch_up()
-            self._is_corrected |= self._digests.scan_slowly()
+            self._digests.enqueue_changes()
+            self._is_corrected |= self._digests.advance_background_scan()
         if self._is_summing or abs(now - self._looked) < max(PERIOD, self._cost / SHARE):
             return False
         before = self._rounds
         self._looked = now
-        self._rounds = [self._cell(log + APPLIED) for log in self._logs]
+        self._rounds = [self._max_value(log + APPLIED) for log in self._logs]
         if not (before and any(self._rounds) and self.tables):
             return False
         if self._rounds == before:
-            is_new = self._position() not in self.sums or self._is_corrected
+            is_new = self._log_position() not in self.sums or self._is_corrected
             if (is_new or self._is_scan_due()) and self._is_between_rounds():
-                self._read()
+                self._start_checksum()
             return False
         if not self._pauses:
             return False
@@ -213,10 +213,10 @@ class Checksums:
             self.unmet += 1
             return False
         distance = 1 << (self._rounds[0] - before[0] - 1).bit_length()
-        self._aim([(self._rounds[0] // distance + 1) * distance])
+        self._request_pause_at([(self._rounds[0] // distance + 1) * distance])
         return True
 
-    def pause(self, goal: Sequence[int] | None) -> list[int]:
+    def pause_logs(self, goal: Sequence[int] | None) -> list[int]:
         """Pause the logs for a meeting, and return the round before which each log pauses.
 
         This inserts rows, so the node must tick afterwards.
@@ -228,7 +228,7 @@ class Checksums:
         if not self._pauses or len(self._logs) < 2:
             raise ValueError("this node has no logs that pause together")
         count = self._evaluator.count
-        stops = [self._cell(log + APPLIED) + count(log + ROUND) for log in self._logs]
+        stops = [self._max_value(log + APPLIED) + count(log + ROUND) for log in self._logs]
         if goal is not None:
             is_round = (type(number) is int and 0 <= number < 1 << 63 for number in goal)
             if len(goal) != len(stops) or not all(is_round):
@@ -236,10 +236,10 @@ class Checksums:
             stops = [*map(max, stops, goal)]
         self.unmet = 0
         self._awaits_goal = goal is None
-        self._aim(stops)
+        self._request_pause_at(stops)
         return stops
 
-    def serve(self, now: float) -> bool:
+    def checksum_if_paused(self, now: float) -> bool:
         """If the logs have paused, take a checksum and let them go on.
 
         Return whether the logs were resumed.
@@ -251,12 +251,14 @@ class Checksums:
         if self._paused_at is None:
             self._paused_at = now
         if not self._awaits_goal and all(map(self._has_stopped, logs)):
-            is_wanted = self._rounds and not self._is_summing and self._position() not in self.sums
+            is_wanted = (
+                self._rounds and not self._is_summing and self._log_position() not in self.sums
+            )
             if is_wanted and self._is_between_rounds():
-                self._read()
+                self._start_checksum()
         elif abs(now - self._paused_at) < LONGEST_PAUSE:
             return False
-        self._aim([NOWHERE] * len(logs))
+        self._request_pause_at([NOWHERE] * len(logs))
         return True
 
     def step(self, timer: Callable[[], float] | None = None) -> bool:
@@ -273,7 +275,7 @@ class Checksums:
             self._cost += timer() - began
         return has_more
 
-    def _aim(self, stops: Sequence[int]) -> None:
+    def _request_pause_at(self, stops: Sequence[int]) -> None:
         for log, number in zip(self._logs, stops, strict=True):
             self._evaluator.insert(log + AIM, [(number,)])
 
@@ -282,15 +284,15 @@ class Checksums:
         count = self._evaluator.count
         return bool(count(log + PAUSED)) and not (count(log + AIM) or count(log + BUSY))
 
-    def _cell(self, table: str) -> Any:
+    def _max_value(self, table: str) -> Any:
         return max((row[-1] for row in self._evaluator.contents(table)), default=0)  # type: ignore[type-var]
 
-    def _position(self) -> str:
+    def _log_position(self) -> str:
         """Return a text with each log's applied round and its version of the program.
 
         The version is included because an upgrade may change the rows.
         """
-        cells = (self._cell(log + name) for log in self._logs for name in (APPLIED, RUNNING))
+        cells = (self._max_value(log + name) for log in self._logs for name in (APPLIED, RUNNING))
         return " ".join(map(str, cells))
 
     def _is_between_rounds(self) -> bool:
@@ -306,16 +308,16 @@ class Checksums:
         """
         return bool(self.differences) or abs(self._looked - self._scanned) > AGAIN
 
-    def _read(self) -> None:
+    def _start_checksum(self) -> None:
         scan = self._is_scan_due()
         if scan:
             self._scanned = self._looked
         self._is_summing = True
         self._is_corrected = False
         self._cost = 0.0
-        self._digests.read(partial(self._keep, self._position()), scan)
+        self._digests.read(partial(self._store_checksums, self._log_position()), scan)
 
-    def _keep(self, position: str, sums: Sums) -> None:
+    def _store_checksums(self, position: str, sums: Sums) -> None:
         self.sums = dict([*self.sums.items(), (position, sums)][-KEPT:])
         self._is_summing = False
         self._asked.clear()

@@ -1,15 +1,15 @@
-"""Transfers a snapshot of a service as a copy of the store, from a *giver* replica to a *taker*.
+"""Transfers a snapshot of a service as a copy of the store, from a *donor* to a *receiver*.
 
 The rules of the log still decide who gives which state, and whether it is installed.  Only the rows
 take another way:
 
-1. When the giver copies its tables for `snapshots.py`, it also opens a copy of its store.
-2. The taker asks for no block of rows.  Its driver fetches that copy, and checks it.
-3. The taker stops, and takes one last tick, in which the rules finish the snapshot.  They get the
+1. When the donor copies its tables for `snapshots.py`, it also opens a copy of its store.
+2. The receiver asks for no block of rows.  Its driver fetches that copy, and checks it.
+3. The receiver stops, and takes a last tick, in which the rules finish the snapshot.  They get the
    rows of a few small tables.  The *replaced* tables, whose rows the rules would simply overwrite
-   with the giver's, are left out.
-4. The copy becomes the taker's store.  The replaced tables stay in it.  All other tables are the
-   taker's own, with the changes of that tick.  The taker restarts from this store, as after a
+   with the donor's, are left out.
+4. The copy becomes the receiver's store.  The replaced tables stay in it.  All other tables are the
+   receiver's own, with the changes of that tick.  The receiver restarts from this store, as after a
    crash.
 
 So a crash leaves either the old store, or a store with everything that the rules would have
@@ -41,14 +41,21 @@ from bloomish.programs.log.interface import (
     Reached,
 )
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
-from bloomish.runtime.node.replica.log_rules import BEAT, BOOL, INT, WILD, YES, LogRules
-from bloomish.runtime.node.replica.membership import log_prefixes
+from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.log_rule_builder import (
+    BEAT,
+    BOOL,
+    INT,
+    WILD,
+    YES,
+    LogRuleBuilder,
+)
 from bloomish.runtime.node.replica.snapshots import (
     MADE,
     NO_PART,
+    collection_and_copies,
     copied_tables,
-    passed_on,
-    sources_of,
+    snapshot_source_tables,
 )
 
 ENABLE = "-enable_files"
@@ -56,9 +63,9 @@ ENABLE = "-enable_files"
 FAILS = "-file_fails"
 """The input that says that this file cannot be fetched, and whether to ask for rows instead."""
 ARRIVES = "-file_arrives"
-"""The input that finishes the snapshot in the taker's last tick."""
+"""The input that finishes the snapshot in the receiver's last tick."""
 OUTDATE = "-outdate"
-"""The input that says that the giver has closed its file."""
+"""The input that says that the donor has closed its file."""
 SETTLE = "-settle"
 """The input that reports a newly installed file."""
 SETTLING = 30
@@ -69,8 +76,8 @@ _INSTALLED = "-file_installed"
 _OF_THE_LOG = (MADE, REPAIR, SHUNNED, "best", "idle", "ended", "finished", "whole", "outdated")
 
 
-def taking_files(program: ir.Program) -> ir.Program:
-    """Add the rules for snapshots by file to the result of `giving_in_steps`.
+def add_file_snapshot_rules(program: ir.Program) -> ir.Program:
+    """Add the rules for snapshots by file to the result of `send_snapshots_in_blocks`.
 
     This applies only to a service with one log, whose store holds all parts of a snapshot.
     """
@@ -78,12 +85,12 @@ def taking_files(program: ir.Program) -> ir.Program:
     if program.service is None or len(logs) != 1:
         return program
     log = logs[0]
-    new = LogRules(program, logs[0], "files")
-    if not (new.finds(*_OF_THE_LOG) and _has_only_stored_parts(program, log)):
+    new = LogRuleBuilder(program, logs[0], "files")
+    if not (new.has_collections(*_OF_THE_LOG) and _has_only_stored_parts(program, log)):
         return program
-    has = new.has
-    lacks = new.lacks
-    rule = new.rule
+    has = new.atom
+    lacks = new.negated_atom
+    rule = new.add_rule
     for name in (ENABLE, ARRIVES, OUTDATE):
         new.declare(name, "input", yes=BOOL)
     new.declare(FAILS, "input", by_rows=BOOL)
@@ -98,9 +105,11 @@ def taking_files(program: ir.Program) -> ir.Program:
     rule(has("ended", YES), "<=", has(FAILS, ir.Const(False)), has(_BY_FILE))
     rule(has("outdated", YES), "<=", has(OUTDATE))
     rule(has("finished", reached), "<=", has(ARRIVES), has(TAKING, WILD, WILD, reached))
-    new.derive("whole", (ir.Aggregate("collect", row),), "<=", has(ARRIVES), has(MADE, WILD, row))
+    new.add_aggregate_rule(
+        "whole", (ir.Aggregate("collect", row),), "<=", has(ARRIVES), has(MADE, WILD, row)
+    )
     rule(has(_INSTALLED, YES), "<=", has(ARRIVES), has(INSTALLED))
-    _settling(new)
+    _add_offer_cooldown_rules(new)
     emptying = {emptying_rule.name for emptying_rule in _emptying_rules(program)}
 
     def gated(old: ir.Rule) -> ir.Rule:
@@ -115,7 +124,7 @@ def taking_files(program: ir.Program) -> ir.Program:
     return new.program(map(gated, program.rules))
 
 
-def _settling(new: LogRules) -> None:
+def _add_offer_cooldown_rules(new: LogRuleBuilder) -> None:
     """Add rules with which a replica ignores snapshot offers just after it has installed one.
 
     It ignores them for as long as members send it log entries.
@@ -123,24 +132,26 @@ def _settling(new: LogRules) -> None:
     Old offers may still be on their way, and one member may lack the entries that others keep. A
     replica that stalls or is being repaired cannot use entries, so it still accepts offers.
     """
-    has = new.has
+    has = new.atom
     giver = ir.Var("giver")
     left = "-settling"
     new.declare(SETTLE, "input", yes=BOOL)
     new.declare(left, "table", ir.Column("one", INT, key=True), beats=INT)
     anew = has(left, ir.Const(0), ir.Const(SETTLING))
-    new.rule(anew, "<+-", has(SETTLE))
-    new.rule(anew, "<+-", has("entry"), has(left))
-    new.count_down(has(left, ir.Const(0), ir.Var("beats")), new.lacks("entry"), new.lacks(SETTLE))
-    can_apply = [new.lacks(name) for name in (STALLED, REPAIR) if new.finds(name)]
+    new.add_rule(anew, "<+-", has(SETTLE))
+    new.add_rule(anew, "<+-", has("entry"), has(left))
+    new.add_countdown(
+        has(left, ir.Const(0), ir.Var("beats")), new.negated_atom("entry"), new.negated_atom(SETTLE)
+    )
+    can_apply = [new.negated_atom(name) for name in (STALLED, REPAIR) if new.has_collections(name)]
     for reason in (SETTLE, left):
-        new.rule(has(SHUNNED, giver), "<=", has(OFFER, WILD, giver), has(reason), *can_apply)
+        new.add_rule(has(SHUNNED, giver), "<=", has(OFFER, WILD, giver), has(reason), *can_apply)
 
 
 def _has_only_stored_parts(program: ir.Program, log: str) -> bool:
     durable = {collection.name for collection in program.collections if collection.durable}
-    parts = passed_on(program, log + PART)
-    copying = passed_on(program, log + COPYING)
+    parts = collection_and_copies(program, log + PART)
+    copying = collection_and_copies(program, log + COPYING)
     left = (atoms_of(rule) for rule in program.rules if rule.head in parts)
     reads_no_rows = all(atom.collection in parts | copying for atoms in left for atom in atoms)
     return reads_no_rows and copied_tables(program) - {log + PART} <= durable
@@ -149,7 +160,9 @@ def _has_only_stored_parts(program: ir.Program, log: str) -> bool:
 def _emptying_rules(program: ir.Program) -> Iterable[ir.Rule]:
     """Yield the rules that delete all rows of a table when a snapshot is installed."""
     installed = {
-        name for log in log_prefixes(program) for name in passed_on(program, log + INSTALLED)
+        name
+        for log in log_prefixes(program)
+        for name in collection_and_copies(program, log + INSTALLED)
     }
     copied = copied_tables(program)
     for rule in program.rules:
@@ -169,18 +182,18 @@ class FileSnapshots:
         self._evaluator = evaluator
         self.log = log
         self.replaced = frozenset(rule.head for rule in _replacing_rules(evaluator.program, log))
-        """The tables whose rows come from the giver's store, and replace this replica's rows."""
+        """The tables whose rows come from the donor's store, and replace this replica's rows."""
         evaluator.insert(log + ENABLE, [(True,)])
 
     @staticmethod
-    def of(evaluator: Evaluator) -> FileSnapshots | None:
+    def enable(evaluator: Evaluator) -> FileSnapshots | None:
         """Enable snapshots by file for a replica.  Return None if its rules do not support them."""
         names = (collection.name for collection in evaluator.program.collections)
         log = next((name.removesuffix(ENABLE) for name in names if name.endswith(ENABLE)), None)
         return None if log is None else FileSnapshots(evaluator, log)
 
-    def wanted(self) -> tuple[str, Reached] | None:
-        """Return the giver and the log position of the file that this replica awaits, or None."""
+    def awaited_file(self) -> tuple[str, Reached] | None:
+        """Return the donor and the log position of the file that this replica awaits, or None."""
         count = self._evaluator.count
         log = self.log
         if not count(log + _BY_FILE) or count(log + FAILS):
@@ -198,23 +211,23 @@ class FileSnapshots:
         return bool(reached.position > applied[0][0] or reached.slot > current[0][0])
 
     def give_up(self, by_rows: bool) -> None:
-        """Give up the file.  With `by_rows`, ask the same giver for rows; else await an offer."""
+        """Give up the file.  With `by_rows`, ask the same donor for rows; else await an offer."""
         self._evaluator.insert(self.log + FAILS, [(by_rows,)])
 
-    def settle(self) -> None:
+    def mark_installed(self) -> None:
         """Tell the first tick that this replica has just installed a file."""
         self._evaluator.insert(self.log + SETTLE, [(True,)])
 
-    def outdate(self) -> None:
+    def invalidate_offer(self) -> None:
         """Drop the snapshot that this replica offers, so that the next receiver gets a new one."""
         self._evaluator.insert(self.log + OUTDATE, [(True,)])
 
     def insert(self, theirs: Mapping[str, Iterable[Row]]) -> None:
-        """Let the next tick finish the snapshot, given the durable tables of the giver."""
+        """Let the next tick finish the snapshot, given the durable tables of the donor."""
         insert = self._evaluator.insert
         log = self.log
         insert(log + ARRIVES, [(True,)])
-        for source, table in sources_of(self._evaluator.program, log).items():
+        for source, table in snapshot_source_tables(self._evaluator.program, log).items():
             if table not in self.replaced:
                 rows = [(NO_PART,)] if table == log + PART else theirs[table]
                 insert(source, [(number, *row) for number, row in enumerate(rows)])

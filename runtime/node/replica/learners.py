@@ -17,18 +17,18 @@ from functools import reduce
 
 from bloomish import ir
 from bloomish.programs.log.interface import CURRENT, HEARD, MEMBERS, SUSPECT, VOTING
-from bloomish.runtime.node.replica.log_rules import (
+from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.log_rule_builder import (
     ADDRESS,
     BEAT,
     BOOL,
     INT,
     WILD,
     YES,
-    LogRules,
-    compared,
+    LogRuleBuilder,
+    comparison,
     plus,
 )
-from bloomish.runtime.node.replica.membership import log_prefixes
 
 INVITE = "-invite"
 """The input that names a member to learn from."""
@@ -45,25 +45,25 @@ _INVITED, _LEARNER, _KEPT, _TEACHER, _FETCHED = (
 _OF_THE_LOG = ("acting", "halted", "needs", "progress", "fetch", "entry", "bound", HEARD, BEAT)
 
 
-def with_learners(program: ir.Program) -> ir.Program:
+def add_learner_rules(program: ir.Program) -> ir.Program:
     """Add the rules for learners to each log that can have them."""
-    return reduce(_with_learners, log_prefixes(program), program)
+    return reduce(_add_learners_to_log, log_prefixes(program), program)
 
 
-def _with_learners(program: ir.Program, log: str) -> ir.Program:
-    new = LogRules(program, log, "learning")
-    if not new.finds(*_OF_THE_LOG, VOTING, MEMBERS, CURRENT, SUSPECT):
+def _add_learners_to_log(program: ir.Program, log: str) -> ir.Program:
+    new = LogRuleBuilder(program, log, "learning")
+    if not new.has_collections(*_OF_THE_LOG, VOTING, MEMBERS, CURRENT, SUSPECT):
         return program
-    _learning(new)
-    _keeping(new)
+    _add_catch_up_rules(new)
+    _add_retention_rules(new)
     return new.program()
 
 
-def _learning(new: LogRules) -> None:
+def _add_catch_up_rules(new: LogRuleBuilder) -> None:
     member, beats, slot, number = map(ir.Var, ("member", "beats", "slot", "number"))
-    has = new.has
-    lacks = new.lacks
-    rule = new.rule
+    has = new.atom
+    lacks = new.negated_atom
+    rule = new.add_rule
     here = ir.Here()
     new.declare(INVITE, "input", member=ADDRESS)
     new.declare(_INVITED, "table", ir.Column("member", ADDRESS, key=True), beats=INT)
@@ -72,14 +72,14 @@ def _learning(new: LogRules) -> None:
     beat = has(BEAT)
     at = has(CURRENT, slot)
     rule(has(_INVITED, member, ir.Const(INVITATION)), "<+-", has(INVITE, member))
-    new.count_down(invited, lacks(INVITE, member))
+    new.add_countdown(invited, lacks(INVITE, member))
     rule(has("progress", member, here, slot), "<~", beat, invited, at, lacks(VOTING))
 
     learner = has(_LEARNER, YES)
     idle = (lacks("acting"), lacks("halted"))
     rule(learner, "<=", has(_INVITED), *idle)
     rule(learner, "<=", has(MEMBERS, here), *idle)
-    others = (has(MEMBERS, member), compared(member, "!=", here))
+    others = (has(MEMBERS, member), comparison(member, "!=", here))
     # A removed node may still find its name among the members, but it gets no heartbeats.
     for is_wanted in (has(_INVITED), lacks(SUSPECT, member)):
         rule(has("needs", member, here, slot), "<~", beat, learner, at, *others, is_wanted)
@@ -89,21 +89,21 @@ def _learning(new: LogRules) -> None:
     new.declare(_TEACHER, "table", ir.Column("one", INT, key=True), member=ADDRESS)
     new.declare(_FETCHED, "scratch", last=INT, entries=INT)
     teacher = (ir.Const(0), ir.Aggregate("max", member))
-    new.derive(_TEACHER, teacher, "<+-", has("progress", WILD, member), learner)
+    new.add_aggregate_rule(_TEACHER, teacher, "<+-", has("progress", WILD, member), learner)
     fetched = (ir.Aggregate("max", slot), ir.Aggregate("count"))
-    new.derive(_FETCHED, fetched, "<=", has("entry", WILD, slot), learner)
+    new.add_aggregate_rule(_FETCHED, fetched, "<=", has("entry", WILD, slot), learner)
     last = ir.Var("last")
-    is_full = (has(_FETCHED, last, number), compared(number, ">=", FULL))
-    is_near = (at, compared(last, "<", plus(slot, 10 * FULL)))
+    is_full = (has(_FETCHED, last, number), comparison(number, ">=", FULL))
+    is_near = (at, comparison(last, "<", plus(slot, 10 * FULL)))
     asking = has("fetch", member, here, plus(last, 1))
     rule(asking, "<~", *is_full, *is_near, has(_TEACHER, WILD, member))
 
 
-def _keeping(new: LogRules) -> None:
+def _add_retention_rules(new: LogRuleBuilder) -> None:
     replica, slot, beats, later = map(ir.Var, ("replica", "slot", "beats", "later"))
-    has = new.has
-    lacks = new.lacks
-    rule = new.rule
+    has = new.atom
+    lacks = new.negated_atom
+    rule = new.add_rule
     key = ir.Column("replica", ADDRESS, key=True)
     new.declare(KEEP, "input", replica=ADDRESS, slot=INT, beats=INT)
     new.declare(_KEPT, "table", key, slot=INT, beats=INT)
@@ -112,9 +112,9 @@ def _keeping(new: LogRules) -> None:
     kept = has(_KEPT, replica, slot, beats)
     asked = has(KEEP, replica, slot, beats)
     longest = (replica, ir.Aggregate("max", slot), ir.Aggregate("max", beats))
-    new.derive(_KEPT, longest, "<+-", asked)
-    new.count_down(kept, lacks(KEEP, replica), lacks(back, replica))
+    new.add_aggregate_rule(_KEPT, longest, "<+-", asked)
+    new.add_countdown(kept, lacks(KEEP, replica), lacks(back, replica))
     for news in (has(HEARD, replica, later), has("needs", WILD, replica, later)):
-        rule(has(back, replica), "<=", kept, news, compared(later, ">", slot))
+        rule(has(back, replica), "<=", kept, news, comparison(later, ">", slot))
     rule(kept, "<-", kept, has(back, replica))
     rule(has("bound", slot), "<=", has(BEAT), kept)

@@ -23,7 +23,7 @@ from bloomish.runtime.evaluate.changes import (
     unpack_changes,
 )
 from bloomish.runtime.evaluate.evaluator import Evaluator
-from bloomish.runtime.node.replica.membership import log_prefixes, present_in_logs
+from bloomish.runtime.node.replica.log_lookup import log_collections_named, log_prefixes
 
 ENTRIES = "log"
 """The table with the entries of a log."""
@@ -39,7 +39,7 @@ PIECE = 4 << 20
 """An answer ends after this many bytes."""
 
 
-class Piece(NamedTuple):
+class LogChunk(NamedTuple):
     """Consecutive entries of a log.  Each entry is a packed change that adds one row.
 
     `given_up` has the position, the rank and the slot of each command that the log has left out.
@@ -55,7 +55,7 @@ class Piece(NamedTuple):
         return self.first + len(self.entries)
 
 
-def followed_log(program: ir.Program) -> str | None:
+def backed_up_log(program: ir.Program) -> str | None:
     """Return the prefix of the log that a backup can follow, or None.
 
     Only a service without partitions has a log whose entries alone determine its state.
@@ -64,8 +64,8 @@ def followed_log(program: ir.Program) -> str | None:
     return next(iter(log_prefixes(program)), None) if is_one_log else None
 
 
-def batch_in(entry: bytes) -> Any:
-    """Return the batch of an entry of a `Piece`."""
+def batch_of_entry(entry: bytes) -> Any:
+    """Return the batch of an entry of a `LogChunk`."""
     ((_, (_, ((_, batch),))),) = unpack_changes(entry)
     return batch
 
@@ -74,7 +74,7 @@ class LogTail:
     """The log entries that one replica keeps.  They survive a switch to another version."""
 
     def __init__(self, program: ir.Program) -> None:
-        self.log = followed_log(program)
+        self.log = backed_up_log(program)
         self.first = 0
         """From this slot on, the tail has every entry that the replica has applied."""
         self._table = f"{self.log}{ENTRIES}"
@@ -89,23 +89,23 @@ class LogTail:
         show yet.
         """
 
-    def follow(self, packed: Mapping[str, bytes]) -> None:
+    def record_commit(self, packed: Mapping[str, bytes]) -> None:
         """Pick the new log entries out of the changes of some ticks."""
         self._latest = packed.get(self._table), packed.get(self._given_up_table)
         if self._readers:
-            self._keep(*self._latest)
+            self._store_entries(*self._latest)
             while self._size > LARGEST:
                 del self._readers[min(self._readers, key=self._readers.__getitem__)]
                 self._trim()
 
-    def forget(self) -> None:
+    def clear(self) -> None:
         """Drop all entries and readers.  After a snapshot, the entries have a gap."""
         self._readers = {}
         self._entries = {}
         self._given_up = set()
         self._size = 0
 
-    def read(self, evaluator: Evaluator, reader: str, needed: int, wanted: int) -> Piece:
+    def read(self, evaluator: Evaluator, reader: str, needed: int, wanted: int) -> LogChunk:
         """Return the applied entries from the slot `wanted` on, if the replica still has that slot.
 
         From now on, keep the entries from the slot `needed` on for this `reader`.  If `needed` is
@@ -113,7 +113,7 @@ class LogTail:
         """
         end = self._rows(evaluator, CURRENT)[0][0]
         if not self._readers:
-            self._begin(evaluator)
+            self._load_existing_entries(evaluator)
         self._readers[reader] = min(needed or end, end)
         self._trim()
         entries = []
@@ -121,18 +121,18 @@ class LogTail:
         if wanted >= self.first:
             for slot in range(wanted, end):
                 if slot not in self._entries:
-                    self.forget()
-                    return Piece(wanted, [], [])
+                    self.clear()
+                    return LogChunk(wanted, [], [])
                 entries.append(join_changes({"": self._entries[slot]}))
                 if (size := size + len(entries[-1])) > PIECE:
                     break
         given_up = [row for row in self._given_up if wanted <= row[2] < wanted + len(entries)]
-        return Piece(wanted, entries, sorted(given_up))
+        return LogChunk(wanted, entries, sorted(given_up))
 
     def _rows(self, evaluator: Evaluator, name: str) -> list[Any]:
         return evaluator.contents(f"{self.log}{name}")
 
-    def _begin(self, evaluator: Evaluator) -> None:
+    def _load_existing_entries(self, evaluator: Evaluator) -> None:
         """Begin with the entries that the log still has.
 
         Skip its first slot, because a snapshot may have replaced a part of that slot.
@@ -141,37 +141,37 @@ class LogTail:
             self._rows(evaluator, name) for name in (CURRENT, APPLIED, FLOOR)
         )
         self.first = min(floor + 1, slot if applied == base else slot + 1)
-        tables = (self._table, *present_in_logs(evaluator.program, GIVEN_UP))
+        tables = (self._table, *log_collections_named(evaluator.program, GIVEN_UP))
         packed = pack_changes({name: ((), evaluator.contents(name)) for name in tables})
-        self._keep(packed[self._table], packed.get(self._given_up_table))
-        self._keep(*self._latest)
+        self._store_entries(packed[self._table], packed.get(self._given_up_table))
+        self._store_entries(*self._latest)
 
-    def _keep(self, entries: bytes | None, given_up: bytes | None) -> None:
+    def _store_entries(self, entries: bytes | None, given_up: bytes | None) -> None:
         """Store new entries.  If a new epoch has refilled a slot, its entry replaces the old."""
         if entries:
             for slot, entry in added_rows(entries):
-                self._drop(slot)
+                self._drop_entry(slot)
                 if slot >= self.first:
                     self._entries[slot] = entry
-                    self._size += _weight(entry)
+                    self._size += _entry_size(entry)
         if given_up:
             ((_, (_, added)),) = unpack_changes(join_changes({"": given_up}))
             self._given_up.update(added)
 
-    def _drop(self, slot: int) -> None:
+    def _drop_entry(self, slot: int) -> None:
         if entry := self._entries.pop(slot, None):
-            self._size -= _weight(entry)
+            self._size -= _entry_size(entry)
 
     def _trim(self) -> None:
         """Drop the entries that no reader needs."""
         if not self._readers:
-            self.forget()
+            self.clear()
         elif (needed := min(self._readers.values())) > self.first:
             for slot in [slot for slot in self._entries if slot < needed]:
-                self._drop(slot)
+                self._drop_entry(slot)
             self._given_up = {row for row in self._given_up if row[2] >= needed}
             self.first = needed
 
 
-def _weight(entry: bytes) -> int:
+def _entry_size(entry: bytes) -> int:
     return OVERHEAD + packed_size({"": entry})

@@ -22,13 +22,13 @@ from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.evaluate.selection import Selection
 from bloomish.runtime.network.node_status import RepairStatus
 from bloomish.runtime.node.replica.checksums import Checksums, Sums
-from bloomish.runtime.node.replica.membership import present_in_logs
+from bloomish.runtime.node.replica.log_lookup import log_collections_named
 
 SUFFIX = ".diff"
 
 
 @dataclass(frozen=True)
-class Repaired:
+class RepairResult:
     """What a repair has changed: the removed and the added rows of each table that differs."""
 
     giver: str
@@ -39,14 +39,14 @@ class Repaired:
 
 
 @dataclass(frozen=True)
-class _Before:
+class _StateBeforeRepair:
     giver: str
     applied: int
     repairs: int
     copies: Mapping[str, Iterator[list[Row]]]
 
 
-def agreeing(
+def agreeing_majority(
     own: Mapping[str, Sums], others: Mapping[str, Mapping[str, Sums]], members: int
 ) -> list[str]:
     """Return a majority of members that agree on checksums different from `own`, or []."""
@@ -67,13 +67,13 @@ class Repairs:
     def __init__(self, program: ir.Program, evaluator: Evaluator) -> None:
         self._evaluator = evaluator
         self._logs = [
-            name.removesuffix(REPAIR_FROM) for name in present_in_logs(program, REPAIR_FROM)
+            name.removesuffix(REPAIR_FROM) for name in log_collections_named(program, REPAIR_FROM)
         ]
         self.signals = [log + REPAIR for log in self._logs]
-        """The node need only call `serve` while one of these collections has rows, and once more
-        after they are empty again.
+        """The node need only call `advance_repair` while one of these collections has rows, and
+        once more after they are empty again.
         """
-        self._before: _Before | None = None
+        self._before: _StateBeforeRepair | None = None
         self._tries = 0
 
     def begin(self, givers: Sequence[str]) -> bool:
@@ -83,12 +83,12 @@ class Repairs:
         """
         if not (givers and self._logs) or self._before is not None:
             return False
-        self._tries += 1  # use another giver next time, because this one may be down
+        self._tries += 1  # use another donor next time, because this one may be down
         for log in self._logs:
             self._evaluator.insert(log + REPAIR_FROM, [(givers[-self._tries % len(givers)],)])
         return True
 
-    def serve(self, checksums: Checksums) -> Repaired | None:
+    def advance_repair(self, checksums: Checksums) -> RepairResult | None:
         """Copy the tables when a repair begins.
 
         When the repair has ended, return what it has changed.
@@ -98,14 +98,14 @@ class Repairs:
             if before is None:
                 (_, giver, _), *_ = chain(*map(self._evaluator.contents, self.signals))
                 tables = {*chain(*checksums.differences.values())} or checksums.tables
-                counts = self._total(APPLIED), self._total(REPAIRS)
-                self._before = _Before(str(giver), *counts, self._copies(tables))
+                counts = self._sum_over_logs(APPLIED), self._sum_over_logs(REPAIRS)
+                self._before = _StateBeforeRepair(str(giver), *counts, self._copy_tables(tables))
             return None
         self._before = None
-        if before is None or self._total(REPAIRS) == before.repairs:
+        if before is None or self._sum_over_logs(REPAIRS) == before.repairs:
             return None
         changes = {}
-        for table, steps in self._copies(before.copies).items():
+        for table, steps in self._copy_tables(before.copies).items():
             old, new = (
                 dict.fromkeys(chain(*row_steps)) for row_steps in (before.copies[table], steps)
             )
@@ -114,15 +114,15 @@ class Repairs:
                     [row for row in old if row not in new],
                     [row for row in new if row not in old],
                 )
-        return Repaired(before.giver, self._total(APPLIED) - before.applied, changes)
+        return RepairResult(before.giver, self._sum_over_logs(APPLIED) - before.applied, changes)
 
-    def _copies(self, tables: Collection[str]) -> dict[str, Iterator[list[Row]]]:
+    def _copy_tables(self, tables: Collection[str]) -> dict[str, Iterator[list[Row]]]:
         names = sorted(tables)
         return dict(
             zip(names, self._evaluator.select([*map(Selection, names)], maxsize), strict=True)
         )
 
-    def _total(self, table: str) -> int:
+    def _sum_over_logs(self, table: str) -> int:
         rows: list[Any] = [
             row for log in self._logs for row in self._evaluator.contents(log + table)
         ]
@@ -137,7 +137,7 @@ class RepairFiles:
         self._folder = store and store.parent
         self._files = sorted(self._folder.glob(f"{self._prefix}*{SUFFIX}")) if self._folder else []
 
-    def save(self, repaired: Repaired) -> Path:
+    def save(self, repaired: RepairResult) -> Path:
         """Write a new file, whose first line names the tables, and return it.
 
         May raise OSError.

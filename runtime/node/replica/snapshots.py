@@ -1,4 +1,4 @@
-"""Sends snapshots to other replicas (*takers*) without blocking the sending replica.
+"""Sends snapshots to other replicas (*receivers*) without blocking the sending replica.
 
 The rules of `programs/log/snapshots.py` derive, sort and keep a whole snapshot in one tick.  That
 takes seconds for a million rows.  So a node runs other rules in their place:
@@ -6,7 +6,7 @@ takes seconds for a million rows.  So a node runs other rules in their place:
 1. When a replica wants a snapshot, the log applies nothing until the node has copied the tables.
    The engine copies only the machine words that encode the rows, which is quick.  Then the log goes
    on.
-2. When the taker asks for a block, the node reads that many rows of the copy, and inserts them.
+2. When the receiver asks for a block, the node reads that many rows of the copy, and inserts them.
    The program's own rules turn these rows into snapshot parts, which are sent at once.
 
 This applies to each rule for `part` that reads a single table.  Other parts are derived by their
@@ -39,14 +39,14 @@ from bloomish.programs.log.interface import (
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.evaluate.selection import Selection
 from bloomish.runtime.network.node_status import SnapshotStatus
-from bloomish.runtime.node.replica.log_rules import ADDRESS, ANY, INT, WILD, LogRules
-from bloomish.runtime.node.replica.membership import log_prefixes, present_in_logs
+from bloomish.runtime.node.replica.log_lookup import log_collections_named, log_prefixes
+from bloomish.runtime.node.replica.log_rule_builder import ADDRESS, ANY, INT, WILD, LogRuleBuilder
 from bloomish.runtime.store.invariants import require
 
 COPIED = "-copied"
 """The input that says that the tables are copied."""
 SERVED = "-served"
-"""The input that says that a block goes to a taker."""
+"""The input that says that a block goes to a receiver."""
 NUMBERS = "-numbers"
 """The input with the numbers of that block's rows."""
 SOURCE = "-source"
@@ -59,23 +59,23 @@ NO_PART = ("",)
 """A placeholder part, for a row that a condition of its rule leaves out.  Receivers ignore it."""
 
 
-def giving_in_steps(program: ir.Program) -> ir.Program:
+def send_snapshots_in_blocks(program: ir.Program) -> ir.Program:
     """Rewrite the snapshot rules of a program, so that `Snapshots` sends them in blocks."""
     declared = {collection.name: collection for collection in program.collections}
     for log in log_prefixes(program):
-        # In earlier releases, a taker could not tell two copies of the same state apart.
+        # In earlier releases, a receiver could not tell two copies of the same state apart.
         piece = declared.get(log + PIECE)
         if piece is not None and any(column.name == "copy" for column in piece.columns):
-            program = _in_steps(program, log)
+            program = _rewrite_snapshot_rules(program, log)
     return program
 
 
-def _in_steps(program: ir.Program, log: str) -> ir.Program:
-    new = LogRules(program, log, "giving")
+def _rewrite_snapshot_rules(program: ir.Program, log: str) -> ir.Program:
+    new = LogRuleBuilder(program, log, "giving")
     declare = new.declare
-    has = new.has
-    lacks = new.lacks
-    rule = new.rule
+    has = new.atom
+    lacks = new.negated_atom
+    rule = new.add_rule
     declared = new.declared
     taker, reached, rows, copy, block, number, row = map(
         ir.Var, "taker reached rows copy block -number row".split()
@@ -112,8 +112,8 @@ def _in_steps(program: ir.Program, log: str) -> ir.Program:
         rule(has(PIECE, taker, reached, block, number, part, copy), "<~", *served, made)
     rule(has(MADE, number, row), "<=", source(log + PART, (row,)))
 
-    parts = passed_on(program, log + PART)
-    copying = passed_on(program, log + COPYING)
+    parts = collection_and_copies(program, log + PART)
+    copying = collection_and_copies(program, log + COPYING)
     for old in program.rules:
         others = [
             literal
@@ -145,7 +145,7 @@ def _in_steps(program: ir.Program, log: str) -> ir.Program:
 _REPLACED = ((GIVING, "<+"), (KEPT_PARTS, "<+"), (PIECE, "<~"))
 
 
-def passed_on(program: ir.Program, name: str) -> set[str]:
+def collection_and_copies(program: ir.Program, name: str) -> set[str]:
     """Return a log's collection `name`, and the collections that are plain copies of it.
 
     For `part`, these are the collections that are copied into it.  For any other name, they are
@@ -161,7 +161,7 @@ def passed_on(program: ir.Program, name: str) -> set[str]:
 
 
 def copied_tables(program: ir.Program) -> set[str]:
-    """Return the tables that a program of `giving_in_steps` copies for its snapshots."""
+    """Return the tables that a program of `send_snapshots_in_blocks` copies for its snapshots."""
     return {
         _table_of(collection.name)
         for collection in program.collections
@@ -169,7 +169,7 @@ def copied_tables(program: ir.Program) -> set[str]:
     }
 
 
-def sources_of(program: ir.Program, log: str) -> dict[str, str]:
+def snapshot_source_tables(program: ir.Program, log: str) -> dict[str, str]:
     """Map each input for copied rows (see `SOURCE`) of one log to the table of those rows."""
     names = (collection.name for collection in program.collections)
     return {name: _table_of(name) for name in names if name.startswith(log + SOURCE)}
@@ -180,7 +180,7 @@ def _table_of(source: str) -> str:
 
 
 @dataclass
-class _Copy:
+class _TableCopy:
     """A copy of a replica's tables at one moment.
 
     Each item of `unread` is the name of an input, and a row to insert into it.
@@ -188,10 +188,10 @@ class _Copy:
 
     name: str
     size: int
-    """How many rows the takers are told to expect.  They install the snapshot after that many."""
+    """How many rows receivers are told to expect.  They install the snapshot after that many."""
     unread: Iterator[tuple[str, Row]]
     blocks: list[bytes] = field(default_factory=list)
-    """The blocks read so far, kept in case a taker asks again.  They are stored as bytes, so the
+    """The blocks read so far, kept in case a receiver asks again.  They are stored as bytes, so the
     garbage collector ignores them.
     """
 
@@ -207,7 +207,7 @@ class _Copy:
 
 
 @dataclass
-class Progress:
+class SnapshotProgress:
     """The progress of a replica that is receiving a snapshot."""
 
     giver: str
@@ -220,18 +220,21 @@ class Progress:
         return {"giver": self.giver, "done": self.done, "total": self.total, "unit": self.unit}
 
 
-class Files(Protocol):
+class SnapshotFileDriver(Protocol):
     """The driver of `file_snapshots.py`."""
 
-    progress: Progress | None
+    progress: SnapshotProgress | None
 
-    def copies_first(self, rows: int) -> bool:
-        """Return whether a snapshot travels as a file.  If so, `Snapshots.copy` is called soon."""
+    def uses_file_transfer(self, rows: int) -> bool:
+        """Return whether a snapshot travels as a file.
+
+        If so, `Snapshots.copy_tables` is called soon.
+        """
 
     def drop_file(self) -> None:
         """Close the file, because its snapshot is outdated."""
 
-    def look(self) -> None:
+    def start_fetch_if_needed(self) -> None:
         """Begin to fetch a file, if the last tick waits for one."""
 
 
@@ -244,10 +247,10 @@ class Snapshots:
         self._made = 0
         names = [collection.name for collection in evaluator.program.collections]
         logs = [name.removesuffix(COPIED) for name in names if name.endswith(COPIED)]
-        self._sources = {log: sources_of(evaluator.program, log) for log in logs}
-        self._copies: dict[str, _Copy] = {}
-        self.files: Files | None = None
-        self._taking = present_in_logs(evaluator.program, TAKING)
+        self._sources = {log: snapshot_source_tables(evaluator.program, log) for log in logs}
+        self._copies: dict[str, _TableCopy] = {}
+        self.files: SnapshotFileDriver | None = None
+        self._taking = log_collections_named(evaluator.program, TAKING)
         self._was_taking = False
         giving = [log + name for log in self._sources for name in (COPYING, GIVING)]
         self.signals = giving + self._taking
@@ -255,13 +258,13 @@ class Snapshots:
         more after they are empty again.
         """
 
-    def has_stopped_taking(self) -> bool:
+    def has_stopped_receiving(self) -> bool:
         """Return whether the node has finished a snapshot since the last call, or given it up."""
         was_taking = self._was_taking
         self._was_taking = any(map(self._evaluator.count, self._taking))
         return was_taking and not self._was_taking
 
-    def serve(self) -> bool:
+    def do_requested_work(self) -> bool:
         """Do the snapshot work that the last tick has requested.
 
         Return whether this has inserted rows, so that the node must tick.
@@ -270,12 +273,14 @@ class Snapshots:
         inserted = False
         files = self.files
         if files is not None:
-            files.look()
+            files.start_fetch_if_needed()
         for log, sources in self._sources.items():
             if count(log + COPYING):
                 if self.waits_for_copy(log):
-                    if files is None or not files.copies_first(sum(map(count, sources.values()))):
-                        self.copy(log)
+                    if files is None or not files.uses_file_transfer(
+                        sum(map(count, sources.values()))
+                    ):
+                        self.copy_tables(log)
                         inserted = True
             elif log in self._copies:
                 if not count(log + GIVING):
@@ -284,7 +289,7 @@ class Snapshots:
                         files.drop_file()
                 elif not count(log + SERVED):
                     for taker, block in self._evaluator.contents(log + ASKED):
-                        self._send(log, taker, block)
+                        self._send_block(log, taker, block)
                         inserted = True
                 else:
                     inserted = True  # the next tick shows who still waits
@@ -295,23 +300,23 @@ class Snapshots:
         count = self._evaluator.count
         return bool(count(log + COPYING) and not count(log + COPIED) and not count(log + BUSY))
 
-    def offered(self, log: str) -> tuple[int, int] | None:
+    def offered_snapshot(self, log: str) -> tuple[int, int] | None:
         """Return the position and the slot of the snapshot that this replica gives."""
         rows: list[Any] = self._evaluator.contents(log + GIVING)
         return next((reached[:2] for _, reached, _ in rows), None)
 
     def status(self) -> SnapshotStatus | None:
-        """Return the `Progress` of the snapshot that this replica takes."""
+        """Return the `SnapshotProgress` of the snapshot that this replica takes."""
         if self.files is not None and self.files.progress is not None:
             return self.files.progress.status()
         for name in self._taking:
             rows: list[Any] = self._evaluator.contents(name)
             for _, giver, _, total in rows:
                 done = self._evaluator.count(name.removesuffix(TAKING) + "taken")
-                return Progress(giver, done, total, "rows").status()
+                return SnapshotProgress(giver, done, total, "rows").status()
         return None
 
-    def copy(self, log: str) -> None:
+    def copy_tables(self, log: str) -> None:
         """Copy the tables for a snapshot, and tell the next tick that the copy exists."""
         evaluator = self._evaluator
         sources = self._sources[log]
@@ -324,11 +329,11 @@ class Snapshots:
         )
         self._made += 1
         size = sum(map(evaluator.count, tables))
-        self._copies[log] = _Copy(f"{self._name} {self._made}", size, rows)
+        self._copies[log] = _TableCopy(f"{self._name} {self._made}", size, rows)
         ((reached,),) = evaluator.contents(log + REACHES)
         evaluator.insert(log + COPIED, [(reached, size)])
 
-    def _send(self, log: str, taker: object, block: Any) -> None:
+    def _send_block(self, log: str, taker: object, block: Any) -> None:
         copy = self._copies[log]
         insert = self._evaluator.insert
         insert(log + SERVED, [(taker, copy.name, block)])

@@ -22,7 +22,7 @@ from bloomish.ir.limits import TOO_MANY_ROWS
 from bloomish.programs.log.interface import APPLIED, BEAT_SECONDS, SKIP, STALL, STALLED
 from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator, TickFailed
 from bloomish.runtime.evaluate.machine_faults import NOTE_BYTES, FaultCause, FunctionMonitor
-from bloomish.runtime.node.replica.membership import present_in_logs
+from bloomish.runtime.node.replica.log_lookup import log_collections_named
 
 FIRST_TRY = 10.0
 """For how many seconds a function may run at first, if there is no time limit."""
@@ -35,7 +35,7 @@ AFTER_RESTART = 30.0
 LONGEST_REASON = 1000
 
 
-def note_beside(store: Path) -> Any:
+def open_marker_file(store: Path) -> Any:
     """Return a small memory-mapped file beside the store, or None if it cannot be created.
 
     Its bytes outlive this process, and writing them takes no system call.
@@ -56,7 +56,7 @@ class Stalls:
 
     def __init__(self, program: ir.Program, evaluator: Evaluator, note: Any = None) -> None:
         self._evaluator = evaluator
-        self._logs = [name.removesuffix(STALL) for name in present_in_logs(program, STALL)]
+        self._logs = [name.removesuffix(STALL) for name in log_collections_named(program, STALL)]
         self._inputs = {log.removesuffix("log.") + SKIP: log + STALL for log in self._logs}
         self._limit = program.service.seconds if program.service else None
         self._first_try = max(2 * self._limit, SHORTEST_TRY) if self._limit else FIRST_TRY
@@ -66,8 +66,8 @@ class Stalls:
         self._pause = 0.0
         """How many seconds to pause, because a function was interrupted in this tick."""
         self._has_stalled = False
-        """Whether a log has stalled since the last call of `look`.  The log's tables show that only
-        a tick later.
+        """Whether a log has stalled since the last call of `reset_limit_if_passed`.  The log's
+        tables show that only a tick later.
         """
         self._applied: list[Any] = []
         self._started: float | None = None
@@ -97,9 +97,9 @@ class Stalls:
             for rank, fault in faults.items()
             if self.watch.cause_of(fault.message) is not FaultCause.UNTRIED
         }
-        return [self._row(skip, rank, fault) for rank, fault in (tried or faults).items()]
+        return [self._stall_row(skip, rank, fault) for rank, fault in (tried or faults).items()]
 
-    def _row(self, skip: str, rank: int, failure: TickFailed) -> Arrival:
+    def _stall_row(self, skip: str, rank: int, failure: TickFailed) -> Arrival:
         cause = self.watch.cause_of(failure.message)
         pause = 0.0
         if cause in (FaultCause.RESTART, FaultCause.UNTRIED):
@@ -118,7 +118,7 @@ class Stalls:
             self.watch.seconds = 2 * self._pause
             self._pause = 0.0
 
-    def look(self, now: float) -> None:
+    def reset_limit_if_passed(self, now: float) -> None:
         """Reset the time limit once the logs have moved past a stalled command.
 
         Call this from time to time.

@@ -29,7 +29,7 @@ STEP_BYTES = 1 << 16
 SCAN_BYTES = 1 << 18
 """How many bytes of rows one step of a scan reads."""
 SLOW_STEPS = 2
-"""How many steps a later scan takes in each call of `scan_slowly`."""
+"""How many steps a later scan takes in each call of `advance_background_scan`."""
 
 
 class TableDigests:
@@ -52,16 +52,16 @@ class TableDigests:
         """
         self._slow_scan: Iterator[None] | None = None
 
-    def follow(self, packed: Mapping[str, bytes]) -> None:
+    def record_commit(self, packed: Mapping[str, bytes]) -> None:
         """Record the changes of a commit, to add them to the digests later."""
         if self.follows_writes and (names := packed.keys() & self._tables):
             self._commits.append({name: packed[name] for name in names})
 
-    def catch_up(self) -> None:
+    def enqueue_changes(self) -> None:
         """Put the changes so far into the queue."""
         commits, self._commits = self._commits, []
         if commits:
-            self._queue.append(self._add(commits))
+            self._queue.append(self._add_commits(commits))
 
     def read(self, take: Callable[[Digests], None], scan: bool) -> None:
         """Queue a step that calls `take` with the digests as they are now.
@@ -71,12 +71,12 @@ class TableDigests:
         The last tick must not have changed the tables.  A commit includes the rows of `<+` at once,
         but a scan sees them only after the next tick.
         """
-        self.catch_up()
+        self.enqueue_changes()
         is_needed = self._base is None or not self.follows_writes
         if is_needed or (scan and self._slow_scan is None):
             copies = self._evaluator.select([*map(Selection, self._tables)], maxsize)
             self._queue.append(self._begin_scan(copies, is_needed))
-        self._queue.append(self._give(take))
+        self._queue.append(self._deliver_digests(take))
 
     def step(self) -> bool:
         """Do a little of the work in the queue.  Return whether more is left."""
@@ -84,15 +84,15 @@ class TableDigests:
             self._queue.popleft()
         return bool(self._queue)
 
-    def scan_slowly(self) -> bool:
+    def advance_background_scan(self) -> bool:
         """Take a few steps of the background scan.  Return whether they have finished it."""
         if self._slow_scan is None or len([*islice(self._slow_scan, SLOW_STEPS)]) == SLOW_STEPS:
             return False
         self._slow_scan = None
         return True
 
-    def _add(self, commits: Sequence[Mapping[str, bytes]]) -> Iterator[None]:
-        for batch in _in_steps(commits):
+    def _add_commits(self, commits: Sequence[Mapping[str, bytes]]) -> Iterator[None]:
+        for batch in _chunk_commits(commits):
             self._written.update(self._translator.digests(batch))
             yield
 
@@ -118,14 +118,16 @@ class TableDigests:
         parts = ({table.name: rows} for rows in iter(partial(pack, SCAN_BYTES), b""))
         return (self._translator.digests([part])[table.name] for part in parts)
 
-    def _give(self, take: Callable[[Digests], None]) -> Iterator[None]:
+    def _deliver_digests(self, take: Callable[[Digests], None]) -> Iterator[None]:
         assert self._base is not None, "the first scan comes earlier in the queue"
         sums = {name: (base + self._written[name]) % DIGESTS for name, base in self._base.items()}
         take({name: f"{total:016x}" for name, total in sums.items()})
         yield
 
 
-def _in_steps(commits: Sequence[Mapping[str, bytes]]) -> Iterator[Sequence[Mapping[str, bytes]]]:
+def _chunk_commits(
+    commits: Sequence[Mapping[str, bytes]],
+) -> Iterator[Sequence[Mapping[str, bytes]]]:
     start = size = 0
     for end, commit in enumerate(commits, start=1):
         size += packed_size(commit)

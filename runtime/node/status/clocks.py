@@ -43,7 +43,7 @@ _CURES = {
 """The advice for an agreed time that is ahead, by whether the nodes run a service."""
 
 
-def inserted_clocks(program: ir.Program) -> list[str]:
+def agreed_time_tables(program: ir.Program) -> list[str]:
     """Return the tables in which inserted logs keep their agreed time.
 
     Such a table is recognised by its columns, and by the log's timestamps that it reads.  That also
@@ -71,7 +71,7 @@ def clock_status(program: ir.Program, evaluator: Evaluator, now: float) -> Clock
         return float(max((row[0] for row in rows), default=0.0))
 
     if program.service is None:
-        clocks = [row for table in inserted_clocks(program) for row in evaluator.contents(table)]
+        clocks = [row for table in agreed_time_tables(program) for row in evaluator.contents(table)]
         agreed = greatest(clocks)
         set_back = 0.0
     else:
@@ -96,7 +96,7 @@ class TrustedClock:
         self._offset: float | None = None
         """The offset on which a majority of the replicas last agreed."""
 
-    def hear(self, offsets: Sequence[float], replicas: int) -> bool:
+    def record_offsets(self, offsets: Sequence[float], replicas: int) -> bool:
         """Take the clock offsets that some replicas have reported, out of `replicas` in all.
 
         Return whether a majority agrees.
@@ -113,16 +113,20 @@ class TrustedClock:
         self._offset = (closest[0] + closest[-1]) / 2
         return True
 
-    def confirms(self, now: float, steady: float) -> bool:
+    def agrees_with_majority(self, now: float, steady: float) -> bool:
         """Return whether this node's clock is near that of a majority of the replicas."""
         return self._offset is not None and abs(now - steady - self._offset) <= NOTICED
 
     def read(self, now: float, steady: float) -> float:
         """Return the trusted time.  `now` is this node's clock, and `steady` is its uptime."""
-        return now if self._offset is None or self.confirms(now, steady) else steady + self._offset
+        return (
+            now
+            if self._offset is None or self.agrees_with_majority(now, steady)
+            else steady + self._offset
+        )
 
 
-class ClockSteps:
+class ClockJumpDetector:
     """Notices when `now()` goes back, and tells the rules that bound the age of stale tables."""
 
     def __init__(self, evaluator: Evaluator) -> None:
@@ -145,23 +149,26 @@ class ClockSteps:
             self._offset = max(self._offset, offset)
 
 
-def duration(seconds: float) -> str:
+def format_duration(seconds: float) -> str:
     """Return a duration in readable form: `40 s`, or `8:00:00`."""
     if seconds < HARMFUL:
         return f"{seconds:.0f} s"
     return str(timedelta(seconds=round(min(seconds, timedelta.max.days * 86400))))
 
 
-def wrong_clocks(statuses: Mapping[str, Status]) -> Iterator[tuple[str, str]]:
+def clock_skew_warnings(statuses: Mapping[str, Status]) -> Iterator[tuple[str, str]]:
     """Yield (node, warning) for each node whose clock is far from the asking client's clock."""
     for name, status in statuses.items():
         clock = status.get("clock")
         if clock and abs(ahead := clock.get("ahead_of_client", 0.0)) > NOTICED:
             side = "ahead of" if ahead > 0 else "behind"
-            yield name, f"its clock is {duration(abs(ahead))} {side} the clock of this machine"
+            yield (
+                name,
+                f"its clock is {format_duration(abs(ahead))} {side} the clock of this machine",
+            )
 
 
-def times_ahead(statuses: Mapping[str, Status]) -> Iterator[tuple[bool, str, str]]:
+def agreed_time_warnings(statuses: Mapping[str, Status]) -> Iterator[tuple[bool, str, str]]:
     """For each agreed time that is ahead, yield whether that is harmful, a text, and the cure."""
     leads: dict[tuple[str, bool], list[float]] = defaultdict(list)
     for name, status in statuses.items():
@@ -171,7 +178,7 @@ def times_ahead(statuses: Mapping[str, Status]) -> Iterator[tuple[bool, str, str
     for (role, is_service), role_leads in leads.items():
         if (ahead := sorted(role_leads)[(len(role_leads) - 1) // 2]) > NOTICED:
             text = (
-                f"the agreed time of {role} is {duration(ahead)} ahead of its clocks, so `now()` "
-                "is wrong, and deadlines come late"
+                f"the agreed time of {role} is {format_duration(ahead)} ahead of its clocks, so "
+                "`now()` is wrong, and deadlines come late"
             )
             yield ahead > HARMFUL, text, _CURES[is_service]

@@ -34,16 +34,26 @@ from bloomish.runtime.network.node_status import (
     Statuses,
 )
 from bloomish.runtime.network.tls import RENEW, expiry_warning
-from bloomish.runtime.node.guards.greetings import ONE_HISTORY, history_text, loss_cure, loss_text
-from bloomish.runtime.node.guards.rosters import SAME_NODES, difference
 from bloomish.runtime.node.replica.checksums import differences_text
-from bloomish.runtime.node.replica.kept_commands import lost_rows_warning
-from bloomish.runtime.node.replica.logs import SAME_VERSION, STUCK
-from bloomish.runtime.node.status import memory
-from bloomish.runtime.node.status.clocks import CORRECT_CLOCK, duration, times_ahead, wrong_clocks
-from bloomish.runtime.node.status.dropped import drop_warnings
-from bloomish.runtime.node.status.groups import hosted_nodes, members_of
-from bloomish.runtime.node.status.pipes import pipe_warnings
+from bloomish.runtime.node.replica.command_retention import lost_rows_warning
+from bloomish.runtime.node.replica.log_state import SAME_VERSION, STUCK
+from bloomish.runtime.node.safety_checks.disk_handshake import (
+    ONE_HISTORY,
+    disk_loss_cure,
+    disk_loss_text,
+    history_mismatch_text,
+)
+from bloomish.runtime.node.safety_checks.stored_rosters import SAME_NODES, roster_difference
+from bloomish.runtime.node.status import memory_usage
+from bloomish.runtime.node.status.clocks import (
+    CORRECT_CLOCK,
+    agreed_time_warnings,
+    clock_skew_warnings,
+    format_duration,
+)
+from bloomish.runtime.node.status.dropped_rows_text import drop_warnings
+from bloomish.runtime.node.status.group_status import hosted_nodes, member_reports
+from bloomish.runtime.node.status.pipe_status import pipe_warnings
 
 BEHIND = 100
 """A replica that is this many slots behind is a problem."""
@@ -89,7 +99,7 @@ def has_votes(status: Status) -> bool:
     return all(log.get("votes", True) for log in status["logs"])
 
 
-def service_of(status: Status) -> ServiceStatus:
+def service_status_of(status: Status) -> ServiceStatus:
     """Return what a node says about its service.  A node without a service has nothing pending."""
     return status.get("service") or {"pending": 0, "still_due": {}}
 
@@ -123,11 +133,11 @@ class Health:
         return [str(finding) for finding in self.findings if finding.is_warning]
 
 
-def health(statuses: Statuses) -> Health:
+def assess_health(statuses: Statuses) -> Health:
     """Return what is wrong with a cluster."""
-    statuses = {**believed(statuses), **hosted_nodes(statuses)}
+    statuses = {**credible_statuses(statuses), **hosted_nodes(statuses)}
     up = {name: status for name, status in statuses.items() if not isinstance(status, str)}
-    of_logs, spare = _of_logs(statuses)
+    of_logs, spare = _all_log_findings(statuses)
     found = [
         Finding(
             f"no replica of the group {group} answers, so no call for its keys can run",
@@ -138,38 +148,50 @@ def health(statuses: Statuses) -> Health:
     found += _of_lost_calls(up, former_members(statuses))
     for name in statuses:
         if name not in spare:
-            found += (Finding(*warning, name) for warning in _of_node(name, statuses))
+            found += (Finding(*warning, name) for warning in _node_problems(name, statuses))
         if name in up:
-            warnings = _warnings_of(up[name], statuses)
+            warnings = _node_warnings(up[name], statuses)
             found += (Finding(*warning, name, is_warning=True) for warning in warnings)
-    groups = members_of(statuses)
+    groups = member_reports(statuses)
     for group in ("", *groups):  # the log of each group has an identity of its own
         names = (
             node for node in statuses if role_name(node) * (role_name(node) in groups) == group
         )
-        found += _of_identities({name: statuses[name] for name in names if name not in spare})
+        found += _identity_findings({name: statuses[name] for name in names if name not in spare})
     found += (
         Finding("no member of this group runs the node", NO_PRIMARY, group)
         for group in groups
         if group not in statuses
     )
-    found += _of_guards({name: own for name, status in up.items() if (own := status.get("guards"))})
-    found += _of_gaps(up)
-    found += (*_of_differences(up), *_of_skips(up, statuses), *of_logs, *_of_commits(up))
-    found += (*_of_migrations(up), *_of_hidden(up), *_of_repairs(up), *_of_backup(up))
-    found += (Finding(text, CORRECT_CLOCK, name, True) for name, text in wrong_clocks(up))
-    found += (Finding(text, cure, "", not harms) for harms, text, cure in times_ahead(up))
+    found += _guard_findings(
+        {name: own for name, status in up.items() if (own := status.get("guards"))}
+    )
+    found += _message_gap_findings(up)
+    found += (
+        *_divergence_findings(up),
+        *_skipped_command_findings(up, statuses),
+        *of_logs,
+        *_stuck_commit_findings(up),
+    )
+    found += (
+        *_migration_findings(up),
+        *_hidden_data_findings(up),
+        *_repair_findings(up),
+        *_backup_findings(up),
+    )
+    found += (Finding(text, CORRECT_CLOCK, name, True) for name, text in clock_skew_warnings(up))
+    found += (Finding(text, cure, "", not harms) for harms, text, cure in agreed_time_warnings(up))
     return Health(found)
 
 
-def believed(statuses: Statuses) -> dict[str, Status | str]:
+def credible_statuses(statuses: Statuses) -> dict[str, Status | str]:
     """Return the statuses without the claims of replicas that are cut off.
 
     A deposed leader believes that it leads until it hears of its successor.  So only a replica with
     a quorum counts as the leader, and of several such replicas the furthest one.  A replica without
     a quorum cannot know how far it is behind.
     """
-    logs = logs_in(statuses)
+    logs = log_states_by_replica(statuses)
 
     def corrected(name: str, log: LogStatus) -> LogStatus:
         states = logs[role_name(name), log["path"]]
@@ -194,14 +216,14 @@ def believed(statuses: Statuses) -> dict[str, Status | str]:
     }
 
 
-def _with_word(name: str, statuses: Statuses) -> Status | str:
+def _status_with_heartbeat_hint(name: str, statuses: Statuses) -> Status | str:
     """Return the status of a node.  If it did not answer, add which members still hear it."""
     status = statuses[name]
     if not (isinstance(status, NoAnswer) and status.cure):
         return status
     hearing = {
         other
-        for (role, _), states in logs_in(statuses).items()
+        for (role, _), states in log_states_by_replica(statuses).items()
         for other, log in states.items()
         if role == role_name(name) and name in log["members"] and name not in log["silent"]
     }
@@ -209,7 +231,7 @@ def _with_word(name: str, statuses: Statuses) -> Status | str:
     return NoAnswer(status + heard, status.cure) if hearing else status
 
 
-def logs_in(statuses: Statuses) -> dict[tuple[str, str], dict[str, LogStatus]]:
+def log_states_by_replica(statuses: Statuses) -> dict[tuple[str, str], dict[str, LogStatus]]:
     """Return each log's state at every replica that has answered, by the log's role and path."""
     logs: dict[tuple[str, str], dict[str, LogStatus]] = defaultdict(dict)
     for name, status in statuses.items():
@@ -219,15 +241,15 @@ def logs_in(statuses: Statuses) -> dict[tuple[str, str], dict[str, LogStatus]]:
     return logs
 
 
-def members_in(states: Mapping[str, LogStatus]) -> Sequence[str]:
+def latest_members(states: Mapping[str, LogStatus]) -> Sequence[str]:
     """Return the members of the latest epoch that a replica knows."""
     return max(states.values(), key=lambda log: log.get("epoch", 0))["members"]
 
 
 def former_members(statuses: Statuses) -> set[str]:
     """Return the replicas that have answered, and that the latest epoch of their log lacks."""
-    logs = logs_in(statuses).values()
-    return {name for states in logs for name in states.keys() - members_in(states)}
+    logs = log_states_by_replica(statuses).values()
+    return {name for states in logs for name in states.keys() - latest_members(states)}
 
 
 def lost_groups(statuses: Statuses) -> dict[str, list[str]]:
@@ -235,7 +257,7 @@ def lost_groups(statuses: Statuses) -> dict[str, list[str]]:
 
     Each group maps to the names of its replicas.
     """
-    answering = {role for role, _ in logs_in(statuses)}
+    answering = {role for role, _ in log_states_by_replica(statuses)}
     return {
         group: nodes
         for groups in declared_roles(statuses).values()
@@ -271,7 +293,7 @@ def foreign_disk_cure(name: str) -> str:
 
 def stale_disk_cure(name: str, status: Status) -> str:
     """Return the cure for a replica that runs with an older copy of its disk."""
-    pending = service_of(status).get("pending")
+    pending = service_status_of(status).get("pending")
     wait = f"wait until the log has its {pluralize(pending, 'free call')}; then " if pending else ""
     return (
         f"{wait}start {name} with an empty data folder, then `bloomish members replace "
@@ -279,7 +301,7 @@ def stale_disk_cure(name: str, status: Status) -> str:
     )
 
 
-def _of_identities(statuses: Statuses) -> Iterator[Finding]:
+def _identity_findings(statuses: Statuses) -> Iterator[Finding]:
     """Yield the replicas that belong to another cluster than a majority of all replicas.
 
     Replicas that have not answered count towards the total.  So a late answer cannot reverse which
@@ -311,7 +333,7 @@ def _of_identities(statuses: Statuses) -> Iterator[Finding]:
         yield Finding(f"{mixed}; no majority shows which one is right", cure)
 
 
-def _of_guards(guards: Mapping[str, GuardsStatus]) -> Iterator[Finding]:
+def _guard_findings(guards: Mapping[str, GuardsStatus]) -> Iterator[Finding]:
     """Yield the nodes without a log that have lost their disks, and rosters that differ."""
     for name, own in guards.items():
         # A peer that has sent the node nothing since the loss has not told it yet.
@@ -322,14 +344,14 @@ def _of_guards(guards: Mapping[str, GuardsStatus]) -> Iterator[Finding]:
             if guards_status["known"].get(name) not in fitting
         )
         if witnesses := sorted({*own["witnesses"], *(untold if own["disk"] else ())}):
-            text = loss_text(witnesses, own["guarded"])
-            yield Finding(text, loss_cure(name), name, is_warning=not own["guarded"])
+            text = disk_loss_text(witnesses, own["guarded"])
+            yield Finding(text, disk_loss_cure(name), name, is_warning=not own["guarded"])
     histories = {guards_status.get("history"): name for name, guards_status in guards.items()}
     histories.pop(None, None)
     if len(histories) > 1:
-        yield Finding(history_text(*[*histories.values()][:2]), ONE_HISTORY)
+        yield Finding(history_mismatch_text(*[*histories.values()][:2]), ONE_HISTORY)
     for first, second in combinations(guards, 2):
-        if found := difference(guards[first]["rosters"], guards[second]["rosters"]):
+        if found := roster_difference(guards[first]["rosters"], guards[second]["rosters"]):
             text = f"{first} runs with {found[0]}, but {second} with {found[1]}"
             yield Finding(f"{text}, so they exchange no rows", SAME_NODES)
             return
@@ -338,7 +360,7 @@ def _of_guards(guards: Mapping[str, GuardsStatus]) -> Iterator[Finding]:
 def _of_lost_calls(up: Mapping[str, Status], former: Collection[str]) -> Iterator[Finding]:
     """Yield the replicas that have answered free calls which the log will never take."""
     for name, status in up.items():
-        service = service_of(status)
+        service = service_status_of(status)
         if lost := service.get("lost"):
             shown = ", ".join(lost[:SHOWN_CALLS]) + ", and more" * (len(lost) > SHOWN_CALLS)
             yield Finding(
@@ -360,7 +382,7 @@ def _of_lost_calls(up: Mapping[str, Status], former: Collection[str]) -> Iterato
             )
 
 
-def _of_gaps(up: Mapping[str, Status]) -> Iterator[Finding]:
+def _message_gap_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
     """Yield the nodes that have missed messages which the replicas of a log no longer have."""
     for name, status in up.items():
         if (voice := status.get("voice")) and (missed := voice["missed"]):
@@ -373,7 +395,7 @@ def _of_gaps(up: Mapping[str, Status]) -> Iterator[Finding]:
             )
 
 
-def _of_differences(up: Mapping[str, Status]) -> Iterator[Finding]:
+def _divergence_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
     """Yield the replicas that differ from a majority, and differences that no majority decides."""
     outvoted = {name for name, status in up.items() if status.get("outvoted")}
     for name in sorted(outvoted):
@@ -390,7 +412,9 @@ def _of_differences(up: Mapping[str, Status]) -> Iterator[Finding]:
             )
 
 
-def _of_skips(up: Mapping[str, Status], nodes: Collection[str]) -> Iterator[Finding]:
+def _skipped_command_findings(
+    up: Mapping[str, Status], nodes: Collection[str]
+) -> Iterator[Finding]:
     """Yield a finding for each replica that has skipped commands which others may have applied."""
     sizes = Counter(map(role_name, nodes))
     for name, status in up.items():
@@ -405,7 +429,7 @@ def _of_skips(up: Mapping[str, Status], nodes: Collection[str]) -> Iterator[Find
             )
 
 
-def _of_repairs(up: Mapping[str, Status]) -> Iterator[Finding]:
+def _repair_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
     for name, status in up.items():
         for repair in status.get("repairs", ()):
             yield Finding(
@@ -422,17 +446,17 @@ def newest_backup(statuses: Statuses) -> BackupStatus | None:
     return min(filter(None, known), key=lambda backup: backup["age_seconds"], default=None)
 
 
-def _of_backup(up: Mapping[str, Status]) -> Iterator[Finding]:
+def _backup_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
     if (backup := newest_backup(up)) and backup["late"]:
         yield Finding(
-            f"the backup lacks the changes of the last {duration(backup['age_seconds'])}",
+            f"the backup lacks the changes of the last {format_duration(backup['age_seconds'])}",
             "look at the output of `bloomish backup --follow`, or start it again. If you have "
             "ended it for good, delete the file NODE.followed of each replica, and restart it",
             is_warning=True,
         )
 
 
-def _of_commits(up: Mapping[str, Status]) -> Iterator[Finding]:
+def _stuck_commit_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
     """Yield each group of a partitioned service whose commits cannot get to another group."""
 
     def is_cut_off(status: Status, group: str) -> bool:
@@ -442,7 +466,7 @@ def _of_commits(up: Mapping[str, Status]) -> Iterator[Finding]:
     for role in sorted({*map(role_name, up)}):
         replicas = [status for name, status in up.items() if role_name(name) == role]
         replicas = [status for status in replicas if not status.get("why_not_ready")]
-        if not replicas or not (commits := service_of(replicas[0]).get("commits")):
+        if not replicas or not (commits := service_status_of(replicas[0]).get("commits")):
             continue
         for group in sorted(commits["owed"]):
             if all(is_cut_off(status, group) for status in replicas):
@@ -456,8 +480,8 @@ def _of_commits(up: Mapping[str, Status]) -> Iterator[Finding]:
                 )
 
 
-def _of_migrations(up: Mapping[str, Status]) -> Iterator[Finding]:
-    services = {name: service_of(status) for name, status in up.items()}
+def _migration_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
+    services = {name: service_status_of(status) for name, status in up.items()}
     if closed := [name for name, service in services.items() if service.get("migrating")]:
         yield Finding(
             f"{', '.join(closed)}: no call runs until a migration has ended",
@@ -484,11 +508,11 @@ def _of_migrations(up: Mapping[str, Status]) -> Iterator[Finding]:
         )
 
 
-def _of_hidden(up: Mapping[str, Status]) -> Iterator[Finding]:
+def _hidden_data_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
     """Yield a warning for the data that a rollback has hidden.  Rows are summed over all groups."""
     found: dict[tuple[str, str], dict[str, int]] = defaultdict(dict)
     for name, status in up.items():
-        for hidden_part in service_of(status).get("hidden", ()):
+        for hidden_part in service_status_of(status).get("hidden", ()):
             found[hidden_part["table"], hidden_part["what"]][role_name(name)] = hidden_part["rows"]
     for (table, what), rows in sorted(found.items()):
         yield Finding(
@@ -523,9 +547,9 @@ def _restart_cure(name: str, statuses: Statuses) -> str:
     return f"{cure}`. For a node without a log, add `--empty`; such a node {loss}"
 
 
-def _of_node(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
+def _node_problems(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
     """Yield each problem of one node, with its cure."""
-    status = _with_word(name, statuses)
+    status = _status_with_heartbeat_hint(name, statuses)
     if isinstance(status, str):
         cure = status.cure if isinstance(status, NoAnswer) else ""
         yield str(status), cure or _restart_cure(name, statuses)
@@ -547,7 +571,7 @@ def _of_node(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
             "make room; the node stops when a write fails",
         )
     if refusal := status.get("memory_refusal"):
-        yield Message.of(refusal).what, memory.CURE
+        yield Message.of(refusal).what, memory_usage.CURE
     for view in status.get("suspended", ()):
         yield (
             f"{view} is suspended, because a rule fails on the stored rows; see the node's log",
@@ -572,10 +596,10 @@ def _of_node(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
             )
         if log.get("repair_from") and not status.get("outvoted"):
             yield f"replaces its rows by those of {log['repair_from']}", "wait until it has them"
-        yield from map(_of_stall, log.get("stalls", ()))
+        yield from map(_stall_problem, log.get("stalls", ()))
 
 
-def _of_stall(stall: StallStatus) -> tuple[str, str]:
+def _stall_problem(stall: StallStatus) -> tuple[str, str]:
     if missing := ", ".join(stall["missing"]):
         cure = (
             f"it waits until {missing} can finish it or cannot. Start a member that is down, "
@@ -604,12 +628,14 @@ def snapshot_text(snapshot: SnapshotStatus) -> str:
     return f"takes a snapshot from {snapshot['giver']}: {far}{checking}"
 
 
-def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]]:
+def _node_warnings(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]]:
     """Yield each warning about one node, with its cure."""
     if warning := expiry_warning(status.get("certificate_days")):
         yield warning, RENEW
-    if (usage := status.get("memory_usage")) and memory.Usage(**usage).share >= memory.WARNING:
-        yield f"uses {memory.Usage(**usage)}", memory.CURE
+    if (usage := status.get("memory_usage")) and memory_usage.MemoryUsage(
+        **usage
+    ).share >= memory_usage.WARNING:
+        yield f"uses {memory_usage.MemoryUsage(**usage)}", memory_usage.CURE
     if garbled := status.get("rejected_log_rows"):
         yield (
             f"has rejected {pluralize(garbled, 'message')} of its log, which repeats what it needs",
@@ -645,7 +671,7 @@ def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]
     for log in status["logs"]:
         if not log.get("kept_commands"):
             continue
-        for silent, cure in _awaited(status, log, statuses):
+        for silent, cure in _awaited_members(status, log, statuses):
             yield (
                 f"keeps {pluralize(log['kept_commands'], 'command')} in its log until {silent} is "
                 f"back, because no snapshot can bring {', '.join(log['kept_for'])}",
@@ -682,7 +708,7 @@ def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]
             "keep this disk until the replica reaches the log again",
         )
     for log in status["logs"]:
-        for silent, cure in _awaited(status, log, statuses):
+        for silent, cure in _awaited_members(status, log, statuses):
             yield f"cannot forget the ids of some calls until {silent} is back or removed", cure
             for rights in service.get("rights", ()):
                 if rights["replica"] == silent:
@@ -690,7 +716,9 @@ def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]
                     yield f"nobody can spend {share} until {silent} is back or removed", cure
 
 
-def _awaited(status: Status, log: LogStatus, statuses: Statuses) -> Iterator[tuple[str, str]]:
+def _awaited_members(
+    status: Status, log: LogStatus, statuses: Statuses
+) -> Iterator[tuple[str, str]]:
     """Yield each member that a leader waits for, with the cure.
 
     The cure suggests a removal only for a member that is down.
@@ -705,18 +733,18 @@ def _awaited(status: Status, log: LogStatus, statuses: Statuses) -> Iterator[tup
             yield name, f"cure the problem of {name}"
 
 
-def _of_logs(statuses: Statuses) -> tuple[list[Finding], set[str]]:
+def _all_log_findings(statuses: Statuses) -> tuple[list[Finding], set[str]]:
     """Return what is wrong with the logs, and the nodes that no log needs."""
     found = list[Finding]()
     spare = set[str]()
-    logs = logs_in(statuses)
+    logs = log_states_by_replica(statuses)
     for (role, path), states in logs.items():
-        members = members_in(states)
+        members = latest_members(states)
         others = [name for name in statuses if role_name(name) == role and name not in members]
         of_role = f" of {role}" if any(other != role for other, _ in logs) else ""
         log = "the log" if path.startswith(f"{SERVING}.") else f"the log {path}".strip()
-        found += _of_log(log + of_role, states, members, statuses)
-        unknown = _unknown_of(role, statuses)
+        found += _log_problems(log + of_role, states, members, statuses)
+        unknown = _unanswering_replicas(role, statuses)
         if 0 < len(members) < SURVIVES and not unknown:
             text = f"with {pluralize(len(members), 'member')}, no replica{of_role} may fail"
             cure = "add replicas with `bloomish members add NAME`"
@@ -731,7 +759,7 @@ def _of_logs(statuses: Statuses) -> tuple[list[Finding], set[str]]:
     return found, spare
 
 
-def _unknown_of(role: str, statuses: Statuses) -> list[str]:
+def _unanswering_replicas(role: str, statuses: Statuses) -> list[str]:
     """Return the replicas of `role` that have not answered, but may be running.
 
     Each of them may know a newer membership than the others do.
@@ -741,18 +769,19 @@ def _unknown_of(role: str, statuses: Statuses) -> list[str]:
     ]
 
 
-def _of_log(
+def _log_problems(
     log: str, states: Mapping[str, LogStatus], members: Sequence[str], statuses: Statuses
 ) -> Iterator[Finding]:
     """Yield what is wrong with a log.  `states` has the log's state at each running replica."""
     voters = [name for name in members if name in states and states[name].get("votes", True)]
-    unknown = _unknown_of(role_name(min(states)), statuses)
+    unknown = _unanswering_replicas(role_name(min(states)), statuses)
     for name in members:
         if name not in statuses and unknown:
             continue
         if not isinstance(status := statuses.get(name), str):
             yield from (
-                Finding(*warning, name) for warning in _of_member(name, status, states, voters)
+                Finding(*warning, name)
+                for warning in _member_problems(name, status, states, voters)
             )
     late = {
         tuple(pair) for log_status in states.values() for pair in log_status.get("voted_stale", ())
@@ -780,7 +809,7 @@ def _of_log(
         yield Finding(f"{log} has no leader at the moment", cure)
 
 
-def _of_member(
+def _member_problems(
     name: str, status: Status | None, states: Mapping[str, LogStatus], voters: Sequence[str]
 ) -> Iterator[tuple[str, str]]:
     """Yield each reason why a running member cannot do its part, with the cure."""

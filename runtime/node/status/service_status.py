@@ -47,16 +47,17 @@ def service_status(evaluator: Evaluator, running: Mapping[str, int] | None = Non
             still_due[operation] = (rows + 1, max(most, calls))
     errors = dict(serving_rows(evaluator, "last_error"))
     pending = len(serving_rows(evaluator, "pending_call"))
-    rights = _rights(evaluator)
-    commits = _commits(evaluator)
+    rights = _escrow_rights(evaluator)
+    commits = _commits_status(evaluator)
     return {
         "pending": pending,
         "lost": [id_ for _, id_, _ in serving_rows(evaluator, "lost")],
         "still_due": still_due,
         "last_errors": {name: error for name, error in errors.items() if name in still_due},
-        "scheduled": dict(_scheduled(evaluator, running or {}, still_due, errors)),
+        "scheduled": dict(_scheduled_statuses(evaluator, running or {}, still_due, errors)),
         "failing": {
-            name: _failure(failure) for name, failure in evaluator.left_out.recent().items()
+            name: _due_rule_failure(failure)
+            for name, failure in evaluator.left_out.recent().items()
         },
         "rights": rights,
         "commits": commits,
@@ -64,7 +65,7 @@ def service_status(evaluator: Evaluator, running: Mapping[str, int] | None = Non
         "missing_migrations": sorted(
             migration for (migration,) in serving_rows(evaluator, "missing_migration")
         ),
-        "hidden": _hidden(evaluator),
+        "hidden": _hidden_data_status(evaluator),
         "offered_mark": min(
             (migration for _, migration in serving_rows(evaluator, "offered_migration")), default=""
         ),
@@ -83,7 +84,7 @@ def serving_rows(evaluator: Evaluator, name: str) -> list[Any]:
     return []
 
 
-def _scheduled(
+def _scheduled_statuses(
     evaluator: Evaluator,
     running: Mapping[str, int],
     still_due: Mapping[str, tuple[int, int]],
@@ -107,7 +108,7 @@ def _scheduled(
         yield name, state
 
 
-def _failure(failure: TickFailed) -> str:
+def _due_rule_failure(failure: TickFailed) -> str:
     """Return where a `due` rule fails, on which rows of the service's tables, and why."""
     rows = [
         row_text(*named_row)
@@ -118,7 +119,7 @@ def _failure(failure: TickFailed) -> str:
     return f"{place}{failure.message}" + (f", for {', '.join(rows)}" if rows else "")
 
 
-def _hidden(evaluator: Evaluator) -> list[HiddenStatus]:
+def _hidden_data_status(evaluator: Evaluator) -> list[HiddenStatus]:
     """Return the data that a rollback has hidden in each table, with its number of keys."""
     parts = {name: HiddenPart.read(text) for name, text in serving_rows(evaluator, "hidden_shape")}
     rows = Counter[str]()
@@ -130,7 +131,7 @@ def _hidden(evaluator: Evaluator) -> list[HiddenStatus]:
     ]
 
 
-def _commits(evaluator: Evaluator) -> CommitsStatus | None:
+def _commits_status(evaluator: Evaluator) -> CommitsStatus | None:
     """Count the locked keys, the calls that wait, and what other groups have yet to log."""
     roles = dict(serving_rows(evaluator, "groups"))
     if not roles:
@@ -142,7 +143,7 @@ def _commits(evaluator: Evaluator) -> CommitsStatus | None:
     }
 
 
-def _rights(evaluator: Evaluator) -> list[RightsStatus]:
+def _escrow_rights(evaluator: Evaluator) -> list[RightsStatus]:
     """Return the escrow rights of each replica to each counter, as the log has them."""
     held: dict[tuple[str, str], list[tuple[int, list[object]]]] = {}
     for (counter, *key), (replica, _), _, amount in serving_rows(evaluator, "valid_right"):

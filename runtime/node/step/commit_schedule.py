@@ -6,10 +6,10 @@ import asyncio
 import traceback
 
 from bloomish.runtime.network.counters import Counters
-from bloomish.runtime.node.step.commits import Commits
-from bloomish.runtime.node.step.life import Life
-from bloomish.runtime.node.step.sender import Sender
-from bloomish.runtime.node.step.upkeep import Upkeep
+from bloomish.runtime.node.step.commit_pipeline import CommitPipeline
+from bloomish.runtime.node.step.frame_sender import FrameSender
+from bloomish.runtime.node.step.lifecycle import Lifecycle
+from bloomish.runtime.node.step.store_maintenance import StoreMaintenance
 from bloomish.runtime.store.errors import StoreError
 
 COMMIT_DELAY = 0.01
@@ -21,10 +21,10 @@ class CommitSchedule:
 
     def __init__(
         self,
-        life: Life,
-        commits: Commits,
-        sender: Sender,
-        upkeep: Upkeep,
+        life: Lifecycle,
+        commits: CommitPipeline,
+        sender: FrameSender,
+        upkeep: StoreMaintenance,
         counters: Counters,
         always_waits: bool,
     ) -> None:
@@ -49,11 +49,11 @@ class CommitSchedule:
         before = self._counters.commits
         acknowledgements = self._commits.commit(wait or self._always_waits)
         if self._counters.commits > before or self._commits.is_syncing:
-            self._upkeep.committed()
+            self._upkeep.after_commit()
         if acknowledgements and self._life.stopped is None:
             self._sender.send(acknowledgements)
 
-    def now_or_stop(self, wait: bool = True) -> None:
+    def commit_or_stop(self, wait: bool = True) -> None:
         """Commit all ticks so far, or stop the node."""
         if self._life.stopped:
             # The node has failed, maybe in the middle of a tick.  What it has not committed
@@ -64,33 +64,33 @@ class CommitSchedule:
         except StoreError as fault:
             self._life.stop(f"cannot commit: {fault}")
 
-    def for_clients(self) -> bool:
+    def commit_for_clients(self) -> bool:
         """Commit all ticks so far.  Return whether clients may see their rows."""
         if self._life.stopped is None:
-            self.now_or_stop()
+            self.commit_or_stop()
         return self._life.stopped is None
 
-    def soon(self, delay: float = 0.0) -> None:
+    def commit_soon(self, delay: float = 0.0) -> None:
         """Let the pending changes share the next commit, because nobody has seen their results."""
         delay = max(delay, COMMIT_DELAY)
         if delay not in self._scheduled:
             begun = self._counters.commits + self._commits.is_syncing
-            asyncio.get_running_loop().call_later(delay, self._due, delay, begun)
+            asyncio.get_running_loop().call_later(delay, self._on_commit_due, delay, begun)
         self._scheduled[delay] = delay in self._scheduled
 
-    def _due(self, delay: float, commits_before: int) -> None:
+    def _on_commit_due(self, delay: float, commits_before: int) -> None:
         has_later_changes = self._scheduled.pop(delay)
         if self._counters.commits <= commits_before:
-            self.now_or_stop(wait=self._life.stopped is not None)
+            self.commit_or_stop(wait=self._life.stopped is not None)
         elif has_later_changes:
             # An urgent commit has already written the old changes.  The next one may write the
             # newer changes.
-            self.soon(delay)
+            self.commit_soon(delay)
 
-    def disk_has_synced(self) -> None:
+    def on_disk_synced(self) -> None:
         """Continue after the other thread has finished a sync."""
         try:
-            if self._commits.go_on():
+            if self._commits.finish_synced_commit():
                 self.now(wait=False)
         except StoreError as fault:
             self._life.stop(f"cannot commit: {fault}")
@@ -105,9 +105,9 @@ class CommitSchedule:
         if has_failed:
             self._commits.close()
         elif self._commits.is_holding:
-            self.now_or_stop()
+            self.commit_or_stop()
 
     def close(self) -> None:
         """Commit the remaining changes, and stop committing after that."""
-        self.now_or_stop()
+        self.commit_or_stop()
         self._commits.close()

@@ -1,22 +1,24 @@
 """What a node decides, without sockets, files, clocks or an event loop.
 
-A *driver* does the I/O: `loop.py` on a real machine, and the simulator in virtual time.  It hands
-rows to the core, calls `tick`, and then does what the returned `Ready` says, in this order:
+A *driver* does the I/O: `tick_loop.py` on a real machine, and the simulator in virtual time.  It
+hands rows to the core, calls `tick`, and then does what the returned `StepResult` says, in this
+order:
 
 1. Send the *early* frames.  They depend on nothing that is not on disk, so the core hands them over
    while the tick still runs.  A leader's peers vote while its own disk works.
 2. Write `writes()`.
-3. If `Ready.sync` is `NOW`, sync the disk, call `synced`, and send the acknowledgements that it
-   returns.  If it is `SOON`, do the same within a moment.  A driver may always sync earlier.
+3. If `StepResult.sync` is `NOW`, sync the disk, call `mark_synced`, and send the acknowledgements
+   that it returns.  If it is `SOON`, do the same within a moment.  A driver may always sync
+   earlier.
 4. Answer the clients, and send `frames(ready)`.
-5. If `Ready.again` holds, call `tick` again without waiting for anything.
+5. If `StepResult.again` holds, call `tick` again without waiting for anything.
 
 So a node never sends a result that a crash could undo.  `frames` asserts that.  Only tables that
 are *recoverable from peers* may lag behind what others have heard: see
 `checks/recoverable_tables.py`.
 
 A driver need not wait in step 3 if it holds back all frames and answers until the sync is done: see
-`commits.py`.
+`commit_pipeline.py`.
 
 The native loop has a copy of the ordinary decisions, in `engine/src/node/core.rs`.  Change both.
 With the engine, simulations use that copy, too: see `native_core.py`.
@@ -51,16 +53,16 @@ from bloomish.runtime.evaluate.reference.tick_series import (
     single_tick_series,
 )
 from bloomish.runtime.network.framing import channels_in_frame, frame_of_rows, pack
-from bloomish.runtime.node.replica.absences import Absences
 from bloomish.runtime.node.replica.checksums import Checksums, Sums
-from bloomish.runtime.node.replica.erasures import Erasures
+from bloomish.runtime.node.replica.erasure_tracking import ErasureTracker
+from bloomish.runtime.node.replica.log_retention import LogRetention
+from bloomish.runtime.node.replica.log_state import LogStateReader
 from bloomish.runtime.node.replica.log_tail import LogTail
-from bloomish.runtime.node.replica.logs import Logs
-from bloomish.runtime.node.replica.repairs import Repaired, Repairs, agreeing
+from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
+from bloomish.runtime.node.replica.repairs import RepairResult, Repairs, agreeing_majority
 from bloomish.runtime.node.replica.snapshots import Snapshots
 from bloomish.runtime.node.replica.stalls import Stalls
-from bloomish.runtime.node.replica.trials import MigrationTrial
-from bloomish.runtime.node.status.clocks import ClockSteps
+from bloomish.runtime.node.status.clocks import ClockJumpDetector
 from bloomish.runtime.node.step.dropped_rows import DroppedRows
 from bloomish.runtime.node.step.durable_delivery import (
     LARGEST,
@@ -69,8 +71,13 @@ from bloomish.runtime.node.step.durable_delivery import (
     durable_channels,
     fifo_channels,
 )
-from bloomish.runtime.node.step.rejected_rows import Recovery, RejectedRows, recover, skip_inputs
-from bloomish.runtime.node.step.suspended import SuspendedViews
+from bloomish.runtime.node.step.suspended_views import SuspendedViews
+from bloomish.runtime.node.step.tick_recovery import (
+    RecoveredTick,
+    RejectedRows,
+    recover_failed_tick,
+    skip_inputs,
+)
 
 if TYPE_CHECKING:
     from bloomish.runtime.node.step.native_delivery import NativeDelivery
@@ -87,7 +94,7 @@ Writes = list[Mapping[str, bytes]]
 """Changes of durable tables, in order, as `pack_changes` makes them."""
 
 
-class Sync(Enum):
+class SyncPolicy(Enum):
     """When the disk must have the writes."""
 
     NO = "there are none"
@@ -95,17 +102,17 @@ class Sync(Enum):
     NOW = "before anything else leaves the node"
 
 
-_NO, _SOON, _NOW = Sync  # a member of an Enum takes long to look up
+_NO, _SOON, _NOW = SyncPolicy  # a member of an Enum takes long to look up
 
 
 @dataclass(slots=True)
-class Ready:
+class StepResult:
     """The result of a series of ticks, and what the driver must do next."""
 
     done: Series
-    sync: Sync = Sync.NO
+    sync: SyncPolicy = SyncPolicy.NO
     again: bool = False
-    recovery: Recovery | None = None
+    recovery: RecoveredTick | None = None
     """The rows and commands that were left out, if the first tick failed."""
     refused: Sequence[tuple[str, Sequence[Refusal]]] = ()
     """Rows of durable channels that do not fit this program, by sender."""
@@ -113,7 +120,7 @@ class Ready:
     """How many rows were sent early.  `done` does not count them."""
     departed: Sequence[str] = ()
     """Nodes that have left the log, and whose messages were dropped."""
-    repaired: Repaired | None = None
+    repaired: RepairResult | None = None
     """What a repair has changed, if one has ended."""
     changes: Sequence[Mapping[str, bytes]] = ()
     """All changes of durable tables, also at a node without a disk."""
@@ -124,7 +131,7 @@ class Ready:
     """Why the upgrade that this replica offers was called off just now."""
 
 
-class Policy(NamedTuple):
+class NativePolicy(NamedTuple):
     """What the native core must know about a program.  The fields of `Core` explain it."""
 
     has_disk: bool
@@ -140,7 +147,7 @@ class Policy(NamedTuple):
     signals: Sequence[str]
 
 
-class Unsaved(NamedTuple):
+class UnsavedState(NamedTuple):
     """The state that is not yet on disk.
 
     The Python core and the native core hand it to each other.  `Core` explains the fields.
@@ -152,7 +159,7 @@ class Unsaved(NamedTuple):
     writes: Writes
 
 
-class Waiting(NamedTuple):
+class UnfinishedFrames(NamedTuple):
     """The frames of a series that the native core has not finished.  See the fields of `Core`."""
 
     held: Frames
@@ -182,7 +189,7 @@ class Core:
         stepwise: bool = False,
         suspended: SuspendedViews | None = None,
         note: Any = None,
-        trial: MigrationTrial | None = None,
+        trial: MigrationDryRun | None = None,
         is_lent: bool = False,
     ) -> None:
         self.evaluator = evaluator
@@ -194,12 +201,12 @@ class Core:
             self.delivery = native_delivery.NativeDelivery(program, evaluator, nodes, stream)
         else:
             self.delivery = DurableDelivery(program, evaluator.node, nodes, stream)
-        self.logs = Logs(program, evaluator)
+        self.logs = LogStateReader(program, evaluator)
         self.checksums = Checksums(program, evaluator, has_disk)
-        self.erasures = Erasures(program, evaluator)
+        self.erasures = ErasureTracker(program, evaluator)
         self.tail = LogTail(program)
         self.stalls = Stalls(program, evaluator, note)
-        self.clock_steps = ClockSteps(evaluator)
+        self.clock_steps = ClockJumpDetector(evaluator)
         self.rejected_rows = RejectedRows()
         self.dropped_rows = DroppedRows(program, evaluator, self.logs)
         self.suspended = suspended or SuspendedViews()
@@ -218,7 +225,7 @@ class Core:
         self._frame_limit = LARGEST if self._has_fifo else FRAME_LIMIT
         """The rows that a tick sends on FIFO channels arrive together, so they need one frame."""
         self._refused: list[tuple[str, Sequence[Refusal]]] = []
-        self._absences = Absences(program, evaluator)
+        self._absences = LogRetention(program, evaluator)
         self._repairs = Repairs(program, evaluator)
         self.snapshots = Snapshots(evaluator, stream)
         self._signals = self.snapshots.signals + self.checksums.signals + self._repairs.signals
@@ -260,7 +267,7 @@ class Core:
 
     # -- events
 
-    def durable_arrived(self, sender: str, frame: bytes) -> Frames:
+    def receive_durable(self, sender: str, frame: bytes) -> Frames:
         """Take a message of a durable channel, or its acknowledgement.  Return what to send now.
 
         Afterwards, `delivery` says whether a message waits for a tick, or is owed a sync.
@@ -268,16 +275,16 @@ class Core:
         self.delivery.receive(sender, frame)
         return self.delivery.due()
 
-    def compare(self, others: Mapping[str, Mapping[str, Sums]]) -> bool:
+    def compare_checksums(self, others: Mapping[str, Mapping[str, Sums]]) -> bool:
         """Compare with the checksums of other members.  Return whether a repair needs a tick."""
         self.checksums.compare(others, self.members)
         return self.checksums.is_outvoted and self._repairs.begin(
-            agreeing(self.checksums.sums, others, len(self.members))
+            agreeing_majority(self.checksums.sums, others, len(self.members))
         )
 
     def tick(
         self, now: float, is_seen: Callable[[Series], bool], done: Series | TickFailed | None = None
-    ) -> Ready:
+    ) -> StepResult:
         """Take a tick, and those that follow it directly.
 
         If the native core has taken the ticks already, `done` is their result or their failure.
@@ -294,11 +301,11 @@ class Core:
             if isinstance(done, TickFailed):
                 raise done
             if done is None:
-                done = self._whole_series(now) if self.commits_series else self._series(now)
+                done = self._run_until_stable(now) if self.commits_series else self._run_series(now)
         except TickFailed as failure:
             recovery = self._recover(failure, now)
             done = single_tick_series(recovery.tick)
-            self._keep(done)
+            self._hold_until_synced(done)
         finally:
             WATCH.reset(watching)
         if recovery or (self.stalls.watch.faults and not done.again):
@@ -307,15 +314,17 @@ class Core:
             self.dropped_rows.remember(self.dropped_rows.of_refusals(sender, refusals))
         self.tick_number = done.number
         again = done.again or bool(delivery.waiting)
-        ready = Ready(done, _NO, again, recovery, refused, self._rows_early, changes=self._changes)
+        ready = StepResult(
+            done, _NO, again, recovery, refused, self._rows_early, changes=self._changes
+        )
         self._rows_early = 0
         self._changes = []
         is_asked = any(map(self.evaluator.count, self._signals))
         if is_asked or self._was_asked or self._trial is not None:
             self._was_asked = is_asked
-            self._serve(ready, now)
-        if self.seconds_until_look(now) <= 0:
-            ready.departed = self._look(now)
+            self._serve_rule_requests(ready, now)
+        if self.seconds_until_log_check(now) <= 0:
+            ready.departed = self._check_logs(now)
         if self._unsynced or delivery.unfinished:
             is_told = done.rows_out or (recovery and recovery.rejected) or is_seen(done)
             urgent = self._has_voted or (is_told and (self.must_sync or delivery.unfinished))
@@ -331,21 +340,23 @@ class Core:
                 refused.append((sender, refusals))
         return refused
 
-    def _serve(self, ready: Ready, now: float) -> None:
+    def _serve_rule_requests(self, ready: StepResult, now: float) -> None:
         """Do what the rules ask for: snapshots, checksums, trials of migrations, and repairs."""
-        ready.again |= self.snapshots.serve() | self.checksums.serve(now)
-        ready.may_have_skipped = self.snapshots.has_stopped_taking()
+        ready.again |= self.snapshots.do_requested_work() | self.checksums.checksum_if_paused(now)
+        ready.may_have_skipped = self.snapshots.has_stopped_receiving()
         if ready.may_have_skipped:
-            self.tail.forget()
+            self.tail.clear()
         if self._trial is not None:
-            ready.again |= self._trial.serve()
+            ready.again |= self._trial.run_if_requested()
             ready.called_off = self._trial.new_problems()
-        if repaired := self._repairs.serve(self.checksums):
+        if repaired := self._repairs.advance_repair(self.checksums):
             ready.repaired = repaired
             self.checksums = Checksums(self._program, self.evaluator, self.has_disk)
-            self.checksums.look(now)  # before the log reaches a pause that is planned already
+            self.checksums.start_if_due(
+                now
+            )  # before the log reaches a pause that is planned already
 
-    def last_tick(self, now: float, insert: Callable[[], None]) -> Writes:
+    def tick_while_stopped(self, now: float, insert: Callable[[], None]) -> Writes:
         """Take one tick on a stopped node, with only the rows that the function `insert` inserts.
 
         Return all its writes.  Nothing leaves the node.  Raise TickFailed.
@@ -353,7 +364,7 @@ class Core:
         self._send_early = lambda frames: None
         self.evaluator.set_arrivals([])
         insert()
-        self._keep(self.evaluator.series(now, 1, _FOR_EVER))
+        self._hold_until_synced(self.evaluator.series(now, 1, _FOR_EVER))
         return self.writes(syncing=True)
 
     def writes(self, syncing: bool = False) -> Writes:
@@ -365,13 +376,13 @@ class Core:
                 writes.append(changes)
         return writes
 
-    def synced(self) -> Frames:
+    def mark_synced(self) -> Frames:
         """Note that the disk has all of `writes(syncing=True)`.  Return the acknowledgements."""
         assert not self._writes, "a sync has left out some writes"
         self._unsynced = self._sync_is_due = self.must_sync = self._has_voted = False
         return self.delivery.acknowledgements()
 
-    def frames(self, ready: Ready) -> Frames:
+    def frames(self, ready: StepResult) -> Frames:
         """Return the frames of a series that have not left early."""
         assert not self._sync_is_due, "rows or answers would leave before the sync"
         if not ready.done.rows_out:
@@ -386,10 +397,10 @@ class Core:
 
     # -- the native core
 
-    def policy(self) -> Policy:
+    def policy(self) -> NativePolicy:
         """Return what the native core must know about the program."""
         seconds = WHOLE_SERIES_SECONDS if self.commits_series else SERIES_SECONDS
-        return Policy(
+        return NativePolicy(
             self.has_disk,
             self.commits_series,
             self._limit,
@@ -411,18 +422,20 @@ class Core:
         return bool(watch.faults or watch.has_called or self.suspended.views or is_serving)
 
     @property
-    def is_ordinary(self) -> bool:
+    def can_run_natively(self) -> bool:
         """Whether the native loop can take over.
 
         That loop handles only messages that it has read itself.
         """
         return not (self.needs_python or self.delivery.waiting or self.delivery.has_early)
 
-    def unsaved(self) -> Unsaved:
+    def unsaved(self) -> UnsavedState:
         """Return the unsynced writes and their flags, to hand them to the native core."""
-        return Unsaved(self.must_sync, self._unsynced, self._has_voted, self._writes)
+        return UnsavedState(self.must_sync, self._unsynced, self._has_voted, self._writes)
 
-    def go_on_after(self, number: int, unsaved: Unsaved, saved: int, waiting: Waiting) -> None:
+    def resume_from_native(
+        self, number: int, unsaved: UnsavedState, saved: int, waiting: UnfinishedFrames
+    ) -> None:
         """Take the state back from the native core, whose last tick has this `number`.
 
         `unsaved` has all new writes of the native core.  `saved` says how many writes, old and new,
@@ -432,7 +445,7 @@ class Core:
         self.must_sync, self._unsynced, self._has_voted, writes = unsaved
         if self.has_disk:
             for packed in writes:
-                self._follow(packed)
+                self._record_commit(packed)
         del self._writes[:saved]
         held, self._early, self._rows_early = waiting
         self._held = self.delivery.keep(held)
@@ -446,7 +459,7 @@ class Core:
 
     # -- series of ticks
 
-    def _series(self, now: float) -> Series:
+    def _run_series(self, now: float) -> Series:
         """Take a tick, and the further ticks that it asks for.
 
         If the rows of the first ticks need no sync, they leave before the sync that later ticks
@@ -454,28 +467,28 @@ class Core:
         """
         seconds = SERIES_SECONDS if self._timer else _FOR_EVER
         first = self.evaluator.series(now, self._limit, seconds, self.has_disk)
-        self._write(first)
+        self._buffer_writes(first)
         if not (self.has_disk and first.again and first.rows_out) or first.count == self._limit:
             return first
         if not self.must_sync:
             self._early = self.evaluator.frames()
             # A leader sends its request for votes before it casts its own.
             if self._votes and not first.packed:
-                self._leave_early(first)
+                self._send_before_commit(first)
         try:
             more = self.evaluator.series(now, self._limit - first.count, seconds)
         except TickFailed:
             return first  # the next series starts with this tick and reports the failure
-        self._write(more)
+        self._buffer_writes(more)
         if self._early and self.must_sync:
-            self._leave_early(first)
+            self._send_before_commit(first)
         return concatenate_series(first, more)
 
-    def _recover(self, failure: TickFailed, now: float) -> Recovery:
+    def _recover(self, failure: TickFailed, now: float) -> RecoveredTick:
         if self._skips and not self.stalls:  # the watch then only detects local faults
             self.stalls.watch.stop_interrupting()
             WATCH.set(self.stalls.watch)
-        recovery = recover(
+        recovery = recover_failed_tick(
             self.evaluator,
             self.rejected_rows,
             failure,
@@ -484,7 +497,7 @@ class Core:
             self._skips,
             self.suspended.suspend,
             self.stalls,
-            self.suspended.spare_rows,
+            self.suspended.stream_suspension_rows,
             self.dropped_rows.before_retry,
         )
         self.dropped_rows.after_retry(recovery.skipped_commands)
@@ -492,11 +505,11 @@ class Core:
             self.evaluator.left_out.note(recovery.skipped)
         return recovery
 
-    def _leave_early(self, done: Series) -> None:
+    def _send_before_commit(self, done: Series) -> None:
         self._release_early()
         self._rows_early, done.rows_out = done.rows_out, 0
 
-    def _whole_series(self, now: float) -> Series:
+    def _run_until_stable(self, now: float) -> Series:
         """Take ticks until nothing changes, so that one commit has all effects of a row.
 
         Otherwise a crash could leave half of its effects, and the row would not come again.
@@ -507,7 +520,7 @@ class Core:
         timer = self._timer
         end = timer() + WHOLE_SERIES_SECONDS if timer else 0.0
         done = self.evaluator.series(now, limit, WHOLE_SERIES_SECONDS if timer else _FOR_EVER, True)
-        self._keep(done)
+        self._hold_until_synced(done)
         while (done.again or self._may_take_more()) and done.count < 2 * limit:
             ticks = limit - done.count
             seconds = end - timer() if timer else _FOR_EVER
@@ -522,7 +535,7 @@ class Core:
                     more = self._series_with_next_messages(now, ticks, seconds)
             except TickFailed:
                 break  # the next series starts with this tick and reports the failure
-            self._keep(more)
+            self._hold_until_synced(more)
             done = concatenate_series(done, more)
         return done
 
@@ -544,15 +557,15 @@ class Core:
         self._refused += refused
         return done
 
-    def _keep(self, done: Series) -> None:
+    def _hold_until_synced(self, done: Series) -> None:
         """Note the writes of some ticks, and hold their frames until the writes are synced.
 
         Equal rows of two ticks are two messages, so each tick needs frames of its own.
         """
-        self._write(done)
+        self._buffer_writes(done)
         if self.commits_series and done.rows_out:
             frames = self.evaluator.frames(self._frame_limit)
-            if not self._are_of_logs(frames):
+            if not self._are_log_frames(frames):
                 self._held += self.delivery.keep(frames)
             elif self._held or self.must_sync or self.delivery.unfinished:
                 self._held += frames
@@ -561,7 +574,7 @@ class Core:
         if self._early and (self.must_sync or not done.packed):
             self._release_early()  # a log asks the others for their votes before it writes its own
 
-    def _are_of_logs(self, frames: Frames) -> bool:
+    def _are_log_frames(self, frames: Frames) -> bool:
         """Return whether these frames have only rows of logs."""
         return all(
             body.startswith(self._of_one_channel)
@@ -573,13 +586,13 @@ class Core:
         frames, self._early = self._early, []
         self._send_early(frames)
 
-    def _write(self, done: Series) -> None:
+    def _buffer_writes(self, done: Series) -> None:
         has_called = self.has_called()
         if done.packed:
             self._changes.append(done.packed)
         # The first write marks a disk as used, even if it is empty.
         if self.has_disk and (done.packed or not self.tick_number):
-            self._follow(done.packed)
+            self._record_commit(done.packed)
             self._unsynced = True
             if not self._recoverable.issuperset(done.packed):
                 self.must_sync = True
@@ -588,29 +601,29 @@ class Core:
             # might later agree to give that command up.
             self.must_sync |= has_called
 
-    def _follow(self, packed: Mapping[str, bytes]) -> None:
+    def _record_commit(self, packed: Mapping[str, bytes]) -> None:
         self._writes.append(packed)
-        self.checksums.follow(packed)
-        self._absences.follow(packed)
-        self.erasures.follow(packed)
-        self.tail.follow(packed)
+        self.checksums.record_commit(packed)
+        self._absences.record_commit(packed)
+        self.erasures.record_commit(packed)
+        self.tail.record_commit(packed)
         if not packed.keys().isdisjoint(self.logs.configurations):
             # Check the members at once, because after a restart nothing would say who has left.
             self._looked = -LOOK_EVERY
 
     # -- following the logs
 
-    def seconds_until_look(self, now: float) -> float:
+    def seconds_until_log_check(self, now: float) -> float:
         """Return the seconds until a tick must check the logs again."""
         return LOOK_EVERY - abs(now - self._looked)
 
-    def _look(self, now: float) -> list[str]:
+    def _check_logs(self, now: float) -> list[str]:
         """Check the logs.  Return the nodes that have left, and drop their messages."""
         self._looked = now
-        self.logs.waited(now)
-        self.stalls.look(now)
+        self.logs.undecided_seconds(now)
+        self.stalls.reset_limit_if_passed(now)
         if self.has_disk and self.logs.prefixes:
-            self._absences.look(now, self.checksums.tables)
+            self._absences.update_awaited_members(now, self.checksums.tables)
         self.follows = self.logs.follows()
         before, self.members = self.members, self.logs.members()
         if self.members in (before, frozenset()):

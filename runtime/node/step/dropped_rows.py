@@ -1,9 +1,9 @@
 """The one path of the rows that a node drops: each is counted, and kept with its reason.
 
     kind           the row
-    rejected       has made its tick fail: see `rejected_rows.py`
+    rejected       has made its tick fail: see `tick_recovery.py`
     skipped        has failed when a queue or a log delivered it
-    missed         has arrived while a rule that reads it was suspended: see `suspended.py`
+    missed         has arrived while a rule that reads it was suspended: see `suspended_views.py`
     refused        has come from a peer, and does not fit its channel
     undeliverable  is of a durable channel, but too large, or for a node that does not exist
 
@@ -47,9 +47,9 @@ from bloomish.runtime.evaluate.evaluator import (
 )
 from bloomish.runtime.network.framing import rows_in_frame
 from bloomish.runtime.network.node_status import DroppedStatus
-from bloomish.runtime.node.replica.logs import Logs
+from bloomish.runtime.node.replica.log_state import LogStateReader
 from bloomish.runtime.node.step.durable_delivery import durable_channels
-from bloomish.runtime.node.step.rejected_rows import ALL, LIMIT, SkippedCommands
+from bloomish.runtime.node.step.tick_recovery import ALL, LIMIT, SkippedCommands
 
 SHOWN = 1_000
 """How many characters are kept of a row that no table can hold."""
@@ -86,7 +86,7 @@ class DroppedRow(NamedTuple):
 class DroppedRows:
     """Counts and keeps the rows that one node drops."""
 
-    def __init__(self, program: ir.Program, evaluator: Evaluator, logs: Logs) -> None:
+    def __init__(self, program: ir.Program, evaluator: Evaluator, logs: LogStateReader) -> None:
         self.has_tables = any(collection.name == DROP for collection in program.collections)
         self.origin_of: Callable[[str, Row], Origin | None] = lambda collection, row: None
         """Returns where a source has read a row that has just arrived."""

@@ -130,7 +130,7 @@ def fifo_channels(program: ir.Program) -> frozenset[str]:
     )
 
 
-def _keys(frame: bytes, channels: Mapping[str, int | None]) -> frozenset[object]:
+def _row_keys(frame: bytes, channels: Mapping[str, int | None]) -> frozenset[object]:
     """Return the (wire name, key) of each row in a frame."""
     return frozenset(
         (wire, row[: channels.get(wire)])
@@ -140,7 +140,7 @@ def _keys(frame: bytes, channels: Mapping[str, int | None]) -> frozenset[object]
 
 
 @dataclass(frozen=True)
-class Waiting:
+class PendingMessage:
     """A message that no tick has taken yet."""
 
     first: int
@@ -149,13 +149,15 @@ class Waiting:
     keys: frozenset[object]
 
 
-def waiting_in(peer: str, message: Sequence[Any], channels: Mapping[str, int | None]) -> Waiting:
+def parse_durable_message(
+    peer: str, message: Sequence[Any], channels: Mapping[str, int | None]
+) -> PendingMessage:
     """Return the content of a message of kind KEPT, or raise Malformed."""
     _, _, first, number, rows = message
     if not (isinstance(number, int) and isinstance(first, int) and isinstance(rows, bytes)):
         raise MalformedMessage(NO_MESSAGE)
     frame = frame_of_rows(peer, rows)
-    return Waiting(first, frame, _keys(frame, channels))
+    return PendingMessage(first, frame, _row_keys(frame, channels))
 
 
 class StoredRows(dict[Any, StoredRow]):
@@ -184,7 +186,7 @@ class StoredRows(dict[Any, StoredRow]):
 
 
 @dataclass
-class Outgoing:
+class InFlightMessages:
     """Which messages to one receiver are on their way."""
 
     numbers: deque[int] = field(default_factory=deque)
@@ -210,12 +212,12 @@ class DurableDelivery:
         self._outbox = StoredRows()
         self._sent = StoredRows()
         self._taken = StoredRows()
-        self._outgoing = defaultdict[str, Outgoing](Outgoing)
-        self.waiting: dict[tuple[str, str, int], Waiting] = {}
+        self._outgoing = defaultdict[str, InFlightMessages](InFlightMessages)
+        self.waiting: dict[tuple[str, str, int], PendingMessage] = {}
         """The messages that wait for a tick, by sender, stream and number."""
         self._offered = 0
         """How many of the waiting messages the last offer included."""
-        self._early: dict[str, tuple[str, dict[int, Waiting]]] = {}
+        self._early: dict[str, tuple[str, dict[int, PendingMessage]]] = {}
         """For each sender: its latest stream, and the messages that arrived out of order, by
         number."""
         self._owed: dict[tuple[str, str], None] = {}
@@ -245,7 +247,7 @@ class DurableDelivery:
             if self._channels.keys().isdisjoint(channels_in_frame(frame)):
                 rest.append((receiver, frame))
                 continue
-            plain, durable = self._split(frame)
+            plain, durable = self._split_by_durability(frame)
             if receiver not in self._nodes or len(frame) > LARGEST:
                 rest.append((receiver, frame))
                 continue
@@ -258,7 +260,7 @@ class DurableDelivery:
             self._outgoing[receiver].numbers.append(number)
         return rest
 
-    def _split(self, frame: bytes) -> tuple[Channels, Channels]:
+    def _split_by_durability(self, frame: bytes) -> tuple[Channels, Channels]:
         """Return the rows of plain channels, and those of durable ones."""
         plain: Channels = {}
         durable: Channels = {}
@@ -313,9 +315,9 @@ class DurableDelivery:
         for receiver in receivers:
             if receiver in self._sent:
                 _, stream, last = self._sent[receiver]
-                self._acknowledged(receiver, stream, last, ())
+                self._on_ack(receiver, stream, last, ())
 
-    def _acknowledged(self, receiver: str, stream: str, below: int, beyond: Iterable[int]) -> None:
+    def _on_ack(self, receiver: str, stream: str, below: int, beyond: Iterable[int]) -> None:
         """Forget the messages that the receiver has committed."""
         outgoing = self._outgoing.get(receiver)
         if outgoing is None or self._sent[receiver][1] != stream:
@@ -335,11 +337,11 @@ class DurableDelivery:
         message = unpack(frame)
         if message[0] == MessageKind.COMMITTED:
             _, stream, below, beyond = message
-            self._acknowledged(peer, stream, below, beyond)
+            self._on_ack(peer, stream, below, beyond)
             return
         _, stream, _, number, _ = message
-        content = waiting_in(peer, message, self._channels)
-        below, beyond = self._streams(peer).get(stream, (0, ()))
+        content = parse_durable_message(peer, message, self._channels)
+        below, beyond = self._taken_by_stream(peer).get(stream, (0, ()))
         if number <= below or number in beyond:
             self._owed[peer, stream] = None
         elif (peer, stream, number) in self.waiting or not self._is_fifo(content):
@@ -351,12 +353,12 @@ class DurableDelivery:
                 self._early[peer] = stream, {}
             self._early[peer][1][number] = content
             if number <= max(below + 1, content.first):
-                self._admit(peer, stream, number)
+                self._admit_buffered(peer, stream, number)
 
-    def _is_fifo(self, message: Waiting) -> bool:
+    def _is_fifo(self, message: PendingMessage) -> bool:
         return bool(self._fifo) and not self._fifo.isdisjoint(channels_in_frame(message.frame))
 
-    def _admit(self, sender: str, stream: str, number: int) -> None:
+    def _admit_buffered(self, sender: str, stream: str, number: int) -> None:
         """If message `number` has arrived out of order earlier, move it to `waiting`."""
         known, early = self._early.get(sender, (None, {}))
         if known == stream and number in early:
@@ -388,9 +390,9 @@ class DurableDelivery:
         """Count the messages of the last offer as taken."""
         for sender, stream, number in [*islice(self.waiting, self._offered)]:
             first = self.waiting.pop((sender, stream, number)).first
-            streams = self._streams(sender)
+            streams = self._taken_by_stream(sender)
             before = streams.pop(stream, (0, ()))
-            taken = _with_number(before, first, number)
+            taken = _mark_taken(before, first, number)
             newest = [*streams.items(), (stream, taken)][-STREAMS:]
             self._taken[sender] = (sender, tuple(newest))
             self._owed[sender, stream] = None
@@ -405,10 +407,10 @@ class DurableDelivery:
                         if early_number >= first
                     },
                 )
-            self._admit(sender, stream, taken[0] + 1)
+            self._admit_buffered(sender, stream, taken[0] + 1)
         self._offered = 0
 
-    def _streams(self, sender: str) -> dict[str, Taken]:
+    def _taken_by_stream(self, sender: str) -> dict[str, Taken]:
         """Return which messages of a sender were taken, by stream."""
         _, streams = self._taken.get(sender, (sender, ()))
         return dict(streams)
@@ -421,7 +423,13 @@ class DurableDelivery:
         return [
             (
                 sender,
-                pack([MessageKind.COMMITTED, stream, *self._streams(sender).get(stream, (0, ()))]),
+                pack(
+                    [
+                        MessageKind.COMMITTED,
+                        stream,
+                        *self._taken_by_stream(sender).get(stream, (0, ())),
+                    ]
+                ),
             )
             for sender, stream in owed
         ]
@@ -454,7 +462,7 @@ class DurableDelivery:
         return tables
 
 
-def _with_number(taken: Taken, first: int, number: int) -> Taken:
+def _mark_taken(taken: Taken, first: int, number: int) -> Taken:
     """Return `taken` with message `number` added.  All numbers below `first` count as taken."""
     below = max(taken[0], first - 1)
     beyond = {other for other in (*taken[1], number) if other > below}

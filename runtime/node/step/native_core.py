@@ -14,12 +14,19 @@ from bloomish import _engine, ir
 from bloomish.runtime.evaluate.evaluator import Series, TickFailed
 from bloomish.runtime.evaluate.machine_faults import WATCH
 from bloomish.runtime.evaluate.native_evaluator import NativeEvaluator
-from bloomish.runtime.node.step.core import Core, Ready, Sync, Unsaved, Waiting, Writes
+from bloomish.runtime.node.step.core import (
+    Core,
+    StepResult,
+    SyncPolicy,
+    UnfinishedFrames,
+    UnsavedState,
+    Writes,
+)
 from bloomish.runtime.node.step.durable_delivery import Frames
 from bloomish.runtime.node.step.native_delivery import NativeDelivery
 
 
-class Step(NamedTuple):
+class NativeStep(NamedTuple):
     """What the engine's core has done and decided."""
 
     done: Series | TickFailed
@@ -56,29 +63,29 @@ class NativeCore(Core):
 
     def tick(
         self, now: float, is_seen: Callable[[Series], bool], done: Series | TickFailed | None = None
-    ) -> Ready:
+    ) -> StepResult:
         """Do what `Core.tick` does."""
-        step = self._step(now) if done is None else None
+        step = self._run_native_step(now) if done is None else None
         if step is None:
             return super().tick(now, is_seen, done)
-        unsaved = Unsaved._make(step.unsaved)
-        self.go_on_after(step.number, unsaved, 0, Waiting._make(step.waiting))
+        unsaved = UnsavedState._make(step.unsaved)
+        self.resume_from_native(step.number, unsaved, 0, UnfinishedFrames._make(step.waiting))
         self._changes += unsaved.writes
         if step.early:
             self._send_early(step.early)
         ready = super().tick(now, is_seen, step.done)
-        if step.is_urgent is not None and ready.sync is not Sync.NO:
+        if step.is_urgent is not None and ready.sync is not SyncPolicy.NO:
             self._sync_is_due = step.is_urgent[is_seen(ready.done)]
-            ready.sync = Sync.NOW if self._sync_is_due else Sync.SOON
+            ready.sync = SyncPolicy.NOW if self._sync_is_due else SyncPolicy.SOON
         return ready
 
-    def _step(self, now: float) -> Step | None:
+    def _run_native_step(self, now: float) -> NativeStep | None:
         """Let the engine take the ticks, unless the native loop would leave them to Python."""
-        if self.needs_python or self._held or self._early or self.seconds_until_look(now) <= 0:
+        if self.needs_python or self._held or self._early or self.seconds_until_log_check(now) <= 0:
             return None
         watching = WATCH.set(self.watch)
         try:
             step = self._native.step(self, now, (self.must_sync, self._unsynced, self._has_voted))
         finally:
             WATCH.reset(watching)
-        return None if step is None else Step._make(step)
+        return None if step is None else NativeStep._make(step)

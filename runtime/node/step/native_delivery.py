@@ -25,7 +25,7 @@ from bloomish.runtime.node.step import durable_delivery as protocol
 from bloomish.runtime.node.step.durable_delivery import Frames, StoredRow
 
 
-class Terms(NamedTuple):
+class DeliverySettings(NamedTuple):
     """What the engine must know about the node and about the protocol."""
 
     address: str
@@ -51,7 +51,9 @@ class NativeDelivery(_engine.Delivery):
         channels = protocol.durable_channels(program)
         limits = protocol.WINDOW, protocol.STREAMS, protocol.LARGEST
         fifo = set(protocol.fifo_channels(program))
-        self = super().__new__(cls, Terms(evaluator.node, stream, channels, fifo, *limits))
+        self = super().__new__(
+            cls, DeliverySettings(evaluator.node, stream, channels, fifo, *limits)
+        )
         self.sends = bool(channels)
         self._evaluator = evaluator
         self._nodes = nodes

@@ -26,14 +26,14 @@ from bloomish.runtime.evaluate.evaluator import Row, Series, TickFailed
 from bloomish.runtime.evaluate.machine_faults import WATCH
 from bloomish.runtime.evaluate.native_evaluator import NativeEvaluator
 from bloomish.runtime.network.transport import Transport
-from bloomish.runtime.node.clients.requests import Awaited
+from bloomish.runtime.node.clients.requests import ClientExpectations
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.status.traffic import Counted
+from bloomish.runtime.node.status.traffic_counters import Counted
 from bloomish.runtime.node.step import commit_schedule
-from bloomish.runtime.node.step.core import Unsaved, Waiting
+from bloomish.runtime.node.step.connection_handoff import ConnectionHandoff, ConnectionUsage
+from bloomish.runtime.node.step.core import UnfinishedFrames, UnsavedState
 from bloomish.runtime.node.step.durable_delivery import Frames
 from bloomish.runtime.node.step.event_loop import EventLoop, Events, Select
-from bloomish.runtime.node.step.lender import Lender, Use
 from bloomish.runtime.node.step.native_delivery import NativeDelivery
 from bloomish.runtime.store.store import Commit
 
@@ -52,7 +52,7 @@ LONGEST_REST = 255
 """After runs that finish no step, the event loop skips the native loop, at most this many times."""
 
 
-class Times(NamedTuple):
+class NativeTimings(NamedTuple):
     """See `TimeLimits` in `steps.rs`."""
 
     timeout: float
@@ -66,7 +66,7 @@ class Times(NamedTuple):
 
 
 @dataclass(slots=True)
-class Run:
+class NativeRunReport:
     """What the engine has done in one run."""
 
     number: int
@@ -79,16 +79,16 @@ class Run:
     has_news: bool
     wants_tick: bool
     has_standing_sends: bool
-    unsaved: Unsaved
+    unsaved: UnsavedState
     saved: int
-    waiting: Waiting
-    """`unsaved`, `saved` and `waiting` are the arguments of `Core.go_on_after`."""
+    waiting: UnfinishedFrames
+    """`unsaved`, `saved` and `waiting` are the arguments of `Core.resume_from_native`."""
     commits: list[Commit]
     fault: int | None
     """The error number (errno) with which the next commit has failed."""
     unfinished: tuple[Series | TickFailed, float] | None
     """The ticks of a step that Python must finish, and their time."""
-    used: list[Use]
+    used: list[ConnectionUsage]
     inserts: list[tuple[int, int, bytes]]
     """The inserts that have no reply yet, each as its socket, its number and its request."""
     unsent: Frames
@@ -98,12 +98,12 @@ class Run:
     traffic: Counted
 
     @classmethod
-    def of(cls, fields: dict[str, Any]) -> Run:
-        """Return a `Run` from the engine's report, turning its plain tuples into named tuples."""
+    def from_engine(cls, fields: dict[str, Any]) -> NativeRunReport:
+        """Return the engine's report, with named tuples in place of its plain tuples."""
         run = cls(**fields)
-        run.unsaved = Unsaved._make(run.unsaved)
-        run.waiting = Waiting._make(run.waiting)
-        run.used = [*map(Use._make, run.used)]
+        run.unsaved = UnsavedState._make(run.unsaved)
+        run.waiting = UnfinishedFrames._make(run.waiting)
+        run.used = [*map(ConnectionUsage._make, run.used)]
         return run
 
 
@@ -137,10 +137,10 @@ class NativeLoop:
         assert isinstance(node.core.delivery, NativeDelivery)
         self._node = node
         self._questions = node.clients.questions
-        self._lender = Lender(node.transport, node.clients, node.core)
+        self._lender = ConnectionHandoff(node.transport, node.clients, node.core)
         self._rest = self._next_rest = 0
         self._asked = asked = _engine.Asked()
-        self._questions.asked_natively = lambda: self._lender.with_sessions(asked.copy())
+        self._questions.asked_natively = lambda: self._lender.attach_sessions(asked.copy())
         answering = [
             output for output in self._questions.outputs if output not in node.observer.outputs
         ]
@@ -159,15 +159,15 @@ class NativeLoop:
     def wait(self, poller: int, timeout: float | None, select: Select) -> Events:
         """Let the engine run until Python has work, if it may.  Return the events for Python."""
         loop = self._node.loop
-        if (timeout != 0 or loop.tick_wanted) and (plan := self._plan(timeout)):
-            leaves_sockets = loop.or_stop(partial(self._run, poller, *plan))
+        if (timeout != 0 or loop.tick_wanted) and (plan := self._plan_run(timeout)):
+            leaves_sockets = loop.run_or_stop(partial(self._run, poller, *plan))
             return [] if leaves_sockets is False else select(0)
         if loop.tick_wanted and self._node.stopped is None:
             loop.tick_soon()
             return select(0)
         return select(timeout)
 
-    def _plan(self, timeout: float | None) -> tuple[Times, Awaited] | None:
+    def _plan_run(self, timeout: float | None) -> tuple[NativeTimings, ClientExpectations] | None:
         """Return the time limits and the clients' needs for the next run of the native loop.
 
         Return None if Python must take the steps.
@@ -178,20 +178,24 @@ class NativeLoop:
         node = self._node
         core = node.core
         store = node.upkeep.store
-        if node.stopped is not None or not core.is_ordinary:
+        if node.stopped is not None or not core.can_run_natively:
             return None
         if node.gate.is_paused or node.loop.on_changes is not None:
             return None
-        if (awaited := node.clients.awaited()) is None or not (store is None or store.can_lend):
+        if (awaited := node.clients.expectations()) is None or not (
+            store is None or store.can_lend
+        ):
             return None
         now = node.loop.time_of_tick()
-        if (look := core.seconds_until_look(now)) <= 0:
+        if (look := core.seconds_until_log_check(now)) <= 0:
             return None
         timeout = inf if timeout is None else timeout
         commit = commit_schedule.COMMIT_DELAY
-        return Times(timeout, look, LINGER, WORK, commit, now, node.loop.give_tick()), awaited
+        return NativeTimings(
+            timeout, look, LINGER, WORK, commit, now, node.loop.take_tick_request()
+        ), awaited
 
-    def _run(self, poller: int, times: Times, awaited: Awaited) -> bool:
+    def _run(self, poller: int, times: NativeTimings, awaited: ClientExpectations) -> bool:
         """Let the engine run.  Return whether it has left some sockets to Python."""
         core = self._node.core
         store = self._node.upkeep.store
@@ -205,37 +209,37 @@ class NativeLoop:
         finally:
             WATCH.reset(watching)
         if done is not None:
-            run = Run.of(done)
+            run = NativeRunReport.from_engine(done)
             has_worked = bool(run.seconds or run.commits)
             self._rest = 0 if has_worked else self._next_rest
             self._next_rest = 0 if has_worked else min(2 * self._rest + 1, LONGEST_REST)
-            self._take_note(run)
+            self._apply_run_report(run)
         return leaves_sockets
 
-    def _take_note(self, run: Run) -> None:
+    def _apply_run_report(self, run: NativeRunReport) -> None:
         node = self._node
-        self._questions.asked |= self._lender.with_sessions(self._asked.take())
-        node.core.go_on_after(run.number, run.unsaved, run.saved, run.waiting)
+        self._questions.asked |= self._lender.attach_sessions(self._asked.take())
+        node.core.resume_from_native(run.number, run.unsaved, run.saved, run.waiting)
         # Do this first.  Otherwise the error message after a failed commit could land in the middle
         # of a frame that is partly written.
         for use in run.used:
             self._lender.take_back(use)
-        self._count(run)
+        self._update_counters(run)
         node.clients.traffic.add(run.traffic)
         if node.upkeep.store is not None and (run.commits or run.fault is not None):
             node.upkeep.store.take_back(run.commits, run.fault)
-            node.upkeep.committed()
+            node.upkeep.after_commit()
         if node.core.delivery.unfinished:
-            node.commits.soon()
+            node.commits.commit_soon()
         elif run.unsaved.unsynced:
-            node.commits.soon(COMMIT_DELAY)
+            node.commits.commit_soon(COMMIT_DELAY)
         self._lender.take_inserts(run.inserts)
         for packed in run.unsaved.writes:
             node.clients.tables_changed(packed)
         for output, rows in run.untold:
             self._questions.answer(output, rows)
         sent = [("", body) for use in run.used for body in use.sent]
-        node.loop.stepped_natively(run.has_news, sent, run.unsent, run.has_standing_sends)
+        node.loop.after_native_steps(run.has_news, sent, run.unsent, run.has_standing_sends)
         if run.unfinished is not None:
             node.loop.step(*run.unfinished)
         if run.wants_tick:
@@ -243,11 +247,11 @@ class NativeLoop:
         elif run.ticks and run.unfinished is None:
             node.loop.settled += 1
         if node.stopped is None:
-            self._lender.pass_on(run.used)
+            self._lender.deliver_unhandled_bytes(run.used)
             if node.core.delivery.sends:
                 node.clients.congestion_changed()
 
-    def _count(self, run: Run) -> None:
+    def _update_counters(self, run: NativeRunReport) -> None:
         counters = self._node.counters
         latencies = self._node.latencies
         counters.ticks += run.ticks

@@ -1,6 +1,6 @@
 """Timers that make a node tick or send although nothing has arrived.
 
-`Periodic` drives the `periodic` collections of a program.  `Resend` repeats *standing
+`PeriodicTimer` drives the `periodic` collections of a program.  `ResendTimer` repeats *standing
 sends*: rows that persistent rules keep deriving for other nodes, and that may have been
 lost.  Both use the event loop's monotonic clock.  A process that was suspended fires a
 periodic once when it wakes, not once for every period it has missed.
@@ -12,7 +12,7 @@ import asyncio
 from collections.abc import Callable
 
 
-class Periodic:
+class PeriodicTimer:
     """Calls `fire` with 1, 2, 3, ... every `period` seconds."""
 
     def __init__(self, period: float, fire: Callable[[int], None]) -> None:
@@ -26,15 +26,15 @@ class Periodic:
         """Start the timer.  It fires for the first time after one period."""
         loop = asyncio.get_running_loop()
         self._due = loop.time() + self._period
-        self._timer = loop.call_at(self._due, self._ring)
+        self._timer = loop.call_at(self._due, self._on_timer)
 
-    def _ring(self) -> None:
+    def _on_timer(self) -> None:
         loop = asyncio.get_running_loop()
         self._number += 1
         self._due += self._period
         if self._due <= loop.time():
             self._due = loop.time() + self._period
-        self._timer = loop.call_at(self._due, self._ring)
+        self._timer = loop.call_at(self._due, self._on_timer)
         self._fire(self._number)
 
     def stop(self) -> None:
@@ -43,7 +43,7 @@ class Periodic:
             self._timer.cancel()
 
 
-class Resend:
+class ResendTimer:
     """Repeats standing sends, less and less often while they stay the same.
 
     The timer runs only while there are standing sends.  The waits double from `first()` to
@@ -73,7 +73,7 @@ class Resend:
         self._timer: asyncio.TimerHandle | None = None
         self._looks_soon = False
 
-    def sent_something(self) -> None:
+    def on_send(self) -> None:
         """Check soon, because a tick has sent rows that may be new standing sends."""
         if self._looks_soon:
             return
@@ -85,21 +85,21 @@ class Resend:
         else:
             self._timer.cancel()
         self._looks_soon = True
-        self._ring_at(soon)
+        self._schedule_at(soon)
 
-    def _ring_at(self, time: float) -> None:
-        self._timer = asyncio.get_running_loop().call_at(time, self._ring)
+    def _schedule_at(self, time: float) -> None:
+        self._timer = asyncio.get_running_loop().call_at(time, self._on_timer)
 
-    def at_once(self) -> None:
+    def resend_now(self) -> None:
         """Repeat all standing sends now, because a peer is back.  Start with the first wait."""
         if self._timer is None:
             return
         self._timer.cancel()
         self._look()  # so that the next check repeats even the newest standing sends
         self._seen = None
-        self._ring_at(asyncio.get_running_loop().time())
+        self._schedule_at(asyncio.get_running_loop().time())
 
-    def _ring(self) -> None:
+    def _on_timer(self) -> None:
         loop = asyncio.get_running_loop()
         self._looks_soon = False
         standing = self._look()
@@ -113,18 +113,18 @@ class Resend:
             self._wait = self._first()
             self._due = now + self._wait / 2
             self._looks_soon = True
-            self._ring_at(self._due)
+            self._schedule_at(self._due)
             return
         if standing != self._seen:
             self._seen, self._wait = standing, self._first()
         elif now < self._due - 0.001:
-            # `sent_something` caused this early check, and nothing new was found: keep waiting.
-            self._ring_at(self._due)
+            # `on_send` caused this early check, and nothing new was found: keep waiting.
+            self._schedule_at(self._due)
             return
         self._send()
         self._wait = min(self._wait * 2, max(self._last, self._first()))
         self._due = loop.time() + self._wait
-        self._ring_at(self._due)
+        self._schedule_at(self._due)
 
     def stop(self) -> None:
         """Stop the timer."""

@@ -38,10 +38,10 @@ from bloomish.runtime.network.cluster_file import ClusterFile, absolute_target
 from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.network.tls import Credentials
-from bloomish.runtime.node.group.keeper import LOG
-from bloomish.runtime.node.refuted import unrefuted
-from bloomish.runtime.node.replica.membership import log_prefixes
-from bloomish.runtime.node.status.groups import hosted_nodes, primaries
+from bloomish.runtime.node.group.keeper_program import LOG
+from bloomish.runtime.node.plan_validation import load_validated_target
+from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.status.group_status import hosted_nodes, primaries
 from bloomish.runtime.operate.cluster.launcher import (
     Launcher,
     LocalProcesses,
@@ -588,7 +588,7 @@ def roles_to_launch(spec: TargetSpec, data: str | Path | None) -> Roles:
     If that is refused, an earlier release may have stored a plan.  Then each node decides.
     """
     try:
-        return roles(unrefuted(load_target(spec)))
+        return roles(load_validated_target(load_target(spec)))
     except CannotBeCoordinated:
         declared = roles(replace(load(spec.text), spec=spec))
         if data is None or not any(_has_store(Path(data), node) for node in declared.nodes):

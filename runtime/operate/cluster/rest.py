@@ -2,7 +2,7 @@
 
 A cluster is *at rest* if all of this holds:
 
-1. No node has had news for a while: see `Loop.idle_seconds`.
+1. No node has had news for a while: see `TickLoop.idle_seconds`.
 2. Every row that was sent to a running node has arrived, and no insert waits.
 3. After that, each node has ticked until its rules wanted no further tick.
 

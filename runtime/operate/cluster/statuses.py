@@ -14,16 +14,16 @@ from bloomish.runtime.client.dialer import OPERATOR
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import host_port_text, role_name
 from bloomish.runtime.network.node_status import LogStatus, ServiceStatus, Status, Statuses
-from bloomish.runtime.node.replica.founding import NEW_LOG
+from bloomish.runtime.node.replica.log_bootstrap import NEW_LOG
 from bloomish.runtime.node.status.health import (
     NoAnswer,
-    believed,
+    credible_statuses,
     has_votes,
     is_unknown,
-    logs_in,
+    latest_members,
+    log_states_by_replica,
     lost_disk_cure,
-    members_in,
-    service_of,
+    service_status_of,
 )
 from bloomish.runtime.operate.cluster.time_limits import OWN_DELAY, Overloaded, time_for_answer
 
@@ -102,7 +102,7 @@ async def statuses_of(
     names = file.nodes if names is None else names
     answers = await asyncio.gather(*map(ask, names))
     statuses = dict(zip(names, answers, strict=True))
-    return believed({name: _with_context(name, statuses) for name in statuses})
+    return credible_statuses({name: _with_context(name, statuses) for name in statuses})
 
 
 def _with_context(name: str, statuses: Statuses) -> Status | str:
@@ -116,7 +116,7 @@ def _with_context(name: str, statuses: Statuses) -> Status | str:
         return status
     if not status.startswith(NEW_LOG):
         return _loading(name, statuses) or status
-    if all(role != role_name(name) for role, _ in logs_in(statuses)):
+    if all(role != role_name(name) for role, _ in log_states_by_replica(statuses)):
         return NoAnswer(status, "start those that are down. If all of them run, ask again")
     return NoAnswer(
         "is starting with an empty disk, and has not joined the running log yet",
@@ -126,7 +126,7 @@ def _with_context(name: str, statuses: Statuses) -> Status | str:
 
 
 def _loading(name: str, statuses: Statuses) -> Loading | None:
-    """Return the latest notice of a node that another one has; see `status/loading.py`."""
+    """Return the latest notice of a node that another one has; see `status/loading_notices.py`."""
     known = (
         status.get("loading", {}) for status in statuses.values() if not isinstance(status, str)
     )
@@ -200,7 +200,7 @@ def state_of(status: Status | str) -> str:
 def led_services(statuses: Statuses) -> dict[str, ServiceStatus]:
     """Return each leader's status of its service.  Only leaders know which rows are due."""
     return {
-        name: service_of(status)
+        name: service_status_of(status)
         for name, status in statuses.items()
         if not isinstance(status, str) and state_of(status) == "leads"
     }
@@ -220,9 +220,11 @@ def escrow_rights(statuses: Statuses) -> Iterator[dict[str, Any]]:
 def upgrades(statuses: Statuses) -> Iterator[str]:
     """Yield which replicas still lack a new program version, unless the upgrade is cancelled."""
     services = {
-        name: service_of(status) for name, status in statuses.items() if not isinstance(status, str)
+        name: service_status_of(status)
+        for name, status in statuses.items()
+        if not isinstance(status, str)
     }
-    logs = logs_in(statuses)
+    logs = log_states_by_replica(statuses)
     for (_, path), states in logs.items():
         offers: dict[str, list[str]] = {}
         for name, log in states.items():
@@ -231,14 +233,14 @@ def upgrades(statuses: Statuses) -> Iterator[str]:
         for version, names in offers.items():
             # A replica that has switched a moment earlier has the version, too.
             having = {name for name, log in states.items() if log["newest"] == version}
-            needed = {*members_in(states)}
+            needed = {*latest_members(states)}
             first = services[names[0]]
             if (mark := first.get("offered_mark")) and not first["migrating"]:
                 # All groups migrate together.
                 groups = (
                     log_statuses for (_, other), log_statuses in logs.items() if other == path
                 )
-                needed = needed.union(*map(members_in, groups))
+                needed = needed.union(*map(latest_members, groups))
                 having |= {name for name in services if services[name].get("offered_mark") == mark}
             if missing := sorted(needed - having):
                 yield (

@@ -18,7 +18,7 @@ from bloomish.programs.serving.records import (
     Ordered,
     Setback,
 )
-from bloomish.runtime.node.replica.log_tail import Piece, batch_in
+from bloomish.runtime.node.replica.log_tail import LogChunk, batch_of_entry
 from bloomish.runtime.operate.continuous.folder import Event, Segment
 
 _SIGNS = (EDIT.encode(), SET_BACK.encode())
@@ -42,7 +42,7 @@ def version_in(batch: Any) -> str | None:
     return str(content[1]) if begins else None
 
 
-def events_in(piece: Piece, segment: Segment, epoch: int, setback: float) -> Iterator[Event]:
+def events_in(piece: LogChunk, segment: Segment, epoch: int, setback: float) -> Iterator[Event]:
     """Yield the edits, upgrades and other events in `piece`, the next entries of `segment`.
 
     No epoch begins after the slot `epoch`, so most entries need not be unpacked.
@@ -52,7 +52,7 @@ def events_in(piece: Piece, segment: Segment, epoch: int, setback: float) -> Ite
     for slot, entry in enumerate(piece.entries, piece.first):
         if slot >= epoch and not any(sign in entry for sign in _SIGNS):
             continue
-        batch = batch_in(entry)
+        batch = batch_of_entry(entry)
         if (new := version_in(batch) or version) != version:
             yield Event("upgrade", slot, 0, time, f"from version {version} to {new}", new)
             version = new

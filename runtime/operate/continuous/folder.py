@@ -31,7 +31,7 @@ from zlib import crc32
 import msgpack
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.node.replica.log_tail import Piece
+from bloomish.runtime.node.replica.log_tail import LogChunk
 from bloomish.runtime.store.copies import PIECE, sync_file
 from bloomish.runtime.store.disk import make_private, sync_folder
 
@@ -220,11 +220,11 @@ class Folder:
             raise Damaged(path, "is damaged: it does not match its checksum", cure)
         return path
 
-    def pieces(self, segment: Segment) -> Iterator[Piece]:
+    def pieces(self, segment: Segment) -> Iterator[LogChunk]:
         """Yield the pieces of a segment, up to the first one that is damaged."""
         return (piece for piece, _ in self.pieces_with_ends(segment))
 
-    def pieces_with_ends(self, segment: Segment) -> Iterator[tuple[Piece, int]]:
+    def pieces_with_ends(self, segment: Segment) -> Iterator[tuple[LogChunk, int]]:
         """Yield each piece with the position in the file at which the piece ends."""
         path = self.path / segment.file
         slot = segment.first
@@ -238,7 +238,7 @@ class Folder:
                 size, checksum = _HEADER.unpack(file.read(_HEADER.size).ljust(_HEADER.size))
                 data = file.read(min(size, segment.size))
                 is_whole = 0 < size == len(data) and crc32(data) == checksum
-                piece = Piece(*msgpack.unpackb(data, use_list=False)) if is_whole else None
+                piece = LogChunk(*msgpack.unpackb(data, use_list=False)) if is_whole else None
                 if piece is None or piece.first != slot:
                     raise Damaged(path, f"is damaged after byte {start:,}", cure, segment.size)
                 slot = piece.end
@@ -303,7 +303,7 @@ class Folder:
         self._unsynced.add(path.name)
         return self.index.segments[-1]
 
-    def append(self, segment: Segment, piece: Piece) -> None:
+    def append(self, segment: Segment, piece: LogChunk) -> None:
         """Add the next entries to a segment.  The entries count only after `save`."""
         assert piece.first == segment.end
         data = msgpack.packb(tuple(piece))

@@ -18,8 +18,8 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.node.clients.followers import Report, Wish
-from bloomish.runtime.node.replica.log_tail import Piece
+from bloomish.runtime.node.clients.backup_followers import BackupReport, BackupRequest
+from bloomish.runtime.node.replica.log_tail import LogChunk
 from bloomish.runtime.operate.continuous.events import events_in
 from bloomish.runtime.operate.continuous.folder import Copy, Damaged, Event, Folder, Segment
 from bloomish.runtime.operate.continuous.moments import time_text
@@ -45,7 +45,7 @@ class Follower:
         self._every = every
         self._keep = keep
         self._warn = warn
-        self.leader: Report | None = None
+        self.leader: BackupReport | None = None
         """The last report of a leader.  None until the cluster has proved to be the folder's."""
         self.segment = self._index.segments[-1] if self._index.segments else None
         """Where the next entries go."""
@@ -88,7 +88,7 @@ class Follower:
         self.segment = self.folder.begin_segment(old.cluster, old.end, old.version, old.until)
         self.segment.since = old.since
 
-    def wish(self, wants_entries: bool) -> Wish:
+    def wish(self, wants_entries: bool) -> BackupRequest:
         """Return the request to send to a replica."""
         copies = self._index.copies
         segment = self.segment
@@ -96,14 +96,14 @@ class Follower:
         moment = self._moment if copies and copies[-1].cluster == cluster else 0.0
         patience = LATE if segment else LATE + 2.0 * self._every
         wanted = segment.end if segment and wants_entries else 0
-        return Wish(self._index.reader, cluster, self._unsaved, wanted, moment, patience)
+        return BackupRequest(self._index.reader, cluster, self._unsaved, wanted, moment, patience)
 
     @property
     def is_behind(self) -> bool:
         """Whether the folder lacks entries that the leader has reported."""
         return bool(self._goals)
 
-    def take(self, report: Report, now: float) -> list[Event]:
+    def take(self, report: BackupReport, now: float) -> list[Event]:
         """Process the report of a replica.  Return the new events."""
         if report.leads:
             self._take_from_leader(report, now)
@@ -116,7 +116,7 @@ class Follower:
         first, entries, given_up = report.piece
         if first <= segment.end < report.piece.end:
             new = [row for row in given_up if row[2] >= segment.end]
-            piece = Piece(segment.end, entries[segment.end - first :], new)
+            piece = LogChunk(segment.end, entries[segment.end - first :], new)
             events = self._note_events(piece, segment, report)
             self.folder.append(segment, piece)
             self._lacking_since = None
@@ -125,7 +125,7 @@ class Follower:
         self._goals = [goal for goal in self._goals if goal[0] > segment.end]
         return events
 
-    def _take_from_leader(self, report: Report, now: float) -> None:
+    def _take_from_leader(self, report: BackupReport, now: float) -> None:
         if self._index.salt not in (None, report.salt):
             raise BloomishError(
                 f"{self.folder.path} has the backup of another cluster, and {report.cluster} was "
@@ -152,7 +152,7 @@ class Follower:
         self._goals = [goal for goal in self._goals if goal[0] < report.goal]
         self._goals.append((report.goal, report.clock))
 
-    def _note_gap(self, segment: Segment, report: Report) -> None:
+    def _note_gap(self, segment: Segment, report: BackupReport) -> None:
         since = time_text(segment.time)
         self._warn(
             f"no replica has the changes after {since} any more, so the moments from then until "
@@ -163,7 +163,7 @@ class Follower:
             text += f", among them an upgrade from version {segment.version} to {report.version}"
         self._add(Event("gap", segment.end, 0, segment.time, text, ""), segment)
 
-    def _begin_anew(self, report: Report) -> None:
+    def _begin_anew(self, report: BackupReport) -> None:
         slot = max(report.slot, report.first)
         self.segment = self.folder.begin_segment(report.cluster, slot, report.version, 0.0)
         self.segment.since = report.clock
@@ -171,7 +171,7 @@ class Follower:
         self._lacking_since = None
         self.save()
 
-    def _note_events(self, piece: Piece, segment: Segment, report: Report) -> list[Event]:
+    def _note_events(self, piece: LogChunk, segment: Segment, report: BackupReport) -> list[Event]:
         index = self._index
         new = []
         for event in events_in(piece, segment, report.epoch, report.setback):

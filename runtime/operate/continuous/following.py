@@ -17,8 +17,8 @@ from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
 from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
 from bloomish.runtime.evaluate.selection import Comparison, Selection
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.clients.followers import Report
-from bloomish.runtime.node.replica.log_tail import Piece
+from bloomish.runtime.node.clients.backup_followers import BackupReport
+from bloomish.runtime.node.replica.log_tail import LogChunk
 from bloomish.runtime.operate.backup import Replicas, take_backup
 from bloomish.runtime.operate.continuous.folder import (
     COPY,
@@ -178,10 +178,10 @@ class _Following:
                 await node.close()
             return
         if answer is not None:
-            report = Report(*answer)
-            await self._take(name, report._replace(piece=report.piece and Piece(*report.piece)))
+            report = BackupReport(*answer)
+            await self._take(name, report._replace(piece=report.piece and LogChunk(*report.piece)))
 
-    async def _take(self, name: str, report: Report) -> None:
+    async def _take(self, name: str, report: BackupReport) -> None:
         if report.leads:
             self._leader = name
             self._heard = time.monotonic()

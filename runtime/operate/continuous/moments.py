@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.serving.records import SET_BACK, Setback
-from bloomish.runtime.node.replica.log_tail import batch_in
+from bloomish.runtime.node.replica.log_tail import batch_of_entry
 from bloomish.runtime.operate.continuous.events import rounds_in
 from bloomish.runtime.operate.continuous.folder import Copy, Damaged, Event, Folder, Index
 
@@ -166,7 +166,7 @@ class Moment:
                     for piece in self.folder.pieces(segment):
                         for entry in piece.entries[max(0, slot - piece.first) :]:
                             given_up = [(at, rank) for at, rank, of in piece.given_up if of == slot]
-                            yield Entry(slot, batch_in(entry), given_up)
+                            yield Entry(slot, batch_of_entry(entry), given_up)
                             slot += 1
                             if (slot, 0) >= end:
                                 return

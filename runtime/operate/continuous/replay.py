@@ -27,18 +27,18 @@ from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.evaluate.machine_faults import WATCH
 from bloomish.runtime.evaluate.reference.tick_series import SERIES_TICKS, single_tick_series
 from bloomish.runtime.network.node_directory import role_name
-from bloomish.runtime.node.replica.digests import digest
-from bloomish.runtime.node.replica.log_rules import INT, LogRules, compared
-from bloomish.runtime.node.replica.log_tail import ENTRIES, GIVEN_UP, followed_log
-from bloomish.runtime.node.replica.sessions import senders
+from bloomish.runtime.node.replica.code_digests import short_hash
+from bloomish.runtime.node.replica.log_rule_builder import INT, LogRuleBuilder, comparison
+from bloomish.runtime.node.replica.log_tail import ENTRIES, GIVEN_UP, backed_up_log
+from bloomish.runtime.node.replica.program_versions import Version, saved_version
+from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
 from bloomish.runtime.node.replica.stalls import Stalls
-from bloomish.runtime.node.replica.versions import Version, saved_version
-from bloomish.runtime.node.step.added_rules import rules_of_node
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.node.step.rejected_rows import (
+from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
+from bloomish.runtime.node.step.tick_recovery import (
     RejectedRows,
     UnrecoverableTick,
-    recover,
+    recover_failed_tick,
     skip_inputs,
 )
 from bloomish.runtime.operate.backup_files import without_warnings
@@ -79,7 +79,9 @@ def advance(
         tables = store.lazy_rows()
         times = (_value(tables, f"{SERVING}.{table}", 0.0) for table in ("agreed", "setbacks"))
         entries = moment.entries(*times)
-        demanded = Configuration(*_value(tables, f"{followed_log(program)}{CONFIGURATION}")).version
+        demanded = Configuration(
+            *_value(tables, f"{backed_up_log(program)}{CONFIGURATION}")
+        ).version
     for entry in entries:  # one turn for each version that has an entry to apply
         if demanded != name:
             program = _program_of(demanded, moment, newest)
@@ -95,7 +97,7 @@ def advance(
             demanded = replica.apply(chain([entry], entries), progress)
     with without_warnings(), closing(Store(path, node, program, newest.values, TABLES)) as store:
         tables = store.lazy_rows()
-        own = (*_OWN_CALLS, *(f"{sender}kept" for sender in senders(program)))
+        own = (*_OWN_CALLS, *(f"{sender}kept" for sender in sender_prefixes(program)))
         store.apply(
             pack_changes({table: ([*tables[table]], []) for table in own if tables.get(table)})
         )
@@ -117,7 +119,7 @@ def _program_of(name: str, moment: Moment, newest: Version) -> ir.Program:
         select = f"SELECT value FROM {quoted(META)} WHERE name = ?"
         with suppress(sqlite3.Error), closing(sqlite3.connect(uri, uri=True)) as db:
             for (text,) in db.execute(select, (PROGRAM,)):
-                if digest(text) == name:
+                if short_hash(text) == name:
                     return cast(ir.Program, parse_stored_program(text))
         moment.folder.checked(copy)
     raise BloomishError(
@@ -144,15 +146,15 @@ def _replaying(program: ir.Program, log: str) -> ir.Program:
     They delete applied entries without waiting for a heartbeat, and add the input `LEAVE_OUT` for
     commands that the replicas had given up.
     """
-    new = LogRules(program, log, "replay")
+    new = LogRuleBuilder(program, log, "replay")
     slot, batch, first, position, rank = map(ir.Var, "slot batch first position rank".split())
-    entry = new.has(ENTRIES, slot, batch)
-    new.rule(entry, "<-", new.has(CURRENT, first), entry, compared(slot, "<", first))
-    if new.finds(GIVEN_UP):
+    entry = new.atom(ENTRIES, slot, batch)
+    new.add_rule(entry, "<-", new.atom(CURRENT, first), entry, comparison(slot, "<", first))
+    if new.has_collections(GIVEN_UP):
         new.declare(LEAVE_OUT, "input", position=INT, rank=INT, slot=INT)
-        given = new.has(LEAVE_OUT, position, rank, slot)
-        new.rule(new.has(GIVEN_UP, position, rank, slot), "<+", given)
-        new.rule(new.has(RENOUNCED, position, rank, ir.Const("")), "<+", given)
+        given = new.atom(LEAVE_OUT, position, rank, slot)
+        new.add_rule(new.atom(GIVEN_UP, position, rank, slot), "<+", given)
+        new.add_rule(new.atom(RENOUNCED, position, rank, ir.Const("")), "<+", given)
     return new.program()
 
 
@@ -164,8 +166,8 @@ class _Replica:
         self._node = node
         self._store = store
         self._now = time.time()
-        self._log = log = followed_log(version.program) or ""
-        rules, self._suspended = rules_of_node(_replaying(version.program, log))
+        self._log = log = backed_up_log(version.program) or ""
+        rules, self._suspended = add_runtime_rules(_replaying(version.program, log))
         rosters = {role_name(node): (node,)}
         self._evaluator = make_evaluator(rules, version.externals, node=node, rosters=rosters)
         self._skips = skip_inputs(version.program)
@@ -241,7 +243,7 @@ class _Replica:
 
     def _recovered(self, failure: TickFailed) -> Series:
         try:
-            recovery = recover(
+            recovery = recover_failed_tick(
                 self._evaluator,
                 RejectedRows(),
                 failure,

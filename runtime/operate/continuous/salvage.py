@@ -13,7 +13,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.node.replica.log_tail import Piece, batch_in
+from bloomish.runtime.node.replica.log_tail import LogChunk, batch_of_entry
 from bloomish.runtime.operate.continuous.events import INSTANT, rounds_in
 from bloomish.runtime.operate.continuous.folder import COPY, Damaged, Folder, Index, Segment
 from bloomish.runtime.operate.continuous.moments import Moment, time_text
@@ -120,6 +120,8 @@ def _whole_segment(folder: Folder, segment: Segment) -> tuple[Segment, Damaged |
     return segment, None
 
 
-def _last_stamp(piece: Piece) -> float:
-    rounds = (commands for entry in piece.entries for _, commands in rounds_in(batch_in(entry)))
+def _last_stamp(piece: LogChunk) -> float:
+    rounds = (
+        commands for entry in piece.entries for _, commands in rounds_in(batch_of_entry(entry))
+    )
     return max((command.clock for commands in rounds for command in commands), default=0.0)

@@ -17,8 +17,8 @@ from pathlib import Path
 from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.group.keeper import on_processes
-from bloomish.runtime.node.replica.membership import log_prefixes
+from bloomish.runtime.node.group.keeper_program import expand_groups
+from bloomish.runtime.node.replica.log_lookup import log_prefixes
 from bloomish.runtime.operate.backup import Replicas
 from bloomish.runtime.operate.export.companions import (
     API,
@@ -125,7 +125,7 @@ def kubernetes_files(
             f"{image!r} is not the name of an image", cure="write `--image registry/name:tag`"
         )
     written = roles(load_target(file.spec), tuple(file.nodes))
-    declared = on_processes(written)
+    declared = expand_groups(written)
     program, modules = program_files(file.spec.text)
     running = [role for role in declared.roles if role.nodes]
     services = {node: _service(role) for role in running for node in role.nodes}

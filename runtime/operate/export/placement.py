@@ -13,7 +13,7 @@ from math import ceil
 
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.network.node_directory import HostPort
-from bloomish.runtime.node.replica.membership import log_prefixes
+from bloomish.runtime.node.replica.log_lookup import log_prefixes
 from bloomish.targets.roles import Roles
 
 FIRST_PORT = 7000

@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager, suppress
 from bloomish.ir.errors import pluralize
 from bloomish.runtime.client.client import RequestFailed
 from bloomish.runtime.network.node_status import Status
-from bloomish.runtime.node.status.dropped import DropKey, drop_counts, drop_text
+from bloomish.runtime.node.status.dropped_rows_text import DropKey, drop_counts, drop_text
 from bloomish.runtime.operate.cluster.rest import Rest
 from bloomish.runtime.operate.pipes.nodes import Nodes, Notes
 

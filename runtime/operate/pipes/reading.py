@@ -30,7 +30,7 @@ from bloomish.runtime.input.source_partitions import (
 )
 from bloomish.runtime.input.timestamp_outliers import FOLLOWERS
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.status.dropped import DropKey
+from bloomish.runtime.node.status.dropped_rows_text import DropKey
 from bloomish.runtime.operate.pipes.admission import Admission, Batch, Reading
 from bloomish.runtime.operate.pipes.drops import DropWatch
 from bloomish.runtime.operate.pipes.interface import Chunk, Source, Unreachable

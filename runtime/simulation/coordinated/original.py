@@ -23,8 +23,8 @@ from bloomish.ir.externals import Externals
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.programs.log.interface import DELIVER, DUE
-from bloomish.runtime.node.replica.membership import log_prefixes
-from bloomish.runtime.node.replica.sessions import senders
+from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
 from bloomish.runtime.simulation.coordinated.writes import Tap, tapped, taps_of
 
 DECLINED = "declined"
@@ -118,7 +118,7 @@ class ChangedRole:
             name: promise for name, promise in promises.items() if name in self.declared
         }
         self._guards = [guard for guard in after.guards if guard not in before.guards]
-        self.has_own_log = bool(log_prefixes(before) or senders(before))
+        self.has_own_log = bool(log_prefixes(before) or sender_prefixes(before))
         """Whether the original program embeds a log. A bare evaluator cannot run such a program."""
 
     # ------------------------------------------------------------------ what was inserted

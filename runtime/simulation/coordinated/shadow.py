@@ -17,7 +17,7 @@ from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
 from bloomish.programs.log.interface import DELIVER, DUE, INSTALLED
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tick, TickFailed
-from bloomish.runtime.node.step.rejected_rows import PREPARE
+from bloomish.runtime.node.step.tick_recovery import PREPARE
 from bloomish.runtime.simulation.coordinated.history import (
     Entry,
     Journal,

@@ -32,10 +32,10 @@ from bloomish.ir.walk import atoms_of, mentions
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Arrival, Row, Tick, TickFailed
 from bloomish.runtime.node.step.durable_delivery import fifo_channels
-from bloomish.runtime.node.step.rejected_rows import (
+from bloomish.runtime.node.step.tick_recovery import (
     RejectedRows,
     UnrecoverableTick,
-    recover,
+    recover_failed_tick,
     skip_inputs,
 )
 from bloomish.runtime.simulation.claims.observing import Crashed, Ticked, observed_ticks
@@ -318,7 +318,9 @@ class ExploredNode:
         try:
             return self.evaluator.tick(now), frozenset()
         except TickFailed as failure:
-            saved = recover(self.evaluator, RejectedRows(), failure, now, 0, self._skips)
+            saved = recover_failed_tick(
+                self.evaluator, RejectedRows(), failure, now, 0, self._skips
+            )
             # The last failure is also the reason for the remaining rows of a batch.
             reasons = chain(saved.failures, repeat(saved.failures[-1]) if saved.failures else ())
             return saved.tick, frozenset(

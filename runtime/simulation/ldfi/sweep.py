@@ -31,7 +31,7 @@ from itertools import combinations, product
 
 from bloomish import ir
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.node.step.rejected_rows import UnrecoverableTick
+from bloomish.runtime.node.step.tick_recovery import UnrecoverableTick
 from bloomish.runtime.simulation.coverage import Coverage, coverage, fired_rules
 from bloomish.runtime.simulation.explore.nodes import (
     ExploredNode,

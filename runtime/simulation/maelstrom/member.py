@@ -12,7 +12,7 @@ from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.replica.logs import log_states
+from bloomish.runtime.node.replica.log_state import log_states
 from bloomish.runtime.simulation.maelstrom.bodies import Bodies
 from bloomish.runtime.simulation.maelstrom.clients import MaelstromClients
 from bloomish.runtime.simulation.maelstrom.transport import MaelstromTransport

@@ -1,4 +1,4 @@
-"""Compares checksums in virtual time, as `node/replica/comparing.py` does on a real machine.
+"""Compares checksums in virtual time, as `node/replica/checksum_exchange.py` does on a real machine.
 
 A member answers a question at once, unless it is down, paused or cut off.
 """
@@ -34,7 +34,7 @@ class Comparing:
         """Compute the checksums that are due, and compare them with those of the other members."""
         core = self.node.core
         seconds = now / SECOND
-        if core.checksums.look(seconds):
+        if core.checksums.start_if_due(seconds):
             self.wake(self.node)
         if core.checksums.unmet and self.node.name in core.members:
             self._meet(now)
@@ -42,7 +42,7 @@ class Comparing:
             pass
         if seconds - self.asked >= PERIOD and (wanted := core.checksums.wanted(core.members)):
             self.asked = seconds
-            if core.compare(
+            if core.compare_checksums(
                 {node.name: node.core.checksums.sums for node in self.answering(wanted)}
             ):
                 self.wake(self.node)
@@ -61,6 +61,6 @@ class Comparing:
         """Pause the logs of these members, and return the furthest round of each log."""
         stops = []
         for member in self.answering(members):
-            stops.append(member.core.checksums.pause(goal))
+            stops.append(member.core.checksums.pause_logs(goal))
             self.wake(member)
         return [max(rounds) for rounds in zip(*stops, strict=True)]

@@ -18,10 +18,10 @@ from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
-from bloomish.runtime.node.group.keeper import require_replicable
-from bloomish.runtime.node.replica.sessions import with_sessions
-from bloomish.runtime.node.step.added_rules import rules_of_node
-from bloomish.runtime.node.step.suspended import SuspendedViews
+from bloomish.runtime.node.group.keeper_program import require_replicable
+from bloomish.runtime.node.replica.sender_sessions import add_session_inputs
+from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
+from bloomish.runtime.node.step.suspended_views import SuspendedViews
 from bloomish.runtime.simulation.claims.judge import Judge
 from bloomish.runtime.simulation.claims.observing import ObservingEvaluator
 from bloomish.runtime.simulation.coordinated.batch import Batch
@@ -190,7 +190,7 @@ def _as_simulated(program: ir.Program) -> ir.Program:
 
     The result is cached, so that clusters of one program share a plan.
     """
-    return with_sessions(with_probes(program))
+    return add_session_inputs(with_probes(program))
 
 
 @once_per_program
@@ -201,7 +201,7 @@ def _as_node(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
     """
     if program.notation == "dedalus":
         return _as_simulated(program), SuspendedViews()
-    return rules_of_node(with_probes(program))
+    return add_runtime_rules(with_probes(program))
 
 
 def load_cluster(

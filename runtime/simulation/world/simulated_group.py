@@ -17,10 +17,18 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.memoization import once_per_key
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.node.group.cells import GONE, stored_in
-from bloomish.runtime.node.group.disk import GroupDisk
-from bloomish.runtime.node.group.keeper import CLAIM, COMMIT, ROLE, STORED, VACANCY, Head, keeper_of
-from bloomish.runtime.node.replica.versions import Version
+from bloomish.runtime.node.group.keeper_program import (
+    CLAIM,
+    COMMIT,
+    ROLE,
+    STORED,
+    VACANCY,
+    LogHead,
+    keeper_program_for,
+)
+from bloomish.runtime.node.group.replicated_disk import GroupDisk
+from bloomish.runtime.node.group.row_encoding import GONE, decode_cells
+from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.step.core import Writes
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, LinkFault
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
@@ -61,7 +69,7 @@ def survives_a_fault(member: ClusterMember) -> bool:
 
 
 def _keepers(node: ClusterMember) -> SimulatedCluster:
-    keeper = keeper_of(Version(node.program, node.externals))
+    keeper = keeper_program_for(Version(node.program, node.externals))
     names = tuple(f"{ROLE}-{number}" for number in range(node.group_size))
     members = tuple(ClusterMember(name, keeper.program, keeper.externals) for name in names)
     return SimulatedCluster(node.node, members, {ROLE: names})
@@ -100,7 +108,7 @@ class SimulatedGroup(SimulatedDisk):
             for packed in half:
                 disk.apply(packed)
             disk.start_commit()
-            _until(world, lambda: disk.follow(_head(world, old)))
+            _until(world, lambda: disk.on_log_applied(_head(world, old)))
 
         others = tuple(name for name in world.nodes if name != old)
         world.network.partitions.append(cut := LinkFault("partition", (old,), others, 0, 1 << 60))
@@ -126,7 +134,7 @@ class SimulatedGroup(SimulatedDisk):
         stored = world.rows(name, STORED)
         disk = GroupDisk(
             version,
-            stored_in(stored),
+            decode_cells(stored),
             _head(world, name).reign,
             lambda row: world.insert(name, COMMIT, [row]),
             Path(name),
@@ -134,8 +142,8 @@ class SimulatedGroup(SimulatedDisk):
         return world, name, disk
 
 
-def _head(world: World, name: str) -> Head:
-    return Head.of(world.nodes[name].evaluator)
+def _head(world: World, name: str) -> LogHead:
+    return LogHead.from_keeper(world.nodes[name].evaluator)
 
 
 def _until(world: World, is_done: Callable[[], bool]) -> None:

@@ -13,10 +13,10 @@ from bloomish.checks.ephemeral_collections import has_standing_sends, multi_tick
 from bloomish.ir.service import DRAWN_KEY
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tick, TickFailed
 from bloomish.runtime.network.framing import START_OF_DURABLE
-from bloomish.runtime.node.step.core import Core, Sync
+from bloomish.runtime.node.step.core import Core, SyncPolicy
 from bloomish.runtime.node.step.durable_delivery import Frames
-from bloomish.runtime.node.step.rejected_rows import RejectedRows
-from bloomish.runtime.node.step.suspended import SuspendedViews
+from bloomish.runtime.node.step.suspended_views import SuspendedViews
+from bloomish.runtime.node.step.tick_recovery import RejectedRows
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import EPOCH, ClusterMember
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk, Tables
@@ -114,7 +114,7 @@ class SimulatedNode:
         if not frame.startswith(START_OF_DURABLE):
             self.evaluator.receive(frame)
             return []
-        due = self.core.durable_arrived(sender, frame)
+        due = self.core.receive_durable(sender, frame)
         return due + self._commit(self.delivery.unfinished)
 
     def tick(self, now: int, resend: bool = False) -> tuple[Tick, Sequence[RejectedRow], Frames]:
@@ -130,7 +130,7 @@ class SimulatedNode:
             self.ever_suspended = self.core.suspended.views | self.ever_suspended
         if resend:
             done.rows_out += self.evaluator.resend()
-        acknowledgements = self._commit(ready.sync is Sync.NOW)
+        acknowledgements = self._commit(ready.sync is SyncPolicy.NOW)
         frames = [*self._early, *self.core.frames(ready), *acknowledgements]
         self._early.clear()
         tick = done.shown[0] if done.shown else Tick(done.number)
@@ -162,7 +162,7 @@ class SimulatedNode:
         disk.write(core.writes(syncing=True))
         disk.sync()
         self._has_half = self.is_amid_command()
-        return core.synced()
+        return core.mark_synced()
 
     def crash(self) -> None:
         """Lose everything that is not on disk."""

@@ -13,7 +13,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.externals import Externals
-from bloomish.runtime.node.replica.versions import OURS
+from bloomish.runtime.node.replica.program_versions import OURS
 
 MOST_CALLS = 100_000
 """How many calls of one run are remembered."""

@@ -26,9 +26,9 @@ from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.programs.log.interface import INPUTS
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.end_of_input import EndOfInput, end_inputs
-from bloomish.runtime.node.replica.membership import membership_inputs
-from bloomish.runtime.node.status.voices import accepting_inputs
-from bloomish.runtime.node.step.rejected_rows import skip_inputs
+from bloomish.runtime.node.replica.log_lookup import membership_inputs
+from bloomish.runtime.node.status.output_dedup_status import gap_acceptance_inputs
+from bloomish.runtime.node.step.tick_recovery import skip_inputs
 from bloomish.runtime.simulation.world.made_up import (
     PlainValues,
     constants_of_type,
@@ -335,7 +335,7 @@ def external_collections(
         if member.program.notation == "dedalus" or member.program.service is not None:
             continue
         left_out = {ending.collection.name for ending in end_inputs(member.program)}
-        left_out.update(skip_inputs(member.program), accepting_inputs(member.program))
+        left_out.update(skip_inputs(member.program), gap_acceptance_inputs(member.program))
         left_out.update(membership_inputs(member.program, *INPUTS))
         if collection.name in left_out:
             continue

@@ -33,11 +33,11 @@ from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, RejectedRow, Row,
 from bloomish.runtime.evaluate.reference.tick_series import SERIES_TICKS
 from bloomish.runtime.network.framing import START_OF_DURABLE
 from bloomish.runtime.node.replica.checksums import differences_text
-from bloomish.runtime.node.replica.logs import demanded_version
-from bloomish.runtime.node.replica.membership import membership_inputs
-from bloomish.runtime.node.replica.sessions import NEW_SESSION, session_tables
-from bloomish.runtime.node.step.rejected_rows import UnrecoverableTick
-from bloomish.runtime.node.step.suspended import RETRY
+from bloomish.runtime.node.replica.log_lookup import membership_inputs
+from bloomish.runtime.node.replica.log_state import demanded_version
+from bloomish.runtime.node.replica.sender_sessions import NEW_SESSION, session_tables
+from bloomish.runtime.node.step.suspended_views import RETRY
+from bloomish.runtime.node.step.tick_recovery import UnrecoverableTick
 from bloomish.runtime.simulation.claims.judge import State
 from bloomish.runtime.simulation.claims.observing import Crashed, Ticked, observed_ticks
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
@@ -263,7 +263,7 @@ class World:
     def _retry_suspended(self, node: SimulatedNode, incarnation: int) -> None:
         self._retrying.remove((node.name, incarnation))
         if node.incarnation == incarnation and node.up and not (node.paused or node.stopped):
-            node.core.suspended.try_again(node.evaluator, node.clock(self.now))
+            node.core.suspended.retry_suspended(node.evaluator, node.clock(self.now))
             self._tick_soon(node)
 
     def _note_suspended(self, node: SimulatedNode) -> None:
@@ -432,7 +432,7 @@ class World:
         for receiver, body in frames:
             self._digest.update(body)
             if receiver not in self.nodes or len(body) > FRAME_MAXIMUM:
-                continue  # as a node does: see `Sender._deliverable`
+                continue  # as a node does: see `Sender._is_deliverable`
             self.messages += 1
             message, arrivals = self.network.send(self.now, node.name, receiver, body)
             if self.recorder is not None:

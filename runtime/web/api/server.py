@@ -18,7 +18,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.evaluate.garbage_collection import collect_regularly
 from bloomish.runtime.network.node_directory import host_port_text
 from bloomish.runtime.network.transport import open_listener
-from bloomish.runtime.node.reloading import of_earlier_version, same_at_each_reload
+from bloomish.runtime.node.reload_environment import keep_across_reloads, value_from_earlier_version
 from bloomish.runtime.web.api.guard import checked_origins, is_loopback
 from bloomish.targets.module_loading import import_module, run_file
 
@@ -66,8 +66,8 @@ class WebServer:
         the API."""
         self.origins = checked_origins(origins)
         self.error_details = error_details
-        self._listener = _listen(host, int(of_earlier_version("port") or found[2]), option)
-        self.port = int(same_at_each_reload("port", str(self._listener.getsockname()[1])))
+        self._listener = _listen(host, int(value_from_earlier_version("port") or found[2]), option)
+        self.port = int(keep_across_reloads("port", str(self._listener.getsockname()[1])))
         where = host_port_text((host, self.port))
         self.url = f"{'https' if certificate else 'http'}://{where}"
 

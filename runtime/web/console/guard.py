@@ -17,7 +17,7 @@ from starlette.responses import Response
 from bloomish.ir.errors import Message
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.call_encoding import has_callers
-from bloomish.runtime.node.reloading import same_at_each_reload
+from bloomish.runtime.node.reload_environment import keep_across_reloads
 from bloomish.runtime.web.api.guard import Authorize, Guard, check_site, check_tls
 from bloomish.runtime.web.api.problems import Problem
 
@@ -35,7 +35,7 @@ class ConsoleGuard(Guard):
     def __init__(self, own: Authorize | None, of_api: Authorize | None, port: int) -> None:
         super().__init__(own or of_api)
         self._has_own = own is not None
-        self._secret = same_at_each_reload("console", secrets.token_hex(24))
+        self._secret = keep_across_reloads("console", secrets.token_hex(24))
         self._cookie = f"bloomish-console-{port}"  # all ports of a host share their cookies
         self.is_locked = False
         """Whether a request needs the secret."""

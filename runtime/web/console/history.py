@@ -11,7 +11,7 @@ from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import CallCounts, Status, Statuses, TrafficStatus
 from bloomish.runtime.node.status.latencies import BOUNDS
-from bloomish.runtime.node.status.traffic import LEASE
+from bloomish.runtime.node.status.traffic_counters import LEASE
 from bloomish.runtime.operate.cluster.statuses import state_of
 
 KEPT = 600.0

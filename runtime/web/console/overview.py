@@ -1,4 +1,4 @@
-"""What the page shows of the statuses of a cluster.  `health` decides what is wrong."""
+"""What the page shows of the statuses of a cluster.  `assess_health` decides what is wrong."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import host_port_text, role_name
 from bloomish.runtime.network.node_status import Status, Statuses
 from bloomish.runtime.node.status.clocks import NOTICED
-from bloomish.runtime.node.status.groups import hosted_nodes, primaries
+from bloomish.runtime.node.status.group_status import hosted_nodes, primaries
 from bloomish.runtime.node.status.health import (
     BEHIND,
     DISK_FREE,
     Finding,
-    health,
-    logs_in,
+    assess_health,
+    latest_members,
+    log_states_by_replica,
     lost_groups,
-    members_in,
 )
 from bloomish.runtime.operate.cluster.statuses import (
     escrow_rights,
@@ -36,7 +36,7 @@ this."""
 
 def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
     """Return the findings, nodes, groups, escrow rights and frontiers, and the tasks and timers."""
-    found = [*health(statuses).findings, *_failed_calls(recent)]
+    found = [*assess_health(statuses).findings, *_failed_calls(recent)]
     found.sort(key=lambda finding: bool(finding.node))  # what concerns a whole group comes first
     services = led_services(statuses)
     hosted = hosted_nodes(statuses)
@@ -131,10 +131,10 @@ def _node(name: str, status: Status, recent: Interval) -> Json:
 
 def _groups(statuses: Statuses) -> Iterator[Json]:
     """Yield each log with its members, and with its locks as its leader knows them."""
-    logs = logs_in(statuses)
+    logs = log_states_by_replica(statuses)
     services = led_services(statuses)
     for (role, path), states in logs.items():
-        members = members_in(states)
+        members = latest_members(states)
         leader = next((name for name, log in states.items() if log["leads"]), None)
         yield {
             "name": role if sum(other == role for other, _ in logs) == 1 else f"{role} {path}",

@@ -13,7 +13,7 @@ from bloomish.analysis.coordination.commit.transaction_detection import Transact
 from bloomish.analysis.report.plan_report import render
 from bloomish.cli.coordinate import coordinate as command
 from bloomish.cli.show import as_source_text
-from bloomish.runtime.node.replica.versions import version_of
+from bloomish.runtime.node.replica.program_versions import version_of
 from bloomish.targets.load import load
 from tests.analysis.coordination.case_files import Case
 

@@ -7,9 +7,9 @@ from bloomish.analysis.coordination.plan_attempt import analyse_deployment
 from bloomish.analysis.coordination.program_editing import role_of
 from bloomish.cli.show import as_source_text
 from bloomish.programs.log.sieve import BEAT
-from bloomish.runtime.node.replica.logs import Logs
-from bloomish.runtime.node.status.health import health
-from bloomish.runtime.node.status.voices import accept_gaps, voice_status
+from bloomish.runtime.node.replica.log_state import LogStateReader
+from bloomish.runtime.node.status.health import assess_health
+from bloomish.runtime.node.status.output_dedup_status import accept_gaps, output_dedup_status
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, LinkFault, NodeFault
 from bloomish.runtime.simulation.world.world import World
@@ -297,7 +297,7 @@ def test_a_receiver_forgets_the_slots_that_all_replicas_have_passed():
     assert world.rows("worker-0", "other") == [(0, 3 * BEAT)]
     assert len(world.rows("worker-0", "voice_server_to_worker.seen")) <= BEAT + 2
     server = world.nodes["server-0"]
-    (log,) = Logs(server.member.program, server.evaluator).states()
+    (log,) = LogStateReader(server.member.program, server.evaluator).states()
     assert log.own_tables == ("value",)  # `members replace` does not ask for the stamps
 
 
@@ -351,7 +351,7 @@ def test_a_full_outbox_drops_messages_and_the_receiver_sees_the_gap(text, last):
     world = with_a_limit_of_four(coordinate(cluster(text)).deployed)
 
     def status(node):
-        return voice_status(world.nodes[node].member.program, world.nodes[node].evaluator)
+        return output_dedup_status(world.nodes[node].member.program, world.nodes[node].evaluator)
 
     world.run(SECOND)
     put(world, range(10))
@@ -371,7 +371,7 @@ def test_a_full_outbox_drops_messages_and_the_receiver_sees_the_gap(text, last):
 def test_status_warns_of_a_half_full_outbox_and_fails_for_a_gap():
     speaker = status_of("server-0", logs=[], voice={"outboxes": {"worker-0": [5, 10]}, "missed": 0})
     receiver = status_of("worker-0", logs=[], voice={"outboxes": {}, "missed": 3})
-    found = health({"server-0": speaker, "worker-0": receiver})
+    found = assess_health({"server-0": speaker, "worker-0": receiver})
     assert "keeps 5 messages for worker-0" in found.warnings[0]
     assert "worker-0: has missed 3 messages" in found.problems[0]
 

@@ -7,8 +7,8 @@ import pytest
 
 from bloomish import coordinate
 from bloomish.analysis.coordination.log import log_insertion
-from bloomish.runtime.node.replica import kept_plans
-from bloomish.runtime.node.replica.versions import version_of
+from bloomish.runtime.node.replica import stored_plan
+from bloomish.runtime.node.replica.program_versions import version_of
 from bloomish.targets.load import load
 from bloomish.targets.spec import TargetSpec
 
@@ -38,9 +38,9 @@ def version(deployed):
 
 
 def chosen(saved, newest, target, monkeypatch, tmp_path):
-    monkeypatch.setattr(kept_plans, "saved_program", lambda path: saved.program)
+    monkeypatch.setattr(stored_plan, "saved_program", lambda path: saved.program)
     file = SimpleNamespace(spec=TargetSpec(target, True), nodes=["server-0"])
-    return kept_plans.with_kept_plan(newest, file, "server-0", tmp_path).program
+    return stored_plan.with_stored_plan(newest, file, "server-0", tmp_path).program
 
 
 def test_a_command_that_is_no_longer_ordered_stays_in_the_log(

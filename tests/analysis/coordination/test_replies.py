@@ -5,8 +5,8 @@ import pytest
 from bloomish import coordinate, simulate
 from bloomish.analysis.coordination.program_editing import role_of
 from bloomish.programs import user_names
-from bloomish.runtime.node.guards.needs import needs_its_disk
-from bloomish.runtime.node.status.voices import voice_status
+from bloomish.runtime.node.safety_checks.requirements import depends_on_own_disk
+from bloomish.runtime.node.status.output_dedup_status import output_dedup_status
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, LinkFault, NodeFault
 from bloomish.runtime.simulation.world.world import World
@@ -145,7 +145,7 @@ def test_a_relay_passes_a_reply_on_in_order():
 def test_a_client_that_only_shows_replies_does_not_need_its_disk(sending):
     made = coordinate(cluster(SHOWS, sending))
     assert "one voice" in mechanisms(made)
-    assert not needs_its_disk(role_of(made.deployed, "client").program)
+    assert not depends_on_own_disk(role_of(made.deployed, "client").program)
 
 
 @pytest.mark.slow
@@ -159,7 +159,7 @@ def test_a_client_that_returns_empty_misses_nothing():
     world.run(12 * SECOND)
     client = world.nodes["client-0"]
     assert world.rows("client-0", "seen") == [(2, 1), (3, 1)]
-    assert voice_status(client.member.program, client.evaluator)["missed"] == 0
+    assert output_dedup_status(client.member.program, client.evaluator)["missed"] == 0
 
 
 @pytest.mark.slow

@@ -14,7 +14,7 @@ from bloomish.analysis.coordination.program_editing import role_of, row_label
 from bloomish.ir.externals import Externals
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.evaluate.native_evaluator import NativeEvaluator
-from bloomish.runtime.node.step.rejected_rows import RejectedRows, recover, skip_inputs
+from bloomish.runtime.node.step.tick_recovery import RejectedRows, recover_failed_tick, skip_inputs
 from tests.analysis.mutants import some_value
 
 NODE = "node-0"
@@ -131,7 +131,7 @@ def applied(role: Ordered, given: Sequence[Row]) -> Result:
             tick = node.tick()
         except TickFailed as failure:
             failures += 1
-            tick = recover(node, RejectedRows(), failure, 0.0, ticks, skips).tick
+            tick = recover_failed_tick(node, RejectedRows(), failure, 0.0, ticks, skips).tick
         events.update((name, row) for name, rows in tick.events.items() for row in rows)
         sent.update(one for one in node.sends() if not one[1].startswith((PATH, VOICE)))
         if not tick.again:

@@ -22,7 +22,7 @@ from bloomish.notation.elaborate import compiled
 from bloomish.programs.log import rounds
 from bloomish.programs.log.paxos import Reads
 from bloomish.programs.log.stalls import Stalls
-from bloomish.runtime.node.step.added_rules import rules_of_node
+from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 from bloomish.runtime.simulation.claims.contracts import check_contracts
 from bloomish.runtime.simulation.claims.proving import prover_of
 from bloomish.targets.load import load
@@ -231,7 +231,7 @@ def as_nodes_run_it(program: ir.Program) -> ir.Program:
     The records of the proof stay as they are, too.  No node has them, so none can suspend them.
     """
     kept = OF_SNAPSHOTS | ({one.name for one in program.collections} - of_the_log())
-    added = rules_of_node(program)[0]
+    added = add_runtime_rules(program)[0]
     rules = [one for one in added.rules if one.head not in kept]
     return replace(added, rules=(*rules, *(one for one in program.rules if one.head in kept)))
 
@@ -250,7 +250,7 @@ def test_the_log_is_proved_with_the_rules_that_a_node_adds() -> None:
 @pytest.mark.slow
 def test_a_node_of_a_service_adds_only_those_rules_and_some_for_snapshots() -> None:
     (role,) = coordinate(load("bloomish.programs.services.bank"), "").deployed.deployment.roles
-    (added,) = differences(rules_of_node(role.program)[0])
+    (added,) = differences(add_runtime_rules(role.program)[0])
     (proved,) = differences(as_nodes_run_it(compiled(Stalls).program))
     assert {text.partition("(")[0] for text in added - proved} == OF_SNAPSHOTS
 

@@ -11,7 +11,7 @@ from bloomish.analysis.target_loading import load_for_analysis
 from bloomish.cli.main import run
 from bloomish.runtime.evaluate.cost.cost_warnings import cost_notes, notes_on_program
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.node.status import http
+from bloomish.runtime.node.status import http_endpoints
 from tests.runtime.evaluate.randomprograms import Features, case
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.services.random_services import loaded as loaded_class
@@ -247,9 +247,12 @@ def test_the_metric_names_the_line_whose_function_takes_the_time():
     for number in range(5):
         node.insert("put", [(number,)])
         node.tick()
-    reading = http._Reading({}, made.program, node.visited(), node.seconds(), {}, None)
+    reading = http_endpoints._MetricsSample(
+        {}, made.program, node.visited(), node.seconds(), {}, None
+    )
     seconds, rows = (
-        {tuple(s.labels.values()): s.value for s in one.samples} for one in http._of_rules(reading)
+        {tuple(s.labels.values()): s.value for s in one.samples}
+        for one in http_endpoints._rule_metrics(reading)
     )
     labels = ("slow_1", f"test_cost_notes.py:{made.program.rules[1].span.line}")
     assert seconds[labels] >= 0.05 and rows.keys() <= seconds.keys()  # it sleeps at least so long

@@ -10,7 +10,7 @@ from bloomish import coordinate, ir
 from bloomish.analysis.streams.batch_form import without_waits
 from bloomish.analysis.streams.legacy_waits import LegacyWaitInserter
 from bloomish.analysis.streams.watermarks import with_watermarks
-from bloomish.runtime.node.step.suspended import SuspendedViews
+from bloomish.runtime.node.step.suspended_views import SuspendedViews
 from bloomish.runtime.simulation.coordinated.load import judged, verdicts_of
 from bloomish.runtime.simulation.coordinated.world import JudgedWorld
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
@@ -144,7 +144,7 @@ def as_in_release_0_7(deployed):
 )
 def test_the_faults_of_release_0_7_are_found(seed, words, monkeypatch):
     assert outcome(seed).kind == "passed"
-    monkeypatch.setattr(SuspendedViews, "spare_rows", lambda self, failure: [])
+    monkeypatch.setattr(SuspendedViews, "stream_suspension_rows", lambda self, failure: [])
     assert words in outcome(seed, as_in_release_0_7).why
 
 

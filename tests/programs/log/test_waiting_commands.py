@@ -15,7 +15,7 @@ from bloomish.programs.log.ordering import WINDOW, Windowed
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 from bloomish.runtime.node.clients.requests import ClientRequests
-from bloomish.runtime.node.replica.logs import Logs
+from bloomish.runtime.node.replica.log_state import LogStateReader
 
 pytestmark = pytest.mark.skipif(not is_engine_built(), reason="the engine was not built here")
 replica, word = variables("replica word")
@@ -75,7 +75,9 @@ def test_who_waits_for_a_decision_does_not_read_all_that_waits() -> None:
         return rows
 
     watched = SimpleNamespace(name="engine", program=PROGRAM.program, contents=contents)
-    host = Mock(core=Mock(evaluator=watched, logs=Logs(PROGRAM.program, watched)), stopped=None)
+    host = Mock(
+        core=Mock(evaluator=watched, logs=LogStateReader(PROGRAM.program, watched)), stopped=None
+    )
     host.core.delivery.sends = False
     others = {name: Mock() for name in ("values", "loop", "commits", "traffic")}
     others["commits"].is_paused = False

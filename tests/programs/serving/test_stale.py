@@ -5,7 +5,7 @@ import pytest
 from bloomish import ProgramError, Refused, Service, compile, simulate, table
 from bloomish.analysis.services.plan import plan_of
 from bloomish.programs.services.tracker import Tracker
-from bloomish.runtime.node.status.clocks import ClockSteps
+from bloomish.runtime.node.status.clocks import ClockJumpDetector
 from bloomish.runtime.simulation.random.runs import run_seed
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from tests.services.programs import club
@@ -61,7 +61,7 @@ def test_a_replica_that_is_cut_off_answers_only_within_the_bound(question, step)
 
 @pytest.mark.slow
 def test_the_judge_notices_an_answer_beyond_the_bound(monkeypatch):
-    monkeypatch.setattr(ClockSteps, "watch", lambda *arguments: None)
+    monkeypatch.setattr(ClockJumpDetector, "watch", lambda *arguments: None)
 
     @simulate(club.cluster, seeds=1, schedule=CUT)
     def story(run):

@@ -27,7 +27,11 @@ from bloomish import (
     variables,
 )
 from bloomish.cli import main
-from bloomish.runtime.node.status.clocks import clock_status, times_ahead, wrong_clocks
+from bloomish.runtime.node.status.clocks import (
+    agreed_time_warnings,
+    clock_skew_warnings,
+    clock_status,
+)
 from bloomish.runtime.operate.restoring import restored
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.runs import SimulationSettings, run_seed
@@ -191,7 +195,7 @@ def test_the_time_of_an_inserted_log_is_reported_and_a_restore_sets_it_back():
     run.go(1.5)
     node = run.world.nodes["server-0"]
     status = {"clock": clock_status(program, node.evaluator, EPOCH)}
-    ((is_problem, _, cure),) = times_ahead({"server-0": status})
+    ((is_problem, _, cure),) = agreed_time_warnings({"server-0": status})
     assert is_problem and "restore" in cure
     tables = {name: run.rows("server-0", name) for name in node.disk}
     ((_, new),) = restored(program, "v", "server-0", tables, {"server-0": "d"}, "i", EPOCH)
@@ -203,8 +207,8 @@ def test_one_clock_that_is_behind_is_named_and_no_agreed_time_is_blamed():
         return {"clock": {"time": time, "agreed": 9000.0, "ahead_of_client": time - 9000.0}}
 
     statuses = {"r-0": status(9000.0), "r-1": status(9001.0), "r-2": status(1800.0), "r-3": {}}
-    assert [*wrong_clocks(statuses)] == [
+    assert [*clock_skew_warnings(statuses)] == [
         ("r-2", "its clock is 2:00:00 behind the clock of this machine")
     ]
-    assert [*times_ahead(statuses)] == []
-    assert [problem for problem, *_ in times_ahead({"r-0": status(8990.0)})] == [False]
+    assert [*agreed_time_warnings(statuses)] == []
+    assert [problem for problem, *_ in agreed_time_warnings({"r-0": status(8990.0)})] == [False]

@@ -17,7 +17,7 @@ from bloomish.runtime.client.client import RemoteNode, RequestFailed
 from bloomish.runtime.client.local_connection import local_connection
 from bloomish.runtime.network.framing import MessageKind, hello_message, unpack
 from bloomish.runtime.network.inbound import InboundConnection
-from bloomish.runtime.node.clients import questions
+from bloomish.runtime.node.clients import pending_questions
 from tests.runtime.node.clients.test_requests import started
 from tests.runtime.node.support import async_test
 
@@ -67,7 +67,7 @@ async def test_both_sides_use_batches_only_if_the_other_one_knows_them(
     other: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if other == "in Python":
-        monkeypatch.setattr(questions.Questions, "take", lambda *_: (0, 0))
+        monkeypatch.setattr(pending_questions.PendingQuestions, "take", lambda *_: (0, 0))
     if other.startswith("an old"):
         monkeypatch.setattr(connection, "hello_message", lambda *said, **more: hello_message(*said))
     if other == "an old node":

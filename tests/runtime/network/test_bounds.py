@@ -31,7 +31,7 @@ from bloomish.runtime.network.framing import (
 from bloomish.runtime.network.node_directory import Directory, HostPort, host_port_text
 from bloomish.runtime.node.clients import requests as clients
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.replica.peers import why_unreachable
+from bloomish.runtime.node.replica.peer_requests import why_unreachable
 from bloomish.runtime.operate.cluster import statuses
 from tests.runtime.network.test_links import listen, node
 from tests.runtime.network.test_stream import Wire

@@ -221,7 +221,7 @@ async def test_in_a_slow_network_nodes_wait_longer_before_they_repeat_themselves
     directory.nodes |= {"receiver-0": server.sockets[0].getsockname()}
     receiver.begin()
     sender.begin()
-    assert sender._repeats.first_wait() == 0.01
+    assert sender._repeats.initial_delay() == 0.01
     outbound = sender.transport.outbound_to("receiver-0")
     outbound.send(note(1))
 
@@ -229,9 +229,9 @@ async def test_in_a_slow_network_nodes_wait_longer_before_they_repeat_themselves
         return outbound.round_trip >= 0.1
 
     await until(measured)
-    assert sender._repeats.first_wait() >= 0.4
+    assert sender._repeats.initial_delay() >= 0.4
     outbound.round_trip = 100.0  # as if the receiver had been busy
-    assert sender._repeats.first_wait() == 1.0
+    assert sender._repeats.initial_delay() == 1.0
     server.close()
     await sender.close()
     await receiver.close()

@@ -16,7 +16,7 @@ from bloomish.runtime.evaluate.evaluator import Tick
 from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.framing import MessageKind, pack, rows_in_frame
 from bloomish.runtime.network.node_directory import Directory
-from bloomish.runtime.node.replica.founding import Founding
+from bloomish.runtime.node.replica.log_bootstrap import LogBootstrap
 from bloomish.runtime.node.step.durable_delivery import STREAMS, DurableDelivery, StoredRows
 from bloomish.runtime.store.store import Store
 from tests.runtime.node.clients.test_requests import Caller, made
@@ -133,9 +133,9 @@ def test_a_replica_without_its_disk_is_no_founder_and_one_with_its_disk_is(tmp_p
     """As a founder, it could vote again in a ballot in which it has voted."""
     program = ir.Program("Shop", (), ())
 
-    def replica(name: str, folder: str) -> tuple[Founding, Store]:
+    def replica(name: str, folder: str) -> tuple[LogBootstrap, Store]:
         store = Store(tmp_path / folder / "x.sqlite", name, program, Values())
-        return Founding(
+        return LogBootstrap(
             ConnectionContext(name, Directory("c")), ("a", "b", "c"), store, "v1"
         ), store
 
@@ -143,21 +143,21 @@ def test_a_replica_without_its_disk_is_no_founder_and_one_with_its_disk_is(tmp_p
     assert not first.begun and first.disk != other.disk
     others.close()
     assert replica("b", "b")[0].disk == other.disk  # although it has not begun
-    assert first.introduced("b", other.disk) == (first.disk, True, "v1")
+    assert first.record_peer_disk("b", other.disk) == (first.disk, True, "v1")
     commit(data, Tick(1))
     data.close()
     again, _ = replica("a", "a")
     assert again.begun and again.disk == first.disk
-    assert again.introduced("b", other.disk) == (first.disk, True, "v1")
+    assert again.record_peer_disk("b", other.disk) == (first.disk, True, "v1")
     without_disk, _ = replica("b", "another")
-    assert again.introduced("b", without_disk.disk) == (first.disk, False, "v1")
-    assert again.introduced("c", "") == (first.disk, False, "v1")
+    assert again.record_peer_disk("b", without_disk.disk) == (first.disk, False, "v1")
+    assert again.record_peer_disk("c", "") == (first.disk, False, "v1")
 
 
 @in_virtual_time
 async def test_who_loses_its_disk_after_the_others_have_begun_is_no_founder() -> None:
     node = made(Desk)
-    node.founding = Founding(node.transport.context, ("x-0", "y-0"), None, "v1")
+    node.founding = LogBootstrap(node.transport.context, ("x-0", "y-0"), None, "v1")
     caller = Caller(node)
     for number, (disk, fits) in enumerate((("old", True), ("new", False), ("old", True))):
         caller.ask(number, "introduce", "y-0", disk)
@@ -168,10 +168,10 @@ async def test_who_loses_its_disk_after_the_others_have_begun_is_no_founder() ->
     await node.close()
 
 
-def together(monkeypatch: pytest.MonkeyPatch, **versions: str) -> dict[str, Founding]:
+def together(monkeypatch: pytest.MonkeyPatch, **versions: str) -> dict[str, LogBootstrap]:
     """Return replicas that run these versions, and can reach each other."""
     founders = {
-        name: Founding(ConnectionContext(name, Directory("c")), tuple(versions), None, version)
+        name: LogBootstrap(ConnectionContext(name, Directory("c")), tuple(versions), None, version)
         for name, version in versions.items()
     }
 
@@ -180,7 +180,7 @@ def together(monkeypatch: pytest.MonkeyPatch, **versions: str) -> dict[str, Foun
         context: ConnectionContext, name: str, *_: float
     ) -> AsyncIterator[SimpleNamespace]:
         async def introduce(replica: str, disk: str) -> tuple[str, bool, str]:
-            return founders[name].introduced(replica, disk)
+            return founders[name].record_peer_disk(replica, disk)
 
         async def status() -> dict:
             return {"logs": [{"members": [*versions]}]}
@@ -210,7 +210,7 @@ async def test_who_is_a_stranger_to_a_replica_that_has_begun_is_no_founder(
 ) -> None:
     """Another version is no reason to wait then: the log has been founded without it."""
     replicas = together(monkeypatch, a="v1", b=version, c="v1")
-    assert replicas["a"].waits_for().endswith("missing: b, c")
+    assert replicas["a"].waiting_reason().endswith("missing: b, c")
     replicas["b"].begun, replicas["b"]._context.identity = True, "restored"
     assert not await replicas["a"].is_founder()
     assert replicas["a"]._context.identity == "restored"
@@ -225,7 +225,7 @@ async def test_founders_wait_until_all_run_the_same_version(
     asking = asyncio.ensure_future(one.is_founder())
 
     async def told() -> bool:
-        return "b (it runs version v2 of the program, not v1)" in one.waits_for()
+        return "b (it runs version v2 of the program, not v1)" in one.waiting_reason()
 
     await until(told)
     assert not asking.done()

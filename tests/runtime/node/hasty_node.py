@@ -7,7 +7,7 @@ from __future__ import annotations
 import asyncio
 
 from bloomish.cli.main import main
-from bloomish.runtime.node.replica import versions
+from bloomish.runtime.node.replica import program_versions
 from bloomish.runtime.store.store import Store
 
 LATE = 1.0
@@ -37,5 +37,5 @@ class HastyStore(Store):
 
 
 if __name__ == "__main__":
-    versions.open_store = HastyStore  # type: ignore[attr-defined,misc]
+    program_versions.open_store = HastyStore  # type: ignore[attr-defined,misc]
     main()

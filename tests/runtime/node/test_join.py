@@ -23,7 +23,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.reachability import accepts_connections
 from bloomish.runtime.network.transport import open_listener
 from bloomish.runtime.node.join import JoinedNode
-from bloomish.runtime.node.start import NodeOptions, serve
+from bloomish.runtime.node.startup import NodeOptions, serve
 from bloomish.runtime.trace.trace import EventRecord, read
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.runtime.node.replicas import free_port

@@ -28,7 +28,7 @@ from bloomish.runtime.evaluate.evaluator import Arrival, Tick, TickFailed
 from bloomish.runtime.input.row_reader import BadRow, Format, RowReader
 from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.node.clients.client_session import ClientSession
-from bloomish.runtime.node.replica.logs import (
+from bloomish.runtime.node.replica.log_state import (
     LAGS,
     LogState,
     demanded_version,
@@ -36,13 +36,13 @@ from bloomish.runtime.node.replica.logs import (
     why_not_ready,
 )
 from bloomish.runtime.node.step.durable_delivery import SENT, TABLES
-from bloomish.runtime.node.step.rejected_rows import (
+from bloomish.runtime.node.step.tick_recovery import (
     ALL,
     KEEP,
     LIMIT,
     RejectedRows,
     UnrecoverableTick,
-    recover,
+    recover_failed_tick,
     skip_inputs,
 )
 from bloomish.runtime.store.errors import StoreError
@@ -80,10 +80,10 @@ def test_a_client_that_comes_back_gets_the_answers_that_it_lacks() -> None:
     session.confirm(9)
     session.client = None
     session.send(b"11")
-    session.send_again()
+    session.resend_answers()
     for line in (second, third):
         session.client = cast(ClientConnection, line)
-        session.send_again()
+        session.resend_answers()
         session.confirm(10)
     assert (first.sent, second.sent, third.sent) == (
         [b"8", b"9", b"10"],
@@ -100,7 +100,7 @@ def test_a_session_keeps_no_answer_that_nobody_can_ask_for_again() -> None:
         session.begin(name, 0)
         session.send(b"1")
         session.confirm(5 if name else 0)
-        session.send_again()
+        session.resend_answers()
         assert line.sent == [b"1"]
 
 
@@ -180,7 +180,7 @@ def test_what_operators_see_of_a_log() -> None:
 
 
 class Picky:
-    """The part of an evaluator that `recover` uses.  Ticks fail if `wrong` says so."""
+    """The part of an evaluator that `recover_failed_tick` uses.  Ticks fail if `wrong` says so."""
 
     def __init__(self, rows: Sequence[int], wrong: Callable[[list[int]], bool]) -> None:
         self._arrivals: list[Arrival] = [("given", (n,)) for n in rows]
@@ -214,7 +214,7 @@ def recovered(picky: Picky) -> tuple[list[int], int]:
     try:
         picky.tick()
     except TickFailed as failure:
-        recovery = recover(picky, rejected_rows, failure, 0.0, 7)  # type: ignore[arg-type]
+        recovery = recover_failed_tick(picky, rejected_rows, failure, 0.0, 7)  # type: ignore[arg-type]
         assert recovery.rejected == rejected_rows.rows
         return [one.row[0] for one in recovery.rejected], recovery.tick.rows_in  # type: ignore[misc]
     return [], len(picky.arrivals())
@@ -257,7 +257,9 @@ def test_a_tick_that_fails_by_what_a_log_delivers_goes_on_without_it() -> None:
     rejected_rows = RejectedRows()
     failure = picky.probe(0.0, picky.arrivals())
     assert failure is not None
-    recovery = recover(picky, rejected_rows, failure, 0.0, 7, ["order.skip", "other.skip"])  # type: ignore[arg-type]
+    recovery = recover_failed_tick(
+        picky, rejected_rows, failure, 0.0, 7, ["order.skip", "other.skip"]
+    )  # type: ignore[arg-type]
     assert [one.row for one in recovery.rejected] == [(7,)]
     assert recovery.skipped is not None and recovery.tick.rows_in == 11
     skipped = [arrival for arrival in picky.arrivals() if arrival[0] != "given"]
@@ -272,7 +274,7 @@ def test_after_many_commands_that_fail_a_log_skips_the_rest() -> None:
     picky = Failing([], lambda numbers: False)
     failure = picky.probe(0.0, [])
     assert failure is not None
-    recover(picky, RejectedRows(), failure, 0.0, 7, ["order.skip"])  # type: ignore[arg-type]
+    recover_failed_tick(picky, RejectedRows(), failure, 0.0, 7, ["order.skip"])  # type: ignore[arg-type]
     skipped = [row for _, row in picky.arrivals()]
     assert len(skipped) == LIMIT + 1
     assert skipped[-2:] == [(2 * LIMIT - 2, 2 * LIMIT - 1), (2 * LIMIT - 1, ALL)]
@@ -292,7 +294,7 @@ def test_a_tick_that_fails_without_arrivals_is_stuck() -> None:
 def test_a_tick_that_no_skipping_helps_is_stuck_and_no_row_is_blamed() -> None:
     picky, rejected_rows = Delivering([1, 2], lambda numbers: True), RejectedRows()
     with pytest.raises(UnrecoverableTick):
-        recover(picky, rejected_rows, TickFailed("rule_1"), 0.0, 7, ["order.skip"])  # type: ignore[arg-type]
+        recover_failed_tick(picky, rejected_rows, TickFailed("rule_1"), 0.0, 7, ["order.skip"])  # type: ignore[arg-type]
     assert rejected_rows.rows == []
 
 

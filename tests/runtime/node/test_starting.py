@@ -13,8 +13,8 @@ from bloomish import BloomishError, Program, input, join, protocol, table, varia
 from bloomish.notation.program import compile
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.replica.versions import version_of
-from bloomish.runtime.node.start import NodeOptions, begin, keep_running, make_node
+from bloomish.runtime.node.replica.program_versions import version_of
+from bloomish.runtime.node.startup import NodeOptions, make_node, run_until_stopped, start_node
 from bloomish.targets.spec import TargetSpec
 from tests.runtime.node.replicas import free_port
 from tests.runtime.node.step.test_ticks import Echoed
@@ -62,7 +62,7 @@ async def test_a_founder_has_no_new_disk_and_asks_nobody_when_it_starts_again(
     caplog.set_level("INFO")
     for others, doc in (((), ""), (("b-1",), "new")):
         node = replica(tmp_path, *others, doc=doc)
-        await begin(node)
+        await start_node(node)
         assert node.evaluator.contents("disks") == []
         assert ("goes on with the old rules" in caplog.text) == bool(doc)
         await node.close()
@@ -87,7 +87,9 @@ async def test_a_node_that_is_told_to_stop_does_not_start_another_version() -> N
 
     with socket.create_server(("127.0.0.1", 0)) as listener:
         options = NodeOptions(in_memory=True)
-        assert await keep_running(FILE, "desk-0", options, listener, told_to_stop, starts) == ""
+        assert (
+            await run_until_stopped(FILE, "desk-0", options, listener, told_to_stop, starts) == ""
+        )
 
 
 FAILS = """

@@ -10,7 +10,7 @@ import pytest
 
 from bloomish import RequestFailed, connect
 from bloomish.runtime.client import store_download as fetching
-from bloomish.runtime.node.clients import copies as giving
+from bloomish.runtime.node.clients import store_copies as giving
 from bloomish.runtime.store import copies, tables
 from bloomish.runtime.store.upgrade import saved_note
 from tests.operations import largest_store

@@ -8,7 +8,7 @@ from copy import copy
 import pytest
 
 from bloomish.cli.main import run
-from bloomish.runtime.node.status.health import health
+from bloomish.runtime.node.status.health import assess_health
 from bloomish.runtime.operate.lost_calls import LostCall, named_writes
 from tests.operations.slips import FULL, each_kill
 from tests.runtime.client.service.test_calls import until
@@ -128,7 +128,7 @@ def test_a_removed_replica_that_has_not_heard_of_it_is_a_problem():
     members = ["t-0", "t-1", "t-2"]
     statuses = {name: status(members, 9, pending=1) for name in members}
     statuses["t-3"] = status([*members, "t-3"], 1, pending=200)
-    (problem,) = (text for text in health(statuses).problems if "free call" in text)
+    (problem,) = (text for text in assess_health(statuses).problems if "free call" in text)
     assert problem.startswith("t-3: was removed, and has answered 200 free calls")
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from bloomish import connect
 from bloomish.runtime.client.store_download import request_if_supported
-from bloomish.runtime.node.clients import holds
+from bloomish.runtime.node.clients import backup_barrier
 from tests.operations.cashbook import until
 from tests.releases.programs import meters
 from tests.runtime.node.group.bank import TARGET
@@ -224,7 +224,7 @@ def test_a_hold_keeps_back_frames_and_answers_and_ends_by_itself(tmp_path, relay
             connect("source-0", cluster=site.file) as client,
         ):
             for seconds in (60.0, 0.05):
-                monkeypatch.setattr(holds, "LONGEST", seconds)
+                monkeypatch.setattr(backup_barrier, "LONGEST", seconds)
                 while (offer := await request_if_supported(operator, "hold")) is None:
                     await asyncio.sleep(0.01)
                 inserting = asyncio.ensure_future(client.insert("put", [(int(seconds),)]))

@@ -17,7 +17,7 @@ from bloomish import ir
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.changes import pack_changes, unpack_changes
 from bloomish.runtime.evaluate.evaluator import Tick
-from bloomish.runtime.node.replica.kept_code import keep_code
+from bloomish.runtime.node.replica.stored_code import store_code
 from bloomish.runtime.store import shrinking
 from bloomish.runtime.store.disk import make_private
 from bloomish.runtime.store.errors import StoreError
@@ -93,7 +93,7 @@ def test_a_new_store_leaves_the_files_with_similar_names(tmp_path: Path) -> None
     for path in (*kept, stale := tmp_path / "x.sqlite-wal"):
         path.write_text("old")
     replace_store(tmp_path / "x.sqlite", "x", STORED, Values(), (), None, 0, {})
-    keep_code(tmp_path / "x.sqlite", "0123456789ab", STORED, ())
+    store_code(tmp_path / "x.sqlite", "0123456789ab", STORED, ())
     assert all(path.read_text() == "old" for path in kept) and not stale.exists()
 
 

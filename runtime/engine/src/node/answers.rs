@@ -1,5 +1,5 @@
 //! Keeps the questions of clients during one run of the native loop, and sends their answers: see
-//! `runtime/node/clients/questions.py`.
+//! `runtime/node/clients/pending_questions.py`.
 
 use crate::maintenance::engine::Engine;
 use crate::maintenance::state::{OutputRows, Rows};

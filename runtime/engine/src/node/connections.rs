@@ -1,4 +1,4 @@
-//! Reads and writes the connections that Python has lent: see `runtime/node/step/lender.py`.
+//! Reads and writes the connections that Python has lent: see `runtime/node/step/connection_handoff.py`.
 
 use crate::execution::gil::Gil;
 use crate::node::frames::crc32;
@@ -12,7 +12,7 @@ use std::os::fd::RawFd;
 /// The most bytes that one read takes. Python reads frames that are longer.
 pub const READ: usize = 1 << 18;
 
-/// Who encrypts a connection: the engine, or Python's lender. `Lender(false)` means no encryption.
+/// Who encrypts a connection: the engine, or Python's lender. `ConnectionHandoff(false)` means no encryption.
 #[derive(FromPyObject)]
 enum Tls {
     Engine(TlsSession),

@@ -23,7 +23,7 @@ type MessageId = (String, String, i64);
 /// The first number in the sender's outbox, and the frame of a message.
 type WaitingMessage = (i64, Vec<u8>);
 
-/// `Terms` of `runtime/node/step/native_delivery.py`.
+/// `DeliverySettings` of `runtime/node/step/native_delivery.py`.
 #[derive(Default, pyo3::FromPyObject)]
 pub struct DeliverySettings {
     address: String,

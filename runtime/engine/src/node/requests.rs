@@ -1,6 +1,6 @@
 //! Reads the questions, the inserts and the confirmations of clients.
 //!
-//! `requests.py` and `questions.py` in `runtime/node/clients` handle any request that is not
+//! `requests.py` and `pending_questions.py` in `runtime/node/clients` handle any request that is not
 //! regular.
 
 use crate::maintenance::engine::Engine;
@@ -25,7 +25,7 @@ const CONFIRM: &[u8] = b"\xa7confirm\x91";
 /// and the arrival plan of each question.
 ///
 /// A frame with more than `quota` questions is not read, and reading stops once `quota` questions
-/// are taken: see `runtime/node/clients/intake.py`. Return the number of bytes and the number of
+/// are taken: see `runtime/node/clients/backpressure.py`. Return the number of bytes and the number of
 /// questions that were read.
 pub fn take_questions(
     engine: &mut Engine,

@@ -211,7 +211,7 @@ impl Steps<'_> {
         Some(())
     }
 
-    /// Tick, write and sync, answer and send: as `Loop.step` does in Python.
+    /// Tick, write and sync, answer and send: as `TickLoop.step` does in Python.
     fn step(&mut self, now: f64) {
         self.outlet.wants_tick = false;
         let (began, written) = (monotonic(), self.state.writes.len());

@@ -1,4 +1,4 @@
-//! Counts calls and rows while a console is watching: see `runtime/node/status/traffic.py`.
+//! Counts calls and rows while a console is watching: see `runtime/node/status/traffic_counters.py`.
 
 use crate::node::durable_frames::KEPT;
 use crate::store::net_changes::next_value;

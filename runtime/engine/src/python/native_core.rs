@@ -13,7 +13,7 @@ use std::time::Duration;
 
 type Names = std::collections::HashSet<String>;
 
-/// `Policy` of `runtime/node/step/core.py`.
+/// `NativePolicy` of `runtime/node/step/core.py`.
 #[derive(FromPyObject)]
 pub struct PythonPolicy {
     has_disk: bool,

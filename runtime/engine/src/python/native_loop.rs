@@ -22,11 +22,11 @@ use pyo3::types::{PyBytes, PyDict};
 use std::os::fd::RawFd;
 use std::sync::Arc;
 
-/// `Unsaved` of `runtime/node/step/core.py`.
+/// `UnsavedState` of `runtime/node/step/core.py`.
 #[derive(FromPyObject)]
 struct Unsaved<'py>(bool, bool, bool, Vec<Bound<'py, PyDict>>);
 
-/// `Awaited` of `runtime/node/clients/requests.py`.
+/// `ClientExpectations` of `runtime/node/clients/requests.py`.
 #[derive(FromPyObject)]
 struct Awaited(usize, Vec<String>, bool, bool, (bool, bool));
 
@@ -226,7 +226,7 @@ fn report_traffic(run: &Bound<PyDict>, engine: &Engine, calls: Calls, sent: Sent
     run.set_item("traffic", (open, replies.collect::<Vec<_>>(), Vec::from_iter(sent.0)))
 }
 
-/// Return the fields of a `Use` of `runtime/node/step/lender.py`.
+/// Return the fields of a `ConnectionUsage` of `runtime/node/step/connection_handoff.py`.
 #[allow(clippy::type_complexity)]
 fn connection_usage(
     (socket, link): (RawFd, Connection),

@@ -348,7 +348,7 @@ fn words_of(interner: &mut Interner, rows: &Bound<'_, PyAny>, arity: usize) -> P
     Ok(words)
 }
 
-/// Return the bytes of `PackedRows`: see `runtime/node/pipes/sources.py`.
+/// Return the bytes of `PackedRows`: see `runtime/node/pipes/source_requests.py`.
 fn packed_form<'py>(rows: &Bound<'py, PyAny>) -> Option<Bound<'py, PyBytes>> {
     if rows.is_instance_of::<PyTuple>() {
         return None;

@@ -1,4 +1,4 @@
-//! Takes the questions of clients and finds their answers for `runtime/node/clients/questions.py`.
+//! Takes the questions of clients and finds their answers for `runtime/node/clients/pending_questions.py`.
 
 use crate::maintenance::engine::Engine;
 use crate::node::requests::take_questions;
@@ -40,7 +40,7 @@ impl QuestionReader<'_> {
     }
 }
 
-/// The fast version of `answered_in_python` in `runtime/node/clients/questions.py`.
+/// The fast version of `match_answers_in_python` in `runtime/node/clients/pending_questions.py`.
 #[pyfunction]
 pub fn answered<'py>(
     rows: &Bound<'py, PyAny>,

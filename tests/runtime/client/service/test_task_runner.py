@@ -7,7 +7,7 @@ import pytest
 from benchmarks.embedded import free_ports
 from bloomish import join
 from bloomish.runtime.client.service.task_runner import AT_ONCE
-from bloomish.runtime.node.status.health import _warnings_of
+from bloomish.runtime.node.status.health import _node_warnings
 from tests.runtime.client.service.test_calls import until
 from tests.services.programs import chores
 
@@ -29,7 +29,9 @@ def test_whatever_a_function_raises_its_row_is_tried_again(node, operation, tabl
     node.ask(operation, [*jobs, "always"])
     until(lambda: node.contents(table) == [("always",)])
     assert [chores.BEGUN.count(job) for job in jobs] == [2] * 4
-    until(lambda: "SystemExit('cannot read it')" in "".join(dict(_warnings_of(node.status(), ()))))
+    until(
+        lambda: "SystemExit('cannot read it')" in "".join(dict(_node_warnings(node.status(), ())))
+    )
     node.ask("cancel", idempotency_key="more results than `remember` allows have not used it up")
 
 

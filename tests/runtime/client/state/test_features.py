@@ -16,7 +16,7 @@ import pytest
 from bloomish import ChangesMissed, LeaseLost, RequestFailed, TimedOut, connect, join
 from bloomish.runtime.client.state import object_view
 from bloomish.runtime.client.state.map import Map
-from bloomish.runtime.node.clients import ranges, sorted_rows
+from bloomish.runtime.node.clients import range_requests, sorted_rows
 from tests.runtime.node.replicas import free_port
 from tests.runtime.node.support import async_test
 
@@ -72,7 +72,7 @@ KEYS = [
 def test_prefixes_ranges_and_pages(
     state: Any, kind: str, slow: float, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(ranges, "SLOW", slow)
+    monkeypatch.setattr(range_requests, "SLOW", slow)
     monkeypatch.setattr(sorted_rows, "LONGEST", 4)
     monkeypatch.setattr(object_view, "RUN", 5)
     entries, chance = getattr(state, kind)(f"keys {slow}"), random.Random(0)
@@ -160,7 +160,7 @@ async def test_watches_are_filtered_at_the_node_and_resume(
         with pytest.raises(ChangesMissed, match="help: read the items"):
             await anext(every)
 
-        monkeypatch.setattr(ranges, "HISTORY", 0)  # nor if the reader is too slow
+        monkeypatch.setattr(range_requests, "HISTORY", 0)  # nor if the reader is too slow
         await flags.put("a3", None)
         await flags.put("a4", 4)
         assert [await anext(some), await anext(some)] == [("a3", None), ("a4", 4)]

@@ -5,7 +5,7 @@ import pytest
 from bloomish.runtime.client.errors import QueryTooBig
 from bloomish.runtime.evaluate import native_evaluator
 from bloomish.runtime.evaluate.selection import Selection
-from bloomish.runtime.node.clients import reading
+from bloomish.runtime.node.clients import incremental_reads
 from tests.runtime.operate.edits.sites import site_of
 
 pytestmark = pytest.mark.slow
@@ -37,15 +37,15 @@ def test_a_table_that_is_too_big_to_copy_can_be_counted_and_read_by_keys(site, m
 
 def test_a_node_that_knows_no_in_and_no_count_is_asked_for_the_rows(site, monkeypatch):
     counted = number(site, "SELECT count(*) FROM authors")
-    monkeypatch.setattr(reading, "AMONG", "unknown")
-    monkeypatch.setattr(reading, "SIZE", "unknown")
+    monkeypatch.setattr(incremental_reads, "AMONG", "unknown")
+    monkeypatch.setattr(incremental_reads, "SIZE", "unknown")
     assert number(site, "SELECT count(*) FROM authors") == counted
     assert number(site, "SELECT sum(author) FROM authors WHERE author IN (1, 2, 4)") == 7
 
 
 @pytest.mark.parametrize("change", [("kind", None), ("__str__", lambda self: "other words")])
 def test_a_query_that_is_too_big_is_known_by_its_kind_or_its_words(site, monkeypatch, change):
-    monkeypatch.setattr(reading, "ANSWER_MAXIMUM", 100)
-    monkeypatch.setattr(reading.TooBigToAnswer, *change)
+    monkeypatch.setattr(incremental_reads, "ANSWER_MAXIMUM", 100)
+    monkeypatch.setattr(incremental_reads.TooBigToAnswer, *change)
     with pytest.raises(QueryTooBig):
         site.nodes["replica-0"].selected([Selection("authors")])

@@ -10,7 +10,7 @@ import pytest
 from bloomish import Key, Program, input, output, table, variables
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.local_connection import local_connection
-from bloomish.runtime.node.clients import ranges
+from bloomish.runtime.node.clients import range_requests
 from tests.runtime.node.clients.test_requests import started
 from tests.runtime.node.support import async_test
 
@@ -30,15 +30,19 @@ class Maps(Program):
 async def test_a_crowd_waits_for_the_sorted_rows_and_lets_others_pass(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(ranges, "SLOW", -1.0)
-    monkeypatch.setattr(ranges, "STEP", 10)  # so sorting takes 200 steps
-    searched, search = list[object](), ranges.Ranges._searched
+    monkeypatch.setattr(range_requests, "SLOW", -1.0)
+    monkeypatch.setattr(range_requests, "STEP", 10)  # so sorting takes 200 steps
+    searched, search = list[object](), range_requests.RangeRequests._scan_range
 
-    def noting(self: ranges.Ranges, asked: ranges.Range, limit: int | None = None) -> object:
+    def noting(
+        self: range_requests.RangeRequests,
+        asked: range_requests.RequestedRange,
+        limit: int | None = None,
+    ) -> object:
         searched.append(asked.name)
         return search(self, asked, limit)
 
-    monkeypatch.setattr(ranges.Ranges, "_searched", noting)
+    monkeypatch.setattr(range_requests.RangeRequests, "_scan_range", noting)
     node = started(Maps)
     client = RemoteNode(partial(local_connection, node.transport), 1.0)  # type: ignore[arg-type]
     await client.open()

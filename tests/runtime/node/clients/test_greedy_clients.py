@@ -20,7 +20,7 @@ from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.network.framing import MessageKind, add_length_prefix, hello_message, pack
 from bloomish.runtime.node.clients import replies, requests, watched_queries
-from bloomish.runtime.node.clients.intake import LOOK, Quota
+from bloomish.runtime.node.clients.backpressure import LOOK, Quota
 from tests.runtime.node.clients.test_requests import Caller, started, ticks
 from tests.runtime.node.support import in_virtual_time
 from tests.runtime.web.api.served import served
@@ -200,10 +200,10 @@ async def test_a_tick_takes_a_quota_that_grows_with_small_answers():
 
 def test_large_answers_shrink_the_quota():
     quota = Quota()
-    assert quota.use(128, 1)
-    quota.answered(3, 3 * LONG)
+    assert quota.try_charge(128, 1)
+    quota.record_answers(3, 3 * LONG)
     quota.renew()
-    assert quota.size == 5 and not quota.use(4, 1)
+    assert quota.size == 5 and not quota.try_charge(4, 1)
 
 
 @in_virtual_time
@@ -252,7 +252,7 @@ def test_a_large_change_is_not_unpacked_and_concerns_all_who_watch_its_table(mon
     watched = watched_queries.WatchedQueries(compile_service(compile(Bakery), frozenset()).program)
     assert watched.add(("ada", 0), "shelf", ("rye",))
     changes = pack_changes({"stock": ([("wheat", 1)], [])})
-    assert not watched.take_concerned(changes)
+    assert not watched.pop_affected_waiters(changes)
     monkeypatch.setattr(watched_queries, "LARGE", 5)
     monkeypatch.delattr(watched_queries, "unpack_changes")
-    assert watched.take_concerned(changes) == {("ada", 0)}
+    assert watched.pop_affected_waiters(changes) == {("ada", 0)}

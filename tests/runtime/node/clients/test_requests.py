@@ -26,7 +26,7 @@ from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.framing import MessageKind, pack, unpack
 from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
-from bloomish.runtime.node.clients import administration, client_session, replies
+from bloomish.runtime.node.clients import admin_requests, client_session, replies
 from bloomish.runtime.node.clients import requests as clients
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.step.durable_delivery import TABLES
@@ -269,7 +269,7 @@ async def test_a_rejected_row_is_named_and_can_be_tried_again() -> None:
 async def test_rejected_rows_come_in_pages_and_are_replayed_by_number(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(administration, "UPDATE_MAXIMUM", 4)
+    monkeypatch.setattr(admin_requests, "UPDATE_MAXIMUM", 4)
     node = started(Failing)
     caller = Caller(node)
     caller.ask(1, "insert", "give", ((1, 0), (2, 0), (3, 0)))

@@ -25,7 +25,7 @@ from tests.runtime.node.group.bank import (
     eventually,
     with_durable_receipts,
 )
-from tests.runtime.node.replica.test_founding import Pods
+from tests.runtime.node.replica.test_log_bootstrap import Pods
 
 pytestmark = pytest.mark.slow
 SHARDS = ("shard-0", "shard-1")

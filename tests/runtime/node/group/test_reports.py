@@ -15,9 +15,9 @@ from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.outbound import ELECTION, Outbound
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.replica.founding import NEW_LOG
-from bloomish.runtime.node.status.health import NoAnswer, health
-from bloomish.runtime.node.status.http import HttpServer
+from bloomish.runtime.node.replica.log_bootstrap import NEW_LOG
+from bloomish.runtime.node.status.health import NoAnswer, assess_health
+from bloomish.runtime.node.status.http_endpoints import HttpServer
 from bloomish.runtime.operate.cluster.statuses import SLOW, _with_context
 from tests.runtime.node.status.test_health import status
 from tests.runtime.node.status.test_watching import get
@@ -54,7 +54,7 @@ def test_the_table_shows_the_primary(primary, states):
 
 def test_the_cure_for_a_node_that_is_down_fits_its_kind():
     def cure(name, others):
-        found = health({name: "down", **others}).findings
+        found = assess_health({name: "down", **others}).findings
         return next(one.cure for one in found if one.node == name)
 
     for others in ({SECOND: member(SECOND)}, {"teller-0": PLAIN | {"queues": {"shard-0": [0, 0]}}}):

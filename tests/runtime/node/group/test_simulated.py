@@ -6,8 +6,8 @@ import pytest
 
 from bloomish import Cluster, simulate
 from bloomish.programs.protocols.keeper import GONE, Keeper
-from bloomish.runtime.node.group import cells
-from bloomish.runtime.node.replica.membership import log_prefixes
+from bloomish.runtime.node.group import row_encoding
+from bloomish.runtime.node.replica.log_lookup import log_prefixes
 from bloomish.runtime.simulation.world import simulated_group
 from tests.runtime.simulation.coordinated.trials import outcome
 
@@ -34,7 +34,7 @@ def test_the_log_takes_only_whole_commits_of_the_present_reign_in_order(run):
     assert after(A, "commit", 1, 3, ((b"k", GONE, b""),), True) == {b"k": b"old"}
     after(B, "commit", 2, 1, ((b"k", GONE, b""),), False)
     assert after(B, "commit", 2, 2, ((b"new", 0, b"y"),), True) == {b"new": b"y"}
-    assert run.rows(A, "head") == [(0, 2, B, "second", 2)] and cells.GONE == GONE
+    assert run.rows(A, "head") == [(0, 2, B, "second", 2)] and row_encoding.GONE == GONE
     run.go(4)  # the process of the primary is up, but it gives no sign
     assert run.rows(A, "vacancy") == [(3,)]
 

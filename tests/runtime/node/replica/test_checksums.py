@@ -14,10 +14,10 @@ import pytest
 
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.evaluate.changes import pack_changes
-from bloomish.runtime.node.replica import checksums, comparing
+from bloomish.runtime.node.replica import checksum_exchange, checksums
 from bloomish.runtime.node.replica.repairs import Repairs
 from bloomish.runtime.node.replica.table_digests import TableDigests
-from bloomish.runtime.node.status.health import health
+from bloomish.runtime.node.status.health import assess_health
 from tests.operations import troubles
 from tests.operations.machines import Machine
 from tests.operations.runs import Run, software
@@ -99,7 +99,7 @@ def test_the_tables_behind_a_log_are_compared(name, some):
 def test_a_table_that_takes_local_rows_is_not_compared():
     program = software("coordinated").program
     local = {"numbers", *(one.name for one in program.collections if one.kind == "input")}
-    assert checksums.determined(program, local) == ["numbers"]
+    assert checksums.log_written_tables(program, local) == ["numbers"]
 
 
 @pytest.mark.slow(quick=["coordinated"])
@@ -148,15 +148,15 @@ def test_a_difference_without_a_majority_names_all():
             "differences": {other: ["tags"] for other in others},
         }  # fmt: skip
 
-    first, last = health({A: status(B), B: status(A)}).findings
+    first, last = assess_health({A: status(B), B: status(A)}).findings
     assert (first.node, first.text, last.node) == (A, f"holds other rows than {B} in tags", B)
     assert "repair --from NAME" in first.cure
 
 
 def compare_every(seconds, monkeypatch):
     monkeypatch.setattr(checksums, "PERIOD", seconds)
-    monkeypatch.setattr(comparing, "PERIOD", seconds)
-    monkeypatch.setattr(comparing, "POLL", 0.05)
+    monkeypatch.setattr(checksum_exchange, "PERIOD", seconds)
+    monkeypatch.setattr(checksum_exchange, "POLL", 0.05)
 
 
 @pytest.mark.slow

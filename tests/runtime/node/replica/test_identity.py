@@ -11,7 +11,7 @@ from bloomish import NodeUnavailable, SessionLost, connect, join
 from bloomish.programs.log.restoring import new_identity
 from bloomish.runtime.client.service.tokens import Token
 from bloomish.runtime.network.cluster_identity import Origin
-from bloomish.runtime.node.status.health import health
+from bloomish.runtime.node.status.health import assess_health
 from tests.operations.test_commands import HERE, Site
 from tests.programs.test_multipaxos_scripts import elected, proposed, replica
 from tests.releases.record import HERE as RELEASES
@@ -65,15 +65,15 @@ def test_an_adopted_identity_is_foreign_only_to_another_one() -> None:
 
 def test_status_names_the_replica_with_the_foreign_disk() -> None:
     ours = {name: status(name, identity="ours", adopted=True) for name in (A, B)}
-    assert health(ours | {C: status(C, identity="")}).problems == []
-    (problem,) = health(ours | {C: status(C, identity="theirs", adopted=True)}).problems
+    assert assess_health(ours | {C: status(C, identity="")}).problems == []
+    (problem,) = assess_health(ours | {C: status(C, identity="theirs", adopted=True)}).problems
     assert problem.startswith(f"{C}: has a disk of another cluster")
 
 
 @pytest.mark.slow
 @async_test
 async def test_founders_begin_together_with_the_last_one(tmp_path, capsys, monkeypatch) -> None:
-    monkeypatch.setattr("bloomish.runtime.node.replica.founding.RETRY", 1e6)
+    monkeypatch.setattr("bloomish.runtime.node.replica.log_bootstrap.RETRY", 1e6)
     site = Site(tmp_path, capsys, "notes.py")
     async with site.stack:
         await site.start(A, B)

@@ -15,10 +15,10 @@ import pytest
 from bloomish import connect, join
 from bloomish.runtime.client import store_download as fetching
 from bloomish.runtime.client.errors import NodeUnavailable
-from bloomish.runtime.node import start
-from bloomish.runtime.node.replica import snapshots, transfers
-from bloomish.runtime.node.status import loading
-from bloomish.runtime.node.status.health import health
+from bloomish.runtime.node import startup
+from bloomish.runtime.node.replica import snapshot_transfer, snapshots
+from bloomish.runtime.node.status import loading_notices
+from bloomish.runtime.node.status.health import assess_health
 from bloomish.runtime.store import copies
 from tests.runtime.node.replicas import free_port
 from tests.runtime.operate.edits.sites import site_of
@@ -32,8 +32,8 @@ NOW = datetime(2030, 1, 31, tzinfo=UTC)
 @pytest.fixture
 def blocks(monkeypatch):
     """Return a list with an item for each block of rows that a giver sends."""
-    sent, send = [], snapshots.Snapshots._send
-    monkeypatch.setattr(snapshots.Snapshots, "_send", lambda *a: sent.append(send(*a)))
+    sent, send = [], snapshots.Snapshots._send_block
+    monkeypatch.setattr(snapshots.Snapshots, "_send_block", lambda *a: sent.append(send(*a)))
     return sent
 
 
@@ -84,9 +84,11 @@ def test_a_replica_that_is_behind_takes_the_file_and_keeps_what_is_its_own(site,
 
 
 def test_the_log_waits_for_a_taker_whose_start_is_slow(site, caplog, monkeypatch):
-    install, first = transfers.Transfers.install, site.nodes["replica-0"]
+    install, first = snapshot_transfer.SnapshotTransfers.install, site.nodes["replica-0"]
     leave_behind(site)
-    monkeypatch.setattr(transfers.Transfers, "install", lambda one: (install(one), time.sleep(6.5)))
+    monkeypatch.setattr(
+        snapshot_transfer.SnapshotTransfers, "install", lambda one: (install(one), time.sleep(6.5))
+    )
     with ThreadPoolExecutor(1) as thread:
         starting = thread.submit(site.start, "replica-2")
         end = time.monotonic() + 10
@@ -100,7 +102,10 @@ def test_the_log_waits_for_a_taker_whose_start_is_slow(site, caplog, monkeypatch
 
 @pytest.mark.parametrize(
     ("what", "owner", "work"),
-    [("its store", start, "open_version"), ("a snapshot", transfers.Transfers, "_checked")],
+    [
+        ("its store", startup, "open_version"),
+        ("a snapshot", snapshot_transfer.SnapshotTransfers, "_open_and_verify"),
+    ],
     ids=["store", "snapshot"],
 )
 def test_status_tells_a_node_that_loads_from_one_that_hangs(site, monkeypatch, what, owner, work):
@@ -117,10 +122,10 @@ def test_status_tells_a_node_that_loads_from_one_that_hangs(site, monkeypatch, w
         return re.search(pattern, said, re.DOTALL)
 
     leave_behind(site)
-    monkeypatch.setattr(loading, "LARGE", 1)
-    monkeypatch.setattr(loading, "DELAY", 60)
-    monkeypatch.setattr(loading, "START", 600)
-    monkeypatch.setattr("bloomish.runtime.node.replica.peers.REACH", 60)
+    monkeypatch.setattr(loading_notices, "LARGE", 1)
+    monkeypatch.setattr(loading_notices, "DELAY", 60)
+    monkeypatch.setattr(loading_notices, "START", 600)
+    monkeypatch.setattr("bloomish.runtime.node.replica.peer_requests.REACH", 60)
     monkeypatch.setattr(owner, work, slowly)
     with ThreadPoolExecutor(1) as thread:
         starting = thread.submit(site.start, "replica-2")
@@ -128,7 +133,7 @@ def test_status_tells_a_node_that_loads_from_one_that_hangs(site, monkeypatch, w
             assert is_silent.wait(60)
             until(lambda: says(f"replica-2 +loading.*checking and loading {what} of "))
             with monkeypatch.context() as patch:
-                patch.setattr(loading, "START", -600)
+                patch.setattr(loading_notices, "START", -600)
                 assert says("replica-2 +unknown")
         finally:
             may_go_on.set()
@@ -140,7 +145,7 @@ def test_status_tells_a_node_that_loads_from_one_that_hangs(site, monkeypatch, w
 @pytest.mark.parametrize("fault", ["giver stops", "taker stops", "damaged row", "full disk"])
 def test_a_fault_on_the_way_leaves_the_old_state_or_the_new_one(site, blocks, monkeypatch, fault):
     leave_behind(site)
-    write, put, struck = copies.CopyWriter.write, transfers.put_in_place, threading.Event()
+    write, put, struck = copies.CopyWriter.write, snapshot_transfer.put_in_place, threading.Event()
 
     def faulty_write(writer, piece):
         if not struck.is_set() and b"xxxx" in piece and fault != "full disk":
@@ -157,7 +162,7 @@ def test_a_fault_on_the_way_leaves_the_old_state_or_the_new_one(site, blocks, mo
         put(*paths)
 
     monkeypatch.setattr(copies.CopyWriter, "write", faulty_write)
-    monkeypatch.setattr(transfers, "put_in_place", faulty_put)
+    monkeypatch.setattr(snapshot_transfer, "put_in_place", faulty_put)
     site.start("replica-2")
     assert struck.wait(30)
     for name in {"giver stops": THREE[:2], "taker stops": THREE[2:]}.get(fault, ()):
@@ -170,7 +175,11 @@ def test_a_fault_on_the_way_leaves_the_old_state_or_the_new_one(site, blocks, mo
 @pytest.mark.parametrize("invariant", ["keeps its own disk", "undoes no command"])
 def test_a_file_that_breaks_an_invariant_is_not_installed(site, caplog, monkeypatch, invariant):
     leave_behind(site)
-    check, put, events = transfers.Transfers._check_snapshot, transfers.put_in_place, []
+    check, put, events = (
+        snapshot_transfer.SnapshotTransfers._check_snapshot,
+        snapshot_transfer.put_in_place,
+        [],
+    )
 
     def with_a_bug(one, arrived, own):
         events.append("checked")
@@ -180,8 +189,10 @@ def test_a_file_that_breaks_an_invariant_is_not_installed(site, caplog, monkeypa
             arrived, own = own, arrived
         check(one, arrived, own)
 
-    monkeypatch.setattr(transfers.Transfers, "_check_snapshot", with_a_bug)
-    monkeypatch.setattr(transfers, "put_in_place", lambda *a: (events.append("put"), put(*a)))
+    monkeypatch.setattr(snapshot_transfer.SnapshotTransfers, "_check_snapshot", with_a_bug)
+    monkeypatch.setattr(
+        snapshot_transfer, "put_in_place", lambda *a: (events.append("put"), put(*a))
+    )
     site.start("replica-2")
     until(lambda: is_equal(site))
     assert events[:2] == ["checked", "checked"], "only a later attempt may replace the store"
@@ -212,7 +223,9 @@ def test_a_lost_disk_is_replaced_by_one_file(site, blocks, caplog):
 
 def test_calls_go_on_while_a_second_replica_takes_the_state(tmp_path, monkeypatch):
     opening, may_open = threading.Event(), threading.Event()
-    monkeypatch.setattr(transfers, "sync_file", lambda path: (opening.set(), may_open.wait(30)))
+    monkeypatch.setattr(
+        snapshot_transfer, "sync_file", lambda path: (opening.set(), may_open.wait(30))
+    )
     with site_of(tmp_path, SHELF, *THREE[:2], begins=False) as site:
         both = site.file.read_text()
         site.file.write_text(both.rpartition("\n")[0])
@@ -227,7 +240,7 @@ def test_calls_go_on_while_a_second_replica_takes_the_state(tmp_path, monkeypatc
                 site.nodes["replica-0"].ask("drop", number, timeout=5)
             assert site.rows("serving.order.log.members") == [("replica-0",)]
             with connect("replica-1", cluster=site.file, wait=False) as taker:
-                found = health({"replica-1": taker.status()}).warnings
+                found = assess_health({"replica-1": taker.status()}).warnings
             assert any("takes a snapshot from replica-0" in one for one in found)
             may_open.set()
             assert adding.result()[0] == 0
@@ -238,8 +251,10 @@ def test_calls_go_on_while_a_second_replica_takes_the_state(tmp_path, monkeypatc
 
 def test_the_log_and_the_metrics_show_the_progress_of_a_snapshot(site, caplog, monkeypatch):
     checking, may_check, port = threading.Event(), threading.Event(), free_port()
-    monkeypatch.setattr(transfers, "sync_file", lambda path: (checking.set(), may_check.wait(60)))
-    monkeypatch.setattr(transfers, "NEWS", -1)
+    monkeypatch.setattr(
+        snapshot_transfer, "sync_file", lambda path: (checking.set(), may_check.wait(60))
+    )
+    monkeypatch.setattr(snapshot_transfer, "NEWS", -1)
 
     def metrics():
         with closing(HTTPConnection("127.0.0.1", port)) as connection:
@@ -261,7 +276,10 @@ def test_the_log_and_the_metrics_show_the_progress_of_a_snapshot(site, caplog, m
 
 
 def test_probes_are_answered_although_a_snapshot_restarts_the_node(site, monkeypatch):
-    probe, install = HTTPConnection("127.0.0.1", port := free_port()), transfers.Transfers.install
+    probe, install = (
+        HTTPConnection("127.0.0.1", port := free_port()),
+        snapshot_transfer.SnapshotTransfers.install,
+    )
     asked = threading.Event()
 
     def probed_install(self):
@@ -269,8 +287,8 @@ def test_probes_are_answered_although_a_snapshot_restarts_the_node(site, monkeyp
         asked.set()
         install(self)
 
-    monkeypatch.setattr(transfers.Transfers, "install", probed_install)
-    monkeypatch.setattr("bloomish.runtime.node.status.http.PATIENCE", 60)
+    monkeypatch.setattr(snapshot_transfer.SnapshotTransfers, "install", probed_install)
+    monkeypatch.setattr("bloomish.runtime.node.status.http_endpoints.EVENT_LOOP_TIMEOUT", 60)
     leave_behind(site)
     name = "replica-2"
     with (

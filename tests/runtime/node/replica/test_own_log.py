@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 from bloomish import Address, Max, Program, _, channel, here, input, notin, table, use, variables
 from bloomish.programs.log.status import LogStatus
-from bloomish.runtime.node.step import loop
+from bloomish.runtime.node.step import tick_loop
 from tests.runtime.node.clients.test_requests import Caller, started
 from tests.runtime.node.step.test_ticks import insert
 from tests.runtime.node.support import in_virtual_time, now
@@ -45,7 +45,7 @@ class OwnLog(Program):
 
 @in_virtual_time
 async def test_status_readiness_and_decided_follow_the_declarations(monkeypatch) -> None:
-    monkeypatch.setattr(loop, "time", SimpleNamespace(monotonic=now, time=now))
+    monkeypatch.setattr(tick_loop, "time", SimpleNamespace(monotonic=now, time=now))
     node = started(OwnLog)
     assert "no vote" in node.why_not_ready() and node.core.logs.heartbeats == {"OwnLog.ping"}
     await insert(node, "propose", (4,))

@@ -12,8 +12,8 @@ from bloomish.programs.log.interface import BLOCK
 from bloomish.programs.multipaxos import Replica
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.framing import rows_in_frame
-from bloomish.runtime.node.step.added_rules import rules_of_node
 from bloomish.runtime.node.step.core import Core
+from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 from bloomish.runtime.store.invariants import BrokenInvariant
 from tests.programs.scripted import Scripted
 
@@ -37,7 +37,7 @@ class Giver:
         self, store: list[Any], stream: str = "first", which: str = "auto", program: type = Giving
     ) -> None:
         made = compile(program)
-        rules, _ = rules_of_node(made.program)
+        rules, _ = add_runtime_rules(made.program)
         self.node = make_evaluator(rules, made.externals, node=A, rosters=ROSTERS, which=which)
         self.core = Core(made.program, self.node, REPLICAS, stream, has_disk=False, send_early=id)
         ahead = {"floor": [(7,)], "applied": [(20,)], "current": [(9, 20)]}

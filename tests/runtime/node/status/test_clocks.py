@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from bloomish import ir
-from bloomish.runtime.node.status.clocks import TrustedClock, inserted_clocks
+from bloomish.runtime.node.status.clocks import TrustedClock, agreed_time_tables
 from tests.operations.test_commands import Site
 from tests.operations.workloads import coordinated_with_time
 from tests.runtime.node.status.test_health import A, B, C
@@ -31,26 +31,26 @@ HOURS = 8 * 3600.0
 )
 def test_only_a_majority_that_agrees_overrules_a_clock(offsets, replicas, follows) -> None:
     clock = TrustedClock()
-    clock.hear(offsets, replicas)
+    clock.record_offsets(offsets, replicas)
     assert clock.read(HOURS + 100, steady=100) == follows + 100
 
 
 def test_a_leap_counts_only_when_a_majority_has_made_it() -> None:
     clock = TrustedClock()
-    clock.hear([0.0, 0.0], 3)
-    clock.hear([HOURS], 3)
+    clock.record_offsets([0.0, 0.0], 3)
+    clock.record_offsets([HOURS], 3)
     assert clock.read(HOURS + 100, steady=100) == 100
-    clock.hear([HOURS, HOURS], 3)
+    clock.record_offsets([HOURS, HOURS], 3)
     assert clock.read(HOURS + 100, steady=100) == HOURS + 100
 
 
 @pytest.mark.slow
 def test_an_agreed_time_is_known_by_its_rules_and_not_by_its_name() -> None:
     program = coordinated_with_time().version.program
-    assert inserted_clocks(program) == ["agreed_clock"]
+    assert agreed_time_tables(program) == ["agreed_clock"]
     of_a_user = tuple(rule for rule in program.rules if rule.head != "agreed_stamp")
-    assert inserted_clocks(replace(program, rules=of_a_user)) == []
-    assert inserted_clocks(ir.Program("Alike", program.collections, program.rules)) == []
+    assert agreed_time_tables(replace(program, rules=of_a_user)) == []
+    assert agreed_time_tables(ir.Program("Alike", program.collections, program.rules)) == []
 
 
 @pytest.mark.slow

@@ -15,8 +15,8 @@ import pytest
 from bloomish.cli.main import run
 from bloomish.ir.errors import HELP
 from bloomish.runtime.evaluate.evaluator import SkippedMatchFailures
-from bloomish.runtime.node.replica.logs import LogState
-from bloomish.runtime.node.status.health import NoAnswer, believed, health
+from bloomish.runtime.node.replica.log_state import LogState
+from bloomish.runtime.node.status.health import NoAnswer, assess_health, credible_statuses
 from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.operate.cluster import time_limits
 from bloomish.runtime.operate.cluster.statuses import state_of
@@ -44,17 +44,17 @@ def said(findings: list[str]) -> list[str]:
 def test_a_node_that_is_no_member_is_a_problem_only_if_it_is_needed() -> None:
     three = {name: status(name) for name in (A, B, C)}
     for spare in (status(D), "cannot reach it"):
-        found = health(three | {D: spare})
+        found = assess_health(three | {D: spare})
         assert found.problems == [] and found.warnings[0].startswith(f"{D}: no member")
-    (problem,) = health({name: status(name, (A, B)) for name in (A, B, C)}).problems
+    (problem,) = assess_health({name: status(name, (A, B)) for name in (A, B, C)}).problems
     assert problem.startswith(f"{C}: no member")
 
 
 def test_a_member_must_be_in_the_file_and_be_reached_by_the_others() -> None:
-    (problem,) = health({name: status(name) for name in (A, B)}).problems
+    (problem,) = assess_health({name: status(name) for name in (A, B)}).problems
     assert problem.startswith(f"{C}: a member, but not in the cluster file")
     cut = {A: status(A, silent=(C,), unreachable=[C]), B: status(B), C: status(C)}
-    assert said(health(cut).problems) == [f"{A}: cannot reach {C}"]
+    assert said(assess_health(cut).problems) == [f"{A}: cannot reach {C}"]
 
 
 def test_a_service_warns_of_work_that_gets_nowhere() -> None:
@@ -62,7 +62,7 @@ def test_a_service_warns_of_work_that_gets_nowhere() -> None:
     contents = (rows | {"serving.live": [()]}).__getitem__
     service = service_status(SimpleNamespace(contents=contents, left_out=SkippedMatchFailures()))
     leader = status(A, silent=(C,), service=service, why_not_ready="it is stuck")
-    assert said(health({A: leader, B: status(B), C: "down"}).warnings) == [
+    assert said(assess_health({A: leader, B: status(B), C: "down"}).warnings) == [
         f"{A}: mail: 2 rows still due after up to 5 calls",
         f"{A}: 1 free call may be only on this replica's disk",
         f"{A}: cannot forget the ids of some calls until {C} is back or removed",
@@ -73,7 +73,7 @@ def test_a_new_machine_with_another_version_is_named() -> None:
     three = {name: status(name) for name in (A, B, C)}
     for name, one in three.items():
         one["logs"][0] |= {"version": "old" if name == C else "new", "votes": name != C}
-    (problem,) = health(three).problems
+    (problem,) = assess_health(three).problems
     assert problem.startswith(f"{C}: has no vote, and runs version old") and "run new" in problem
 
 
@@ -95,10 +95,10 @@ def test_a_leader_that_is_cut_off_is_not_believed() -> None:
         three[A] = status(A, silent=(B, C), unreachable=[B, C], service=service)
         three[A]["logs"][0]["quorum"] = not has_noticed
         three[B]["logs"][0] |= {"leads": True, "slot": 21}
-        shown = believed(three)
+        shown = credible_statuses(three)
         assert [name for name, one in shown.items() if state_of(one) == "leads"] == [B]
         assert shown[A]["logs"][0]["behind"] == 20
-        assert not any("cure the problem of" in one.cure for one in health(three).findings)
+        assert not any("cure the problem of" in one.cure for one in assess_health(three).findings)
 
 
 def test_the_command_s_own_slowness_does_not_count_against_a_node(monkeypatch) -> None:
@@ -139,7 +139,7 @@ def test_no_missing_answer_makes_a_statement_false_or_a_cure_harmful() -> None:
         }
         for answers in product((True, False), repeat=size):
             given = {n: whole[n] if has else late for n, has in zip(members, answers, strict=True)}
-            problems = health(given).problems
+            problems = assess_health(given).problems
             text = "\n".join(problems)
             assert bool(problems) == (foreign is not None or not all(answers))
             assert not any(word in text for word in ("restore", "no majority:", "no leader"))
@@ -148,7 +148,7 @@ def test_no_missing_answer_makes_a_statement_false_or_a_cure_harmful() -> None:
 
 def test_what_the_others_hear_of_an_unknown_node_is_told() -> None:
     given = {A: status(A), B: status(B, silent=(C,)), C: NoAnswer("no answer", "wait")}
-    assert said(health(given).problems) == [
+    assert said(assess_health(given).problems) == [
         f"{C}: no answer; but its heartbeats have just reached {A}"
     ]
 
@@ -156,9 +156,9 @@ def test_what_the_others_hear_of_an_unknown_node_is_told() -> None:
 def test_only_a_member_that_is_down_may_be_removed() -> None:
     service = {"still_due": {}, "pending": 0}
     two = {A: status(A, silent=(C,), service=service), B: status(B)}
-    assert not health(two | {C: status(C)}).findings  # it was slow a moment ago
+    assert not assess_health(two | {C: status(C)}).findings  # it was slow a moment ago
     for third, advice in (("down", True), (NoAnswer("no answer", "wait"), False)):
-        (warning,) = health(two | {C: third}).warnings
+        (warning,) = assess_health(two | {C: third}).warnings
         assert (f"members remove {C}" in warning) == advice
 
 
@@ -166,5 +166,5 @@ def test_replicas_that_all_answer_and_suspect_each_other_are_not_called_down() -
     three = {name: status(name, silent=tuple({A, B, C} - {name})) for name in (A, B, C)}
     for one in three.values():
         one["logs"][0]["quorum"] = False
-    (problem,) = health(three).problems
+    (problem,) = assess_health(three).problems
     assert "have not heard from a majority" in problem and "down" not in problem

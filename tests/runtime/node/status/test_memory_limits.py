@@ -13,9 +13,9 @@ import pytest
 from benchmarks.data import PROGRAM
 from bloomish import Failed, NodeUnavailable, OutcomeUnknown
 from bloomish.runtime.evaluate.machine_faults import NOTE_BYTES, WATCH, FunctionMonitor
-from bloomish.runtime.node.replica import trials
-from bloomish.runtime.node.status import memory, memory_watch
-from bloomish.runtime.node.status.memory import Shortage, Usage
+from bloomish.runtime.node.replica import migration_dry_run
+from bloomish.runtime.node.status import memory_monitor, memory_usage
+from bloomish.runtime.node.status.memory_usage import MemoryShortage, MemoryUsage
 from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.operate.edits.test_feeds import until
 from tests.runtime.operate.test_large_backups import SHELF, THREE
@@ -36,20 +36,20 @@ def test_the_limit_of_a_cgroup_counts(tmp_path, monkeypatch, line, files):
     for name, text in (files | {"own": line}).items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(f"{text}\n")
-    monkeypatch.setattr(memory, "CGROUPS", tmp_path)
-    monkeypatch.setattr(memory, "OWN_CGROUPS", tmp_path / "own")
-    assert memory.usage()[1:] == (1000, "its cgroup")
+    monkeypatch.setattr(memory_usage, "CGROUPS", tmp_path)
+    monkeypatch.setattr(memory_usage, "OWN_CGROUPS", tmp_path / "own")
+    assert memory_usage.memory_usage()[1:] == (1000, "its cgroup")
 
 
 def test_a_ulimit_counts_for_what_is_mapped(monkeypatch):
-    resident, limits = memory._sizes()[0], {resource.RLIMIT_AS: 1000}
+    resident, limits = memory_usage._process_sizes()[0], {resource.RLIMIT_AS: 1000}
     monkeypatch.setattr(resource, "getrlimit", lambda kind: (limits.get(kind, -1), -1))
-    used, limit, source = memory.usage()
+    used, limit, source = memory_usage.memory_usage()
     assert used > resident and (limit, source) == (1000, "`ulimit -v`")
 
 
 def test_a_deletion_ends_a_shortage_although_the_process_keeps_its_memory():
-    holds = Shortage().holds
+    holds = MemoryShortage().should_refuse_rows
     steps = [(0.8, 900), (0.86, 1000), (0.87, 950), (0.88, 800), (0.88, 900), (0.96, 1), (0.5, 1)]
     assert [holds(*step) for step in steps] == [False, True, True, False, True, True, False]
 
@@ -58,16 +58,18 @@ def test_a_deletion_ends_a_shortage_although_the_process_keeps_its_memory():
 def test_while_a_member_is_short_only_new_calls_that_add_rows_are_turned_away(
     tmp_path, monkeypatch
 ):
-    used, look = dict.fromkeys(THREE, 10), memory_watch.MemoryWatch._look
+    used, look = dict.fromkeys(THREE, 10), memory_monitor.MemoryMonitor._check_usage
     looking = []
 
     def look_as(watch):
         looking[:] = [watch._context.address]
         return look(watch)
 
-    monkeypatch.setattr(memory_watch.MemoryWatch, "_look", look_as)
-    monkeypatch.setattr(memory, "usage", lambda _: Usage(used[looking[0]], 100, "its cgroup"))
-    monkeypatch.setattr(memory_watch, "BELIEVED", 2.0)
+    monkeypatch.setattr(memory_monitor.MemoryMonitor, "_check_usage", look_as)
+    monkeypatch.setattr(
+        memory_usage, "memory_usage", lambda _: MemoryUsage(used[looking[0]], 100, "its cgroup")
+    )
+    monkeypatch.setattr(memory_monitor, "BELIEVED", 2.0)
     with site_of(tmp_path, SHELF, *THREE) as site:
         node = site.nodes["replica-0"]
         node.ask("put", 1, "one", NOW, idempotency_key="first")
@@ -93,11 +95,11 @@ def test_while_a_member_is_short_only_new_calls_that_add_rows_are_turned_away(
 
 
 def test_the_spare_memory_is_that_of_the_limit_with_the_least_room(monkeypatch):
-    usages = [Usage(900, 1200, "`ulimit -v`"), Usage(100, 250, "its cgroup")]
-    monkeypatch.setattr(memory, "_usages", lambda _: usages)
-    assert (memory.usage().limit, memory.spare()) == (1200, 100)
-    usages.append(Usage(101, 100, "the machine"))
-    assert memory.spare() == 0
+    usages = [MemoryUsage(900, 1200, "`ulimit -v`"), MemoryUsage(100, 250, "its cgroup")]
+    monkeypatch.setattr(memory_usage, "_usage_per_limit", lambda _: usages)
+    assert (memory_usage.memory_usage().limit, memory_usage.spare_bytes_for_calls()) == (1200, 100)
+    usages.append(MemoryUsage(101, 100, "the machine"))
+    assert memory_usage.spare_bytes_for_calls() == 0
 
 
 def test_a_large_call_is_synced_and_its_search_sees_one_amount_of_memory():
@@ -122,7 +124,7 @@ def test_a_deletion_that_no_replica_has_memory_for_fails_and_smaller_ones_pass(
 
     lines = (f"{n},name,{n:x<900},2030-01-31T00:00:00Z" for n in range(20_000))
     with site_of(tmp_path, str(PROGRAM), *THREE) as site:
-        monkeypatch.setattr(memory, "spare", lambda _: 0)
+        monkeypatch.setattr(memory_usage, "spare_bytes_for_calls", lambda _: 0)
         assert site.load(notes="id,name,text,made\n" + "\n".join(lines))[0] == 0
         node = site.nodes["replica-0"]
         with pytest.raises(Failed, match=r"lacks the memory for the call\n  help: .* fewer rows"):
@@ -131,7 +133,9 @@ def test_a_deletion_that_no_replica_has_memory_for_fails_and_smaller_ones_pass(
         until(lambda: have(18_000))
         # Only the first replica that asks lacks the memory.  It takes a snapshot of the others.
         amounts = [0]
-        monkeypatch.setattr(memory, "spare", lambda _: amounts.pop() if amounts else 1 << 30)
+        monkeypatch.setattr(
+            memory_usage, "spare_bytes_for_calls", lambda _: amounts.pop() if amounts else 1 << 30
+        )
         with suppress(OutcomeUnknown):  # a snapshot may skip the result
             node.ask("drop_from", 10, timeout=60)
         until(lambda: have(10))
@@ -162,13 +166,13 @@ cluster = Cluster(replica=Library * 1)
 def test_views_and_their_unbuilt_indexes_count_towards_the_memory(tmp_path, monkeypatch):
     """The rows of the table alone need less than 16 MiB, which a call may always take."""
     (tmp_path / "library.py").write_text(LIBRARY)
-    monkeypatch.setattr(memory, "_sizes", lambda: (0, 0, 0))
+    monkeypatch.setattr(memory_usage, "_process_sizes", lambda: (0, 0, 0))
     with site_of(tmp_path, str(tmp_path / "library.py"), "replica-0") as site:
         node = site.nodes["replica-0"]
         assert site.load(items="id,kind\n" + "".join(f"{n},0\n" for n in range(20_000)))[0] == 0
         assert site.load(tags="kind,tag\n" + "".join(f"0,{n}\n" for n in range(25)))[0] == 0
         until(lambda: node.status()["memory_usage"]["used"] >= 32 * 500_000)
-        monkeypatch.setattr(memory, "spare", lambda _: 0)
+        monkeypatch.setattr(memory_usage, "spare_bytes_for_calls", lambda _: 0)
         with pytest.raises(Failed, match="lacks the memory"):
             node.ask("drop_from", 10, timeout=60)
         node.ask("drop_from", 18_000, timeout=60)
@@ -208,10 +212,14 @@ def test_an_operation_that_adds_and_deletes_is_turned_away_last(tmp_path, monkey
             except NodeUnavailable as refusal:
                 return "no call may both add and delete" in str(refusal)
 
-        monkeypatch.setattr(memory, "usage", lambda _: Usage(86, 100, "its cgroup"))
+        monkeypatch.setattr(
+            memory_usage, "memory_usage", lambda _: MemoryUsage(86, 100, "its cgroup")
+        )
         until(lambda: node.status()["memory_refusal"])
         assert not is_refused()
-        monkeypatch.setattr(memory, "usage", lambda _: Usage(90, 100, "its cgroup"))
+        monkeypatch.setattr(
+            memory_usage, "memory_usage", lambda _: MemoryUsage(90, 100, "its cgroup")
+        )
         until(is_refused)
         node.ask("cancel", 1, timeout=60)
         assert 1 not in dict(site.rows("orders"))
@@ -221,8 +229,8 @@ def test_an_operation_that_adds_and_deletes_is_turned_away_last(tmp_path, monkey
 def test_a_migration_that_does_not_fit_is_called_off(tmp_path, monkeypatch):
     for name, more in (("quiet", ""), ("loud", LOUDER)):
         (tmp_path / f"{name}.py").write_text(CARTS.replace("# more", more))
-    monkeypatch.setattr(trials, "SMALL", 0)
-    monkeypatch.setattr(memory, "free", lambda reserved=0: 100)
+    monkeypatch.setattr(migration_dry_run, "SMALL", 0)
+    monkeypatch.setattr(memory_usage, "free_bytes", lambda reserved=0: 100)
     with site_of(tmp_path, str(tmp_path / "quiet.py"), "replica-0") as site:
         site.nodes["replica-0"].ask("checkout", 1, timeout=60)
         site.stop("replica-0")
@@ -268,7 +276,9 @@ def test_the_result_of_a_task_is_stored_during_a_shortage(tmp_path, monkeypatch)
     with site_of(tmp_path, str(tmp_path / "errands.py"), "replica-0") as site:
         node, signal = site.nodes["replica-0"], tmp_path / "may end"
         node.ask("want", str(signal))
-        monkeypatch.setattr(memory, "usage", lambda _: Usage(96, 100, "its cgroup"))
+        monkeypatch.setattr(
+            memory_usage, "memory_usage", lambda _: MemoryUsage(96, 100, "its cgroup")
+        )
         until(lambda: node.status()["memory_refusal"])
         with pytest.raises(NodeUnavailable, match="no call may add rows"):
             node.ask("want", "more")
@@ -278,7 +288,7 @@ def test_the_result_of_a_task_is_stored_during_a_shortage(tmp_path, monkeypatch)
 
 def test_a_node_frees_unused_values_sooner_near_its_limit_and_at_once_after_deletions():
     told = []
-    watch = object.__new__(memory_watch.MemoryWatch)
+    watch = object.__new__(memory_monitor.MemoryMonitor)
     watch._most_rows, watch._core = 0, Mock(**{"evaluator.save_memory": lambda *a: told.append(a)})
     for share, rows in ((0.1, 1000), (0.4, 900), (0.8, 1000), (0.8, 980), (0.8, 960), (0.8, 950)):
         watch._save_memory(share, rows)

@@ -10,8 +10,8 @@ from itertools import combinations
 
 import pytest
 
-from bloomish.runtime.node.clients.administration import Administration
-from bloomish.runtime.node.status.health import NoAnswer, health
+from bloomish.runtime.node.clients.admin_requests import AdminRequests
+from bloomish.runtime.node.status.health import NoAnswer, assess_health
 from tests.operations.mistakes import Careless
 from tests.operations.runs import software
 from tests.operations.test_commands import Site
@@ -30,10 +30,10 @@ MISTAKES, CHORES = (
 class Impatient(Careless):
     def _health(self):
         answers = {one.name: one.status() for one in self._machines()}
-        whole = health(answers)
+        whole = assess_health(answers)
         for size in range(1, len(answers) + 1):
             for late in combinations(answers, size):
-                partial = health(answers | dict.fromkeys(late, LATE))
+                partial = assess_health(answers | dict.fromkeys(late, LATE))
                 assert partial.problems
                 for finding in set(partial.findings).difference(whole.findings):
                     self.world.happened["other statement"] += 1
@@ -86,9 +86,9 @@ def test_a_new_replica_that_answers_alone_is_no_reason_to_restore():
 @pytest.mark.slow
 @async_test
 async def test_a_garbled_message_of_the_log_does_not_fail_for_good(tmp_path, capsys, monkeypatch):
-    cores, status = set(), Administration.status
+    cores, status = set(), AdminRequests.status
     monkeypatch.setattr(
-        Administration, "status", lambda self: cores.add(self._node.core) or status(self)
+        AdminRequests, "status", lambda self: cores.add(self._node.core) or status(self)
     )
     site = Site(tmp_path, capsys)
     async with site.stack:

@@ -22,13 +22,13 @@ from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.status import http
+from bloomish.runtime.node.status import http_endpoints
 from tests.runtime.node.support import HERE, async_test
 
 PAGE = HERE.parents[2] / "docs" / "reference" / "metrics.md"
 
 
-async def get(server: http.HttpServer, path: str) -> tuple[int, str]:
+async def get(server: http_endpoints.HttpServer, path: str) -> tuple[int, str]:
     """Return the status and the text of an answer."""
 
     def request() -> tuple[int, str]:
@@ -57,7 +57,7 @@ async def test_http_tells_health_readiness_and_metrics(monkeypatch: pytest.Monke
         values=Values(),
     )
     node.begin()
-    server = http.HttpServer(node, "127.0.0.1", 0)
+    server = http_endpoints.HttpServer(node, "127.0.0.1", 0)
     try:
         assert await get(server, "/health") == (200, "healthy\n")
         assert (await get(server, "/elsewhere"))[0] == 404
@@ -75,7 +75,7 @@ async def test_http_tells_health_readiness_and_metrics(monkeypatch: pytest.Monke
         names.add("bloomish_backup_age_seconds")  # nobody follows it
         names.add("bloomish_primary")  # it is no member of a group
         assert names == set(re.findall(r"`(bloomish_\w+)`", PAGE.read_text()))
-        monkeypatch.setattr(http, "PATIENCE", 0.05)
+        monkeypatch.setattr(http_endpoints, "EVENT_LOOP_TIMEOUT", 0.05)
         hanging = asyncio.ensure_future(get(server, "/health"))
         await asyncio.sleep(0)
         time.sleep(0.5)  # a node that hangs

@@ -4,7 +4,7 @@ from bloomish import Address, Program, channel, compile, input, scratch, table, 
 from bloomish.programs.log.paxos import Log
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.framing import START_OF_DURABLE
-from bloomish.runtime.node.step.core import Core, Sync
+from bloomish.runtime.node.step.core import Core, SyncPolicy
 
 node, text = variables("node text")
 
@@ -27,9 +27,9 @@ def test_a_durable_channel_beside_a_log_waits_for_the_disk() -> None:
         evaluator.insert("write", rows)
         ready = core.tick(0.0, bool)
         core.writes(syncing=True)
-        core.synced()
+        core.mark_synced()
         frames = core.frames(ready)
-    assert ready.sync is Sync.NOW and not early
+    assert ready.sync is SyncPolicy.NOW and not early
     assert [body.startswith(START_OF_DURABLE) for _, body in frames if b"hello" in body] == [True]
 
 

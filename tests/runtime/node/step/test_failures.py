@@ -12,7 +12,7 @@ from bloomish.runtime.network.connection_context import ConnectionLimits
 from bloomish.runtime.network.framing import MalformedMessage, MessageKind
 from bloomish.runtime.network.node_directory import host_port_text
 from bloomish.runtime.node.clients import replies
-from bloomish.runtime.node.step import sender
+from bloomish.runtime.node.step import frame_sender
 from bloomish.runtime.store.errors import StoreError
 from tests.runtime.network.test_bounds import running
 from tests.runtime.network.test_links import rows_of
@@ -161,7 +161,7 @@ async def test_a_node_that_cannot_commit_acknowledges_nothing_and_stops(
 async def test_rows_that_cannot_be_delivered_are_lost_and_told(
     caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(sender, "FRAME_MAXIMUM", 1000)
+    monkeypatch.setattr(frame_sender, "FRAME_MAXIMUM", 1000)
     node = started(Sender)
     caller = Caller(node)
     rows = (("nobody-0", 1, "hello?"), ("nobody-0", 2, "hello?"), ("y-0", 3, "x" * 1000))

@@ -199,7 +199,7 @@ def core_of(name, evaluator, is_lent, fifo=True):
 def step(core):
     ready = core.tick(0.0, bool)
     core.writes(syncing=True)
-    acknowledgements = core.synced()
+    acknowledgements = core.mark_synced()
     return ready, [frame for _, frame in core.frames(ready)], acknowledgements
 
 
@@ -213,7 +213,7 @@ def test_ticks_of_one_commit_stay_apart_and_share_a_commit_again(kind):
     _, frames, _ = step(a)
     assert len(frames) == 10
     for frame in reversed(frames):
-        b.durable_arrived("a", frame)
+        b.receive_durable("a", frame)
 
     def got():
         return [quotient for _, quotient in b.evaluator.contents("got")]
@@ -221,7 +221,7 @@ def test_ticks_of_one_commit_stay_apart_and_share_a_commit_again(kind):
     # The seventh message fails.  It must not count as taken before its tick has rejected it.
     ready, _, ((_, acknowledgement),) = step(b)
     assert got() == [4, 4, 6, 6, 12, 12] and ready.again and not ready.recovery
-    a.durable_arrived("b", acknowledgement)
+    a.receive_durable("b", acknowledgement)
     assert a.delivery.unacknowledged() == {"b": 7}
     for _twice in range(2):
         assert [one.row for one in step(b)[0].recovery.rejected] == [("b", 1)]

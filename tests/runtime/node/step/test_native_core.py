@@ -28,15 +28,15 @@ from bloomish.runtime.network.framing import (
     unpack,
 )
 from bloomish.runtime.node.clients.client_session import ClientSession
-from bloomish.runtime.node.clients.questions import Questions
-from bloomish.runtime.node.clients.replies import packed_rows, update
-from bloomish.runtime.node.replica.sessions import insert_start
+from bloomish.runtime.node.clients.pending_questions import PendingQuestions
+from bloomish.runtime.node.clients.replies import packed_rows, update_message
+from bloomish.runtime.node.replica.sender_sessions import insert_start_rows
 from bloomish.runtime.node.status.latencies import Latencies
-from bloomish.runtime.node.status.traffic import Traffic
-from bloomish.runtime.node.step.core import Core, Sync
+from bloomish.runtime.node.status.traffic_counters import TrafficCounters
+from bloomish.runtime.node.step.connection_handoff import LentConnection
+from bloomish.runtime.node.step.core import Core, SyncPolicy
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.node.step.lender import Terms
-from bloomish.runtime.node.step.native_loop import Run, Times
+from bloomish.runtime.node.step.native_loop import NativeRunReport, NativeTimings
 from bloomish.runtime.store.commit_marker import CommitId, read_marker
 from bloomish.runtime.store.journal import read_journal
 from bloomish.runtime.store.store import Store
@@ -73,7 +73,9 @@ class Twin:
             is_lent=self.is_lent,
         )  # fmt: skip
         latencies = Latencies()
-        self.questions = Questions(program, (), latencies.answer, Traffic(program, latencies))
+        self.questions = PendingQuestions(
+            program, (), latencies.answer, TrafficCounters(program, latencies)
+        )
         outputs = {one.name for one in program.collections if one.kind == "output"}
         others = [one.name for one in program.collections if one.name in outputs - {FOR_PYTHON}]
         others = [one for one in others if one not in self.questions.outputs]
@@ -81,7 +83,7 @@ class Twin:
         self.evaluator.hide({*others} - {*self.watched})
         self.session, self.open, self.holds = ClientSession(self), True, set()
         self.session.prefix = "session"
-        insert_start(program, self.evaluator, 1.0, "disk")
+        insert_start_rows(program, self.evaluator, 1.0, "disk")
         for which in ("runs", "offers"):
             self.evaluator.insert(software.log + which, [("1",)])
 
@@ -102,7 +104,7 @@ class Twin:
 
     def arrives(self, sender, body):
         if body.startswith(START_OF_DURABLE):
-            self.send(self.core.durable_arrived(sender, body))
+            self.send(self.core.receive_durable(sender, body))
         else:
             assert not self.evaluator.receive(body).refused
 
@@ -126,14 +128,14 @@ class Twin:
         for tick, output in product(ticks, self.watched):
             added = [*tick.events.get(output, ()), *tick.added.get(output, ())]
             parts = packed_rows(added, tick.removed.get(output, ()), False)
-            self.send_all([update(WATCH_REQUEST, tick.number, rest) for rest in parts])
+            self.send_all([update_message(WATCH_REQUEST, tick.number, rest) for rest in parts])
         while self.inserts:
             self.send_all([pack([MessageKind.REPLY, self.inserts.pop(0), None, [0, []]])])
         self.questions.find_answers(ticks)
 
     def finish(self, now, done):
         ready = self.core.tick(now, self.is_seen, done)
-        if ready.sync is Sync.NOW:
+        if ready.sync is SyncPolicy.NOW:
             self.commit()
         frames = self.core.frames(ready)
         self.tell(ready.done.shown)
@@ -146,7 +148,7 @@ class Twin:
             self.store.apply(packed)
         if self.store is not None:
             self.store.commit()
-        self.send(self.core.synced())
+        self.send(self.core.mark_synced())
 
     def commits(self):
         """Return the changes of each commit, as a start would read them."""
@@ -181,7 +183,7 @@ class NativeTwin(Twin):
 
     def lend(self, number):
         name = self.names[number]
-        return Terms(
+        return LentConnection(
             True,
             None if name == CLIENT else (name, START_OF_ROWS),
             "session" if name == CLIENT else None,
@@ -212,14 +214,14 @@ class NativeTwin(Twin):
     def step(self, now, frames=(), requests=()):
         core, store = self.core, self.store
         is_short = sum(len(body) for _, body in frames) < SOCKET_BUFFER
-        if not (is_short and core.is_ordinary and core.seconds_until_look(now) > 0):
+        if not (is_short and core.can_run_natively and core.seconds_until_log_check(now) > 0):
             return super().step(now, frames, requests)
         self.poller.poll(0)  # after this, sockets are read in the order in which they get bytes
         for name, body in (*frames, *((CLIENT, one) for one in requests)):
             self.pairs[name][1].sendall(add_length_prefix(body))
         durable = sum(body.startswith(START_OF_DURABLE) for _, body in frames)
         wants_tick = durable == len(frames) and not requests
-        limits = Times(0.0, 60.0, 0.0, 1.0, 0.0, now, wants_tick, clock_runs=False)
+        limits = NativeTimings(0.0, 60.0, 0.0, 1.0, 0.0, now, wants_tick, clock_runs=False)
         times = self.poller.fileno(), limits
         awaited = len(self.questions.asked), self.watched, False, False, (False, False)
         watching = WATCH.set(core.watch)
@@ -227,11 +229,11 @@ class NativeTwin(Twin):
         journal = None if store is None or has_slow_disk else store.lend()
         _, done = self.native.run(self, times, core.unsaved(), journal, awaited)
         WATCH.reset(watching)
-        run = Run.of(done)
+        run = NativeRunReport.from_engine(done)
         self.inserts = [number for _, number, _ in run.inserts]
         for name, (_, number, since) in self.asked.take().items():
             self.questions.asked[name] = self.session, number, since
-        core.go_on_after(run.number, run.unsaved, run.saved, run.waiting)
+        core.resume_from_native(run.number, run.unsaved, run.saved, run.waiting)
         if run.commits or run.fault is not None:
             store.take_back(run.commits, run.fault)
         for use in run.used:

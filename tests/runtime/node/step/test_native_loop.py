@@ -32,10 +32,10 @@ from bloomish.runtime.network.framing import (
     unpack,
 )
 from bloomish.runtime.network.outbound import Outbound
-from bloomish.runtime.node.clients.administration import Administration
+from bloomish.runtime.node.clients.admin_requests import AdminRequests
 from bloomish.runtime.node.clients.requests import ClientRequests
-from bloomish.runtime.node.step.lender import Lender
-from bloomish.runtime.node.step.loop import Loop
+from bloomish.runtime.node.step.connection_handoff import ConnectionHandoff
+from bloomish.runtime.node.step.tick_loop import TickLoop
 from bloomish.runtime.store.store import Store
 from tests.runtime.node.authorities import write_certificates
 from tests.runtime.node.replicas import free_port
@@ -99,7 +99,9 @@ async def test_questions_of_any_size_get_their_answers_among_other_requests(
     write_certificates(tmp_path, {"node-0": "usual", "client": "odd" if tls == "ssl" else "usual"})
     if tls == "engine":
         for method in ("decrypt", "encrypt"):
-            monkeypatch.delattr(f"bloomish.runtime.node.step.lender.Lender.{method}")
+            monkeypatch.delattr(
+                f"bloomish.runtime.node.step.connection_handoff.ConnectionHandoff.{method}"
+            )
     folder, chance = tmp_path if tls else None, Random(1)
 
     async def call(client):
@@ -222,8 +224,8 @@ async def test_with_a_slow_disk_python_takes_only_the_steps_that_commit(tmp_path
 @pytest.mark.parametrize("has_disk", [True, False])
 @async_test
 async def test_python_takes_few_steps_of_durable_channels(tmp_path, monkeypatch, has_disk):
-    steps, step = [], Loop.step
-    monkeypatch.setattr(Loop, "step", lambda *given: steps.append(step(*given)))
+    steps, step = [], TickLoop.step
+    monkeypatch.setattr(TickLoop, "step", lambda *given: steps.append(step(*given)))
     options = {"data": tmp_path} if has_disk else {"in_memory": True}
     async with scoring(tmp_path, **options) as nodes:
 
@@ -248,13 +250,17 @@ async def test_python_takes_few_steps_of_durable_channels(tmp_path, monkeypatch,
 async def test_acknowledgements_end_a_run_only_while_a_round_trip_is_measured(
     tmp_path, monkeypatch, is_measuring
 ):
-    deferred, pass_on, ack = [], Lender.pass_on, pack([MessageKind.ACK, 0])[:-1]
+    deferred, pass_on, ack = (
+        [],
+        ConnectionHandoff.deliver_unhandled_bytes,
+        pack([MessageKind.ACK, 0])[:-1],
+    )
 
     def spy(lender, used):
         deferred.extend(use.unread for use in used if use.unread.startswith(ack, 4))
         pass_on(lender, used)
 
-    monkeypatch.setattr(Lender, "pass_on", spy)
+    monkeypatch.setattr(ConnectionHandoff, "deliver_unhandled_bytes", spy)
     monkeypatch.setattr(Outbound, "measures_round_trip", is_measuring)
     monkeypatch.setattr("bloomish.runtime.network.inbound.ACK_FRAMES", 1)
     async with scoring(tmp_path, in_memory=True) as nodes:
@@ -270,8 +276,10 @@ async def test_acknowledgements_end_a_run_only_while_a_round_trip_is_measured(
 
 @async_test
 async def test_confirmed_answers_are_forgotten_without_python(tmp_path, monkeypatch):
-    asked, confirm = [], ClientRequests._confirm
-    monkeypatch.setattr(ClientRequests, "_confirm", lambda *given: asked.append(confirm(*given)))
+    asked, confirm = [], ClientRequests._handle_confirm
+    monkeypatch.setattr(
+        ClientRequests, "_handle_confirm", lambda *given: asked.append(confirm(*given))
+    )
     monkeypatch.setattr("bloomish.runtime.client.session.CONFIRM", 4)
     monkeypatch.setattr("bloomish.runtime.node.clients.client_session.UNCONFIRMED", 2_000)
     async with (
@@ -382,7 +390,7 @@ async def test_a_commit_that_fails_stops_the_node_before_anybody_hears_of_it(tmp
 async def test_a_request_that_ends_in_a_bug_closes_only_its_connection(
     tmp_path, monkeypatch, caplog
 ):
-    monkeypatch.setattr(Administration, "_origin", lambda *_: 1 / 0)
+    monkeypatch.setattr(AdminRequests, "_handle_origin", lambda *_: 1 / 0)
     async with joined(tmp_path, echo(tmp_path)) as (node, port):
         for _ in range(5):  # Python reads some of them itself
             client = Plain(port)

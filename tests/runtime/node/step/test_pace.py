@@ -23,7 +23,7 @@ from bloomish import (
     variables,
 )
 from bloomish.runtime.network.framing import MessageKind, pack, unpack
-from bloomish.runtime.node.step import core, loop
+from bloomish.runtime.node.step import core, tick_loop
 from bloomish.runtime.node.step.commit_schedule import COMMIT_DELAY
 from bloomish.runtime.trace.trace import TickRecord, read
 from tests.runtime.node.clients.test_requests import Caller, made, started, ticks
@@ -57,7 +57,7 @@ async def test_two_reads_share_a_tick_unless_the_node_has_few_peers_and_no_disk(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """They also share a tick that is wanted already."""
-    monkeypatch.setattr(loop, "FEW_NODES", few)
+    monkeypatch.setattr(tick_loop, "FEW_NODES", few)
     node = started(Busy, tmp_path if disk else None)
     if woken:
         node.loop.wake()

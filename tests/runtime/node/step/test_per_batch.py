@@ -24,7 +24,7 @@ from bloomish.runtime.client.service import call_encoding
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 from bloomish.runtime.network.framing import MessageKind, add_length_prefix, hello_message, pack
-from bloomish.runtime.node.clients import questions
+from bloomish.runtime.node.clients import pending_questions
 from bloomish.runtime.node.clients.requests import ClientRequests
 from bloomish.runtime.store import database, journal, net, tables
 from bloomish.runtime.store.errors import StoreError
@@ -92,13 +92,15 @@ async def test_questions_that_come_together_get_the_same_replies(
     asks += [["said", rows[0], False], ["nothing", rows[0], False], ["say", rows[0], True]]
     draw.shuffle(asks)
     requests = [["resume", ["ann", 0]], *(["ask", one] for one in asks)]
-    one_by_one, ask = [], ClientRequests._ask
-    monkeypatch.setattr(ClientRequests, "_ask", lambda *a: (one_by_one.append(a), ask(*a))[1])
+    one_by_one, ask = [], ClientRequests._handle_ask
+    monkeypatch.setattr(
+        ClientRequests, "_handle_ask", lambda *a: (one_by_one.append(a), ask(*a))[1]
+    )
     together = await replies(requests)
     assert len(together) == len(requests) and len(one_by_one) == 7
     assert sum("the node rejected it" in reply for reply in together.values()) == 1
-    monkeypatch.setattr(questions.Questions, "take", lambda *_: (0, 0))
-    monkeypatch.setattr(questions, "_answered", questions.answered_in_python)
+    monkeypatch.setattr(pending_questions.PendingQuestions, "take", lambda *_: (0, 0))
+    monkeypatch.setattr(pending_questions, "_answered", pending_questions.match_answers_in_python)
     assert await replies(requests) == together
 
 

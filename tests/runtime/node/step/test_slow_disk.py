@@ -15,7 +15,7 @@ import uvloop
 
 from bloomish.runtime.network.framing import MessageKind, pack, unpack
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.step import commits
+from bloomish.runtime.node.step import commit_pipeline
 from bloomish.runtime.store import store, syncer
 from bloomish.runtime.store.store import Store
 from tests.runtime.node.clients.test_requests import Caller, started, ticks
@@ -63,7 +63,7 @@ def disk(monkeypatch: pytest.MonkeyPatch) -> Iterator[Disk]:
     monkeypatch.setattr(disk, "strerror", os.strerror, raising=False)
     monkeypatch.setattr(Store, "is_slow", True)
     monkeypatch.setattr("bloomish.runtime.node.step.commit_schedule.COMMIT_DELAY", 60)
-    monkeypatch.setattr(commits, "AHEAD", 1e6)
+    monkeypatch.setattr(commit_pipeline, "AHEAD", 1e6)
     yield disk
     disk.may.release(100)
 
@@ -94,7 +94,7 @@ async def test_ticks_go_on_and_each_vote_waits_for_its_own_sync(tmp_path: Path, 
 async def test_a_node_does_not_run_far_ahead_of_its_disk(
     tmp_path: Path, disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(commits, "AHEAD", 0.0)
+    monkeypatch.setattr(commit_pipeline, "AHEAD", 0.0)
     node, heard = started(Voter, tmp_path), list[bytes]()
     let_hear(heard.append, node)
     await ask_for_vote(node, 1)

@@ -26,7 +26,7 @@ from bloomish import (
 from bloomish.runtime.network.counters import Counters, ThrottledLog
 from bloomish.runtime.network.framing import MessageKind, pack, rows_in_frame
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.step import core, loop, sender
+from bloomish.runtime.node.step import core, frame_sender, tick_loop
 from bloomish.runtime.store.errors import StoreError
 from tests.runtime.network.test_peers import Standing
 from tests.runtime.node.clients.test_requests import Caller, started, ticks
@@ -227,7 +227,7 @@ async def test_a_node_is_idle_while_nothing_comes_of_its_ticks(
     program: type[Program], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """`bloomish run --until-quiet` relies on this."""
-    monkeypatch.setattr(loop, "time", SimpleNamespace(monotonic=now, time=now))
+    monkeypatch.setattr(tick_loop, "time", SimpleNamespace(monotonic=now, time=now))
     node = started(program, tmp_path)
     peer = Queue(node, "y-0")
     idle = []
@@ -266,7 +266,7 @@ class KeptAndBeating(Kept, FailureDetector):
 @in_virtual_time
 async def test_a_node_that_counts_or_sends_is_not_idle(monkeypatch: pytest.MonkeyPatch) -> None:
     clock = SimpleNamespace(monotonic=now, time=now)
-    monkeypatch.setattr(loop, "time", clock)
+    monkeypatch.setattr(tick_loop, "time", clock)
     node = started(Chatty)
     Queue(node, "y-0")
     await asyncio.sleep(0.05)
@@ -292,7 +292,7 @@ async def test_a_row_that_is_too_big_is_not_sent_on_an_open_connection(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """The peer would close the connection, and get the same frame again on the next one."""
-    monkeypatch.setattr(sender, "FRAME_MAXIMUM", 10)
+    monkeypatch.setattr(frame_sender, "FRAME_MAXIMUM", 10)
     node = started(Standing)
     peer = Queue(node, "y-0")
     await insert(node, "know", ("y-0", 1))
@@ -406,7 +406,7 @@ async def test_a_node_that_fails_writes_nothing_more(
 
     for part, method, fault, reason in (
         ("upkeep.store", "commit", StoreError("full"), "cannot commit: full"),
-        ("clients", "concerned_by", KeyError(7), "a tick ended in a bug of bloomish:"),
+        ("clients", "is_affected_by", KeyError(7), "a tick ended in a bug of bloomish:"),
     ):
         node = started(Busy, tmp_path)
         await asyncio.sleep(1)

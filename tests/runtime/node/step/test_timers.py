@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from bloomish.runtime.node.step.timers import Periodic, Resend
+from bloomish.runtime.node.step.timers import PeriodicTimer, ResendTimer
 from tests.runtime.node.support import in_virtual_time, now
 
 
@@ -16,7 +16,7 @@ class Rings:
         self.stood: int | None = None
         self.looks: list[float] = []
         self.sends: list[float] = []
-        self.timer = Resend(self._look, lambda: self.sends.append(now()), lambda: first, last)
+        self.timer = ResendTimer(self._look, lambda: self.sends.append(now()), lambda: first, last)
 
     def _look(self) -> int | None:
         self.looks.append(now())
@@ -26,7 +26,7 @@ class Rings:
     async def tick(self, standing: int | None, until: float) -> list[float]:
         """Let a tick send rows, after which these stand.  Return when they are repeated."""
         self.standing = standing
-        self.timer.sent_something()
+        self.timer.on_send()
         return await self.wait(until)
 
     async def wait(self, until: float) -> list[float]:
@@ -64,7 +64,7 @@ async def test_the_timer_rests_while_nothing_stands() -> None:
     rings = Rings()
     await rings.tick(1, until=4)
     assert await rings.tick(None, until=30) == []
-    rings.timer.at_once()
+    rings.timer.resend_now()
     assert await rings.wait(until=40) == []
     assert rings.looks[-1] == 4.5
     assert await rings.tick(1, until=44) == [41, 43]
@@ -75,10 +75,10 @@ async def test_a_peer_that_is_back_gets_at_once_what_stands() -> None:
     """The second time, the rows have begun to stand a moment ago."""
     rings = Rings()
     await rings.tick(1, until=10)
-    rings.timer.at_once()
+    rings.timer.resend_now()
     assert await rings.wait(until=20) == [10, 12, 16]
     await rings.tick(2, until=20.25)
-    rings.timer.at_once()
+    rings.timer.resend_now()
     assert await rings.wait(until=23) == [20.25, 22.25]
 
 
@@ -93,7 +93,7 @@ async def test_a_periodic_keeps_its_pace_and_fires_once_for_all_that_it_has_miss
         loop._selector.select({1: 2.5, 3: 7}.get(number, 0))  # type: ignore[attr-defined]
 
     await asyncio.sleep(1)
-    periodic = Periodic(2, fire)
+    periodic = PeriodicTimer(2, fire)
     periodic.start()
     await asyncio.sleep(16)
     periodic.stop()

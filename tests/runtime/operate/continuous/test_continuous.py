@@ -17,7 +17,7 @@ from bloomish.cli.main import run
 from bloomish.programs.serving.records import CALL, SET_BACK
 from bloomish.runtime.evaluate.changes import added_rows, join_changes, pack_changes
 from bloomish.runtime.node.replica import log_tail
-from bloomish.runtime.node.replica.log_tail import Piece
+from bloomish.runtime.node.replica.log_tail import LogChunk
 from bloomish.runtime.operate.continuous import follower, following
 from bloomish.runtime.operate.continuous.folder import INDEX, Copy, Event, Folder
 from bloomish.runtime.operate.continuous.moments import Moment, time_text
@@ -68,8 +68,8 @@ def made(tmp_path):
     with Folder.writing(tmp_path / "made") as folder:
         folder.index.copies.append(Copy("000000.backup", 0, 0, "c", 10.0, 9.0, "v", 5, 1))
         segment = folder.begin_segment("c", 4, "v", 20.0)
-        folder.append(segment, Piece(4, [entry(8.0), entry(9.0, 11.0, 13.0)], []))
-        folder.append(segment, Piece(6, [entry(12.0, 15.0), entry(17.0)], [(30, 2, 7)]))
+        folder.append(segment, LogChunk(4, [entry(8.0), entry(9.0, 11.0, 13.0)], []))
+        folder.append(segment, LogChunk(6, [entry(12.0, 15.0), entry(17.0)], [(30, 2, 7)]))
         folder.save()
         yield folder
 
@@ -105,7 +105,7 @@ def test_a_moment_that_the_folder_lacks_is_refused(made):
 
 def test_a_moment_after_a_reset_of_the_time_has_what_happened_while_it_was_ahead(made):
     segment, segment.until = made.index.segments[0], 30.0
-    made.append(segment, Piece(8, [entry(900.0), entry((901.0, 879.0), 903.0, 906.0)], []))
+    made.append(segment, LogChunk(8, [entry(900.0), entry((901.0, 879.0), 903.0, 906.0)], []))
     made.index.events.append(Event("reset-time", 9, 0, 22.0, "", "", "c", 1))
     assert rounds(made, until=21.0)[-1] == (7, 1)
     assert rounds(made, until=25.0)[-2:] == [(8, 1), (9, 2)]
@@ -141,7 +141,9 @@ def test_a_folder_has_one_writer_and_needs_its_index(made, tmp_path):
 
 def test_the_rows_that_changes_add_are_taken_apart():
     packed = pack_changes({"": ([(1, "old")], [(2, ("a", b"b")), (3, ())])})[""]
-    rows = [(slot, log_tail.batch_in(join_changes({"": one}))) for slot, one in added_rows(packed)]
+    rows = [
+        (slot, log_tail.batch_of_entry(join_changes({"": one}))) for slot, one in added_rows(packed)
+    ]
     assert rows == [(2, ("a", b"b")), (3, ())]
 
 

@@ -14,8 +14,8 @@ import pytest
 
 from bloomish import BloomishError
 from bloomish.cli.main import run
-from bloomish.runtime.node.clients.followers import Report
-from bloomish.runtime.node.replica.log_tail import Piece
+from bloomish.runtime.node.clients.backup_followers import BackupReport
+from bloomish.runtime.node.replica.log_tail import LogChunk
 from bloomish.runtime.operate.continuous.folder import (
     COPY,
     INDEX,
@@ -41,8 +41,8 @@ class Killed(BaseException):
 
 def report(slot, salt="salt", cluster="c"):
     """Return a leader's report with the entry of a slot, whose call began at the time `slot`."""
-    piece = Piece(slot, [entry(float(slot))], [])
-    return Report(cluster, salt, slot + 0.5, True, slot + 1, slot, 0, "v", 0.0, 1, piece)
+    piece = LogChunk(slot, [entry(float(slot))], [])
+    return BackupReport(cluster, salt, slot + 0.5, True, slot + 1, slot, 0, "v", 0.0, 1, piece)
 
 
 def take_copy(follower, slot):

@@ -23,8 +23,8 @@ from benchmarks import postgres
 from bloomish import CursorExpired, Key, Program, RequestFailed, connect, remember, table
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.evaluate.changes import pack_changes
-from bloomish.runtime.node.clients import reading
-from bloomish.runtime.node.step import upkeep
+from bloomish.runtime.node.clients import incremental_reads
+from bloomish.runtime.node.step import store_maintenance
 from bloomish.runtime.simulation.random.runs import run_seed
 from tests.operations.notes import Notes
 from tests.pages import ROOT, blocks
@@ -154,7 +154,7 @@ def test_a_foreign_key_accepts_the_changes_of_tables_that_refer_to_themselves(tm
 def test_changes_that_no_single_answer_can_hold_come_in_parts(tmp_path, monkeypatch):
     with site_of(tmp_path, "library.py:library", THREE[0]) as site:
         site.load(authors="author,name\n" + "\n".join(f"{n},{'a' * 9000}" for n in range(40)))
-        monkeypatch.setattr(reading, "ANSWER_MAXIMUM", 200_000)
+        monkeypatch.setattr(incremental_reads, "ANSWER_MAXIMUM", 200_000)
         assert [one.new.author for one in taken(site.nodes[THREE[0]], 40)] == [*range(40)]
 
 
@@ -358,8 +358,8 @@ def secrets_in(folder):
 
 
 def test_a_deleted_row_leaves_the_folder_of_each_replica(tmp_path, monkeypatch, careless_sqlite):
-    monkeypatch.setattr(upkeep, "ERASE_DELAY", 0.5)
-    monkeypatch.setattr(upkeep, "TIDY_DELAY", 0.1)
+    monkeypatch.setattr(store_maintenance, "ERASE_DELAY", 0.5)
+    monkeypatch.setattr(store_maintenance, "TIDY_DELAY", 0.1)
     answering = hotel(
         tmp_path,
         "brief",

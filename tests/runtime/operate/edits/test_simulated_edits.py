@@ -10,7 +10,7 @@ from bloomish.analysis.services.compiler.operator_edits import tables_used_by
 from bloomish.ir.service import Written
 from bloomish.programs.serving.records import EDIT, WRITE, Edit, Note, TableChange
 from bloomish.runtime.client.service.tokens import NEW
-from bloomish.runtime.node.status.health import health
+from bloomish.runtime.node.status.health import assess_health
 from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.operate.edits.editor import PackedChange
 from bloomish.runtime.simulation.random.runs import run_seed
@@ -130,7 +130,7 @@ def test_an_older_copy_of_a_disk_logs_no_free_call_after_an_edit(is_noticed):
         [("loaded",)]
     ] * 3
     status = service_status(old.evaluator)
-    found = health({B: old.status() | {"service": status, "why_not_ready": ""}})
+    found = assess_health({B: old.status() | {"service": status, "why_not_ready": ""}})
     assert any(
         "an operator has written" in one and status["lost"][0] in one for one in found.problems
     )

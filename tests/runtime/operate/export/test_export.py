@@ -23,7 +23,7 @@ from bloomish.runtime.operate.export.companions import TOKEN
 from bloomish.runtime.operate.export.files import program_files
 from bloomish.runtime.web.api.serving import READY
 from tests.pages import ROOT
-from tests.runtime.node.replica.test_founding import GUESTS
+from tests.runtime.node.replica.test_log_bootstrap import GUESTS
 
 NODES = {"server-0": 7000, "client-0": 7001, "client-1": 7002}
 

@@ -10,7 +10,7 @@ from contextlib import ExitStack
 from random import Random
 
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.start import node_program
+from bloomish.runtime.node.startup import load_node_program
 from tests.pages import ROOT
 from tests.runtime.node.replicas import free_port
 
@@ -58,7 +58,9 @@ class Pipeline(ExitStack):
         self.processes, self._commands = {}, {}
 
     def __enter__(self):
-        node_program(ClusterFile.read(self.file), self.nodes[0])  # the nodes then find the plan
+        load_node_program(
+            ClusterFile.read(self.file), self.nodes[0]
+        )  # the nodes then find the plan
         for node in self.nodes:
             self.start(node, "node", node, "--data", "state")
         return self

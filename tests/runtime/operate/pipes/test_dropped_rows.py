@@ -7,7 +7,7 @@ import pytest
 from bloomish import connect
 from bloomish.cli.main import run
 from bloomish.ir.sink_collections import KEPT
-from bloomish.runtime.node.step.rejected_rows import LIMIT
+from bloomish.runtime.node.step.tick_recovery import LIMIT
 from tests.runtime.operate.pipes.pipeline import Pipeline, wait_until
 
 pytestmark = pytest.mark.slow

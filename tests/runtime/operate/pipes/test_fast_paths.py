@@ -18,7 +18,7 @@ from bloomish.runtime.input import stream_records
 from bloomish.runtime.input.source_partitions import Partition
 from bloomish.runtime.input.stream_records import RecordReader
 from bloomish.runtime.network.framing import pack, unpack_value
-from bloomish.runtime.node.pipes.sources import PackedRows
+from bloomish.runtime.node.pipes.source_requests import PackedRows
 from bloomish.runtime.operate.pipes import admission
 from bloomish.runtime.operate.pipes.admission import Admission, Batch, Reading
 from bloomish.runtime.operate.pipes.interface import Chunk

@@ -7,8 +7,8 @@ from itertools import islice
 
 import pytest
 
-from bloomish.runtime.node.step import added_rules
-from bloomish.runtime.node.step.suspended import SuspendedViews
+from bloomish.runtime.node.step import runtime_rules
+from bloomish.runtime.node.step.suspended_views import SuspendedViews
 from tests.runtime.simulation.coordinated import planted
 from tests.runtime.simulation.coordinated.programs import generated
 from tests.runtime.simulation.coordinated.trials import cluster_in, outcome, repeating
@@ -72,7 +72,7 @@ def unchanged(deployed):
     return planted.in_rules(lambda rule: rule)(deployed)  # the rules of a node are cached
 
 
-DROPS_COMMANDS = added_rules, "keeping_commands", lambda program: program
+DROPS_COMMANDS = runtime_rules, "retain_commands", lambda program: program
 NEVER_SUSPENDS = SuspendedViews, "suspend", lambda *arguments: []
 FAULTS = {
     "a snapshot skips a shard's rows": ({"by key", "all"}, DROPS_COMMANDS, "it lacks"),

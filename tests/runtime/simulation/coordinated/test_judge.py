@@ -30,7 +30,7 @@ from bloomish import (
     variables,
 )
 from bloomish.cli.sim import sim
-from bloomish.runtime.node.step import added_rules
+from bloomish.runtime.node.step import runtime_rules
 from bloomish.runtime.simulation.coordinated.load import judged, verdicts_of
 from bloomish.runtime.simulation.coordinated.world import JudgedWorld
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
@@ -218,7 +218,7 @@ def test_a_planted_fault_is_found(fault):
     [("reporting", "for a command that a snapshot has skipped"), ("shards with a log", "owners(")],
 )
 def test_a_log_that_drops_commands_which_a_replica_needs_is_found(name, words, monkeypatch):
-    monkeypatch.setattr(added_rules, "keeping_commands", lambda program: program)
+    monkeypatch.setattr(runtime_rules, "retain_commands", lambda program: program)
     anew = planted.in_rules(lambda rule: rule)  # the rules of a node are cached for each program
     assert_objects(played(name, CUT, anew), "lost:", words)
 

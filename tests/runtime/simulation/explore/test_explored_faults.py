@@ -21,7 +21,7 @@ from bloomish import (
     tick_number,
     variables,
 )
-from bloomish.runtime.node.step.rejected_rows import LIMIT
+from bloomish.runtime.node.step.tick_recovery import LIMIT
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.nodes import explored_nodes
 from bloomish.runtime.simulation.explore.outcomes import compare_replicas, endings, outcomes

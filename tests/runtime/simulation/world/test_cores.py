@@ -30,14 +30,14 @@ def totals(evaluator):
 
 
 def test_the_engine_takes_most_steps_and_the_run_is_that_of_python(monkeypatch):
-    step, is_native = NativeCore._step, Counter()
+    step, is_native = NativeCore._run_native_step, Counter()
 
     def counted(core, now):
         done = step(core, now)
         is_native[done is not None and done.is_urgent is not None] += 1
         return done
 
-    monkeypatch.setattr(NativeCore, "_step", counted)
+    monkeypatch.setattr(NativeCore, "_run_native_step", counted)
     assert totals("engine") == totals("reference")
     assert is_native[True] > 5 * is_native[False] > 0
 

@@ -11,7 +11,7 @@ import pytest
 from bloomish.ir.errors import HELP
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.status import clocks
-from bloomish.runtime.node.status.health import NoAnswer, health
+from bloomish.runtime.node.status.health import NoAnswer, assess_health
 from bloomish.runtime.node.status.latencies import BOUNDS, Histogram
 from bloomish.runtime.operate.cluster import statuses
 from bloomish.runtime.web.console.history import History, quantile
@@ -38,7 +38,7 @@ def test_the_console_and_status_give_each_finding_the_same_cure():
     sick |= {"suspended": ["total"], "undecided_seconds": 60, "certificate_days": 3}
     sick["clock"] = {"ahead_of_client": 3600, "agreed": None}
     sick["logs"][0] |= {"demanded": "new", "behind": 1000, "repair_from": B, "unconfirmed": True}
-    found = health({A: sick, B: NoAnswer("refused", "its own cure"), C: status(C)})
+    found = assess_health({A: sick, B: NoAnswer("refused", "its own cure"), C: status(C)})
     shown = [_finding(one) for one in found.findings]
     assert len(shown) == 19 and all(one["cure"] and HELP not in one["cure"] for one in shown)
     assert {
@@ -56,7 +56,7 @@ async def test_it_names_a_wrong_clock(tmp_path, capsys, monkeypatch):
     def clock_status(program, evaluator, now):
         return clocks.clock_status(program, evaluator, now + 7200.4 * (evaluator.node == B))
 
-    monkeypatch.setattr("bloomish.runtime.node.clients.administration.clock_status", clock_status)
+    monkeypatch.setattr("bloomish.runtime.node.clients.admin_requests.clock_status", clock_status)
     site = Site(tmp_path, capsys)
     site.file = site.write("one.toml", B)
     async with site.stack:

@@ -1,0 +1,354 @@
+"""Answers the requests of operators and of other replicas: status, checksums, replays."""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import asdict
+from typing import Any, cast
+
+from bloomish import ir
+from bloomish.deprecated import json_keys
+from bloomish.ir.control_characters import escape_control_characters
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.network.connection_context import ClientConnection
+from bloomish.runtime.network.framing import pack
+from bloomish.runtime.network.node_status import (
+    GroupStatus,
+    LogStatus,
+    MemoryStatus,
+    SinkStatus,
+    SourceStatus,
+    Status,
+)
+from bloomish.runtime.node.clients.backup_followers import BackupFollowers
+from bloomish.runtime.node.clients.client_session import ClientSession
+from bloomish.runtime.node.clients.incremental_reads import RequestError
+from bloomish.runtime.node.clients.replies import UPDATE_MAXIMUM, send_reply
+from bloomish.runtime.node.clients.requests import ClientRequests, RequestHost
+from bloomish.runtime.node.replica.learners import INVITE, KEEP
+from bloomish.runtime.node.replica.peer_requests import why_unreachable
+from bloomish.runtime.node.replica.repairs import RepairFiles
+from bloomish.runtime.node.status.clocks import clock_status
+from bloomish.runtime.node.status.loading_notices import LoadingNotices
+from bloomish.runtime.node.status.output_dedup_status import accept_gaps, output_dedup_status
+from bloomish.runtime.node.status.service_status import service_status
+from bloomish.runtime.node.status.stream_frontiers import frontier_statuses, late_row_counts
+from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
+from bloomish.runtime.node.step.store_maintenance import StoreMaintenance
+from bloomish.runtime.node.step.tick_loop import TickLoop
+from bloomish.runtime.store.errors import StoreError
+
+
+class AdminRequests:
+    """Answers an operator's requests to one node: status queries and commands."""
+
+    def __init__(
+        self,
+        program: ir.Program,
+        node: RequestHost,
+        loop: TickLoop,
+        clients: ClientRequests,
+        upkeep: StoreMaintenance,
+        repair_files: RepairFiles,
+        recorder: NodeTraceRecorder | None,
+    ) -> None:
+        self.running_tasks = Counter[str]()
+        """For each task of a service: how many calls of its function are running."""
+        self.checksum_seconds = 0.0
+        """The processor time that the node has spent on checksums."""
+        self.sources: Callable[[], list[SourceStatus]] = list
+        """Returns the state of each partition of the node's sources."""
+        self.sinks: Callable[[], list[SinkStatus]] = list
+        """Returns the state of each of the node's sinks."""
+        self.group: Callable[[], GroupStatus] | None = None
+        """At a member of a group: returns what it knows of the replicated node."""
+        self._program = program
+        self._node = node
+        self._loop = loop
+        self._clients = clients
+        self._upkeep = upkeep
+        self._repair_files = repair_files
+        self._recorder = recorder
+        self.followers = BackupFollowers(node, upkeep.store.path if upkeep.store else None)
+        self._notices = LoadingNotices()
+
+    @property
+    def verbs(self) -> dict[str, Callable[..., None]]:
+        """The function that answers each request."""
+        return {
+            "status": self._handle_status,
+            "traffic": self._handle_traffic,
+            "checksums": self._handle_checksums,
+            "pause_logs": self._pause_logs,
+            "why_not_ready": self._handle_why_not_ready,
+            "rejected_rows": self._handle_rejected_rows,
+            "dropped_rows": self._dropped_rows,
+            "replay": self._handle_replay,
+            "introduce": self._handle_introduce,
+            "greet": self._handle_greet,
+            "accept_loss": self._handle_accept_loss,
+            "beginning": self._handle_bootstrap,
+            "origin": self._handle_origin,
+            "reach": self._handle_reachability,
+            "learning": self._handle_learning,
+            "loading": self._notices.take,
+            "withheld": self._log_withheld_error,
+            **self.followers.verbs,
+        }
+
+    def table_sizes(self) -> dict[str, int]:
+        """Return the number of rows in each table."""
+        count = self._node.core.evaluator.count
+        return {
+            collection.name: count(collection.name)
+            for collection in self._program.collections
+            if collection.kind == "table"
+        }
+
+    def status(self) -> Status:
+        """Return counters and queues, and whether the node has work to do."""
+        import psutil  # takes long to import, and a node starts without it
+
+        core = self._node.core
+        transport = self._node.transport
+        store = self._upkeep.store
+        context = transport.context
+        evaluator = core.evaluator
+        credentials = context.credentials
+        service = self._program.service
+        usage = self._node.memory.usage
+        sources = self.sources()
+        peers = [entry for entry in transport.outbound.items() if entry[0] not in context.departed]
+        if self._recorder is not None:
+            context.counters.trace_records_lost = self._recorder.file.lost
+        status: Status = {
+            "address": context.address,
+            "program": self._program.name,
+            "evaluator": evaluator.name,
+            "incarnation": context.incarnation,
+            "tick": core.tick_number,
+            "counters": context.counters.as_dict(),
+            "queues": {peer: [len(out.queue), out.queued_bytes] for peer, out in peers},
+            "unreachable": [peer for peer, out in peers if out.unreachable],
+            "outstanding": {peer: out.outstanding for peer, out in peers},
+            "received": transport.peer_positions(),
+            "unacknowledged": list(core.delivery.unacknowledged()),
+            "pending": self._loop.tick_wanted or self._clients.unanswered_inserts > 0,
+            "settled": self._loop.settled,
+            "unanswered_inserts": self._clients.unanswered_inserts,
+            "idle_seconds": self._loop.idle_seconds,
+            "rejected_rows": len(core.rejected_rows.rows),
+            "clients": self._clients.connections,
+            "why_not_ready": self._node.why_not_ready(),
+            "logs": [cast(LogStatus, asdict(log)) for log in core.logs.states()],
+            "undecided_seconds": core.logs.undecided_seconds(self._loop.now()),
+            "frontiers": frontier_statuses(self._program, evaluator, sources),
+            "late_rows": late_row_counts(self._program, evaluator),
+            "snapshot": core.snapshots.status(),
+            "suspended": sorted(core.suspended.views),
+            "checksums": core.checksums.sums,
+            "checksum_seconds": self.checksum_seconds,
+            "differences": core.checksums.differences,
+            "outvoted": core.checksums.is_outvoted,
+            "repairs": self._repair_files.status(),
+            "backup": self.followers.status(),
+            "certificate_days": credentials.days_left() if credentials else None,
+            "service": service_status(evaluator, self.running_tasks) if service else None,
+            "identity": context.origin.name,
+            "guards": self._node.greetings.status() if self._node.greetings else None,
+            "clock": clock_status(self._program, evaluator, time.time()),
+            "memory_bytes": psutil.Process().memory_info().rss,
+            "memory_usage": cast(MemoryStatus, usage._asdict()) if usage else None,
+            "memory_refusal": self._node.memory.refusal,
+            "store_bytes": store.size if store is not None else 0,
+            "erasure_bytes": self._upkeep.erasure_bytes,
+            "disk_free_bytes": store.disk_free if store is not None else None,
+        }
+        if sources:
+            status["sources"] = sources
+        self._add_optional_keys(status)
+        return status
+
+    def _add_optional_keys(self, status: Status) -> None:
+        """Add the keys that a status has only if there is something to report."""
+        core = self._node.core
+        context = self._node.transport.context
+        if of_logs := sum(row.collection in core.logs.repeated for row in core.rejected_rows.rows):
+            status["rejected_log_rows"] = of_logs
+        if dropped := core.dropped_rows.status(core.rejected_rows.rows):
+            status["dropped_rows"] = dropped
+        if context.kept_plan:
+            status["kept_plan"] = context.kept_plan
+        if context.adopted:
+            status["adopted"] = True
+        if voice := output_dedup_status(self._program, core.evaluator):
+            status["voice"] = voice
+        if sinks := self.sinks():
+            status["sinks"] = sinks
+        if loading := self._notices.status():
+            status["loading"] = loading
+        if self.group is not None:
+            status["group"] = self.group()
+        if overdue := self._upkeep.overdue_erasure:
+            status["overdue_erasure"] = overdue
+
+    # -- requests
+
+    def _handle_status(self, client: ClientConnection, request: int) -> None:
+        send_reply(client, request, json_keys.of_status({**self.status()}))
+
+    def _handle_traffic(self, client: ClientConnection, request: int) -> None:
+        send_reply(client, request, self._clients.traffic.report())
+
+    def _handle_why_not_ready(self, client: ClientConnection, request: int) -> None:
+        send_reply(client, request, self._node.why_not_ready())
+
+    def _handle_reachability(self, client: ClientConnection, request: int, other: str) -> None:
+        """Reply why this node cannot connect to another one, or ""."""
+        why = why_unreachable(self._node.transport.context, other)
+        self._clients.replies.reply_later(client, request, why)
+
+    def _handle_learning(
+        self, client: ClientConnection, request: int, input: str, rows: Sequence[Row]
+    ) -> None:
+        """Insert rows for the rules of `learners.py`.  Reply whether the log has these rules."""
+        evaluator = self._node.core.evaluator
+        names = (collection.name for collection in evaluator.program.collections)
+        is_known = input in (name for name in names if name.endswith((INVITE, KEEP)))
+        if is_known:
+            evaluator.insert(input, rows)
+            self._loop.wake()
+        send_reply(client, request, is_known)
+
+    def _log_withheld_error(
+        self, client: ClientConnection, request: int, call: str, caller: str, error: str
+    ) -> None:
+        """Log an error that the HTTP API has hidden from a caller, but only with `--log-rows`."""
+        if (context := self._node.transport.context).log_rows:
+            line = " ".join(f"{call} of the caller {caller!r} has ended with: {error}".split())
+            context.log.warning("%s", escape_control_characters(line))
+        send_reply(client, request, None)
+
+    def _handle_checksums(self, client: ClientConnection, request: int) -> None:
+        send_reply(client, request, self._node.core.checksums.sums)
+
+    def _pause_logs(
+        self, client: ClientConnection, request: int, goal: Sequence[int] | None
+    ) -> None:
+        try:
+            stops = self._node.core.checksums.pause_logs(goal)
+        except ValueError as fault:
+            raise RequestError(str(fault)) from fault
+        self._loop.wake()
+        send_reply(client, request, stops)
+
+    def _handle_rejected_rows(self, client: ClientConnection, request: int, after: int) -> None:
+        """Reply with the next page: rejected rows with numbers above `after`."""
+        page: list[list[object]] = []
+        size = 0
+        for entry in self._node.core.rejected_rows.rows:
+            if entry.number > after and size < UPDATE_MAXIMUM // 4:
+                page.append([entry.number, entry.collection, entry.row, entry.tick, entry.reason])
+                size += len(pack(page[-1]))
+        send_reply(client, request, page)
+
+    def _dropped_rows(self, client: ClientConnection, request: int, after: int) -> None:
+        """Reply with the next page of the other rows that the node has dropped, from its memory."""
+        page: list[Row] = []
+        size = 0
+        for dropped in self._node.core.dropped_rows.in_memory:
+            if dropped.serial > after and size < UPDATE_MAXIMUM // 4:
+                page.append(dropped.entry)
+                size += len(pack(page[-1]))
+        send_reply(client, request, page)
+
+    def _handle_replay(
+        self, session: ClientSession, request: int, numbers: Sequence[int] | None
+    ) -> None:
+        """Replay rejected rows: put them into the next tick."""
+        core = self._node.core
+        rows = core.rejected_rows.take(numbers)
+        arrivals = core.evaluator.arrivals()
+        arrivals += [(entry.collection, entry.row) for entry in rows]
+        core.evaluator.set_arrivals(arrivals)
+        core.dropped_rows.replayed(rows)
+        send_reply(session, request, len(rows))
+        for entry in rows:
+            self._loop.on_insert(entry.collection, [entry.row])
+        self._loop.wake()
+
+    def _handle_introduce(
+        self, client: ClientConnection, request: int, replica: str, disk: str
+    ) -> None:
+        """Tell another replica the name of this node's disk, and note the name of its disk."""
+        if self._node.founding is None:
+            raise RequestError("this node keeps no log")
+        send_reply(client, request, self._node.founding.record_peer_disk(replica, disk))
+
+    def _handle_greet(
+        self, client: ClientConnection, request: int, peer: str, greeting: Mapping[str, Any]
+    ) -> None:
+        """Shake hands with a peer that may have no rows to send."""
+        context = self._node.transport.context
+        if context.directory.knows(peer):  # any other node learns from the reply what differs
+            context.on_handshake(peer, greeting)
+        send_reply(client, request, context.handshake_fields(peer))
+
+    def _handle_accept_loss(self, client: ClientConnection, request: int) -> None:
+        """Let the node go on without its lost disk.  Reply whether it had lost one."""
+        greetings = self._node.greetings
+        if greetings is None or self._node.founding is not None:
+            raise RequestError(
+                "this node is a replica, and gets its rows back from the log",
+                cure="leave out `--empty`",
+            )
+
+        async def accept() -> bool:
+            if has_gaps := accept_gaps(self._program, self._node.core.evaluator):
+                self._loop.wake()
+            try:
+                return await greetings.accept_loss() or has_gaps
+            except StoreError as fault:
+                raise RequestError(str(fault)) from fault
+
+        self._clients.replies.reply_later(client, request, accept())
+
+    def _handle_bootstrap(
+        self, client: ClientConnection, request: int, order: str, *more: Any
+    ) -> None:
+        """Answer a request about the founding of a log, or about a restore.
+
+        The order "state" gets the reply "waiting", "founding" or "begun".  A node without a log
+        replies "", unless the order has the argument True.  "version" gets the version of the
+        program.  Any other order calls the method of that name in `bootstrap_wait.py`.
+        """
+        founding = self._node.founding
+        waiting = self._node.waiting
+        if waiting is None or (founding is None and order == "state" and not any(more)):
+            return send_reply(client, request, "")
+        if order == "state":
+            has_begun = (founding or self._node).begun
+            state = "begun" if has_begun else "waiting" if waiting.is_on else "founding"
+            return send_reply(client, request, state)
+        if order == "version":
+            return send_reply(client, request, waiting.version)
+        if order not in ("found", "take", "keep", "start"):
+            raise RequestError(f"unknown order {order!r}")
+
+        async def obey() -> None:
+            try:
+                await getattr(waiting, order)(*more)
+            except (BloomishError, OSError, TypeError) as fault:
+                raise RequestError(str(fault)) from fault
+
+        return self._clients.replies.reply_later(client, request, obey())
+
+    def _handle_origin(self, client: ClientConnection, request: int) -> None:
+        """Reply with the node's `Origin`.
+
+        The WELCOME message also has it, but may have been sent before the cluster had an identity.
+        """
+        send_reply(client, request, self._node.transport.context.origin._asdict())

@@ -1,0 +1,101 @@
+"""The commits of a hosted node, and the fence that makes a deposed primary harmless.
+
+Whatever the node says, to a peer or to a client, waits for a commit that begins afterwards.  That
+commit has all changes so far, and may be empty.  The log takes it only from the present reign.  So
+the node says nothing that its group could forget.  And it shows no rows that were already outdated
+when the request arrived, because no later primary had begun by then.
+
+One commit is under way at a time, and all ticks meanwhile share the next one.  Nothing here blocks,
+because the keeper runs in the same event loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+
+from bloomish.runtime.network.counters import Counters
+from bloomish.runtime.node.group.keeper_program import LogHead
+from bloomish.runtime.node.group.replicated_disk import GroupDisk
+from bloomish.runtime.node.status.latencies import Histogram
+from bloomish.runtime.node.step.commit_pipeline import CommitPipeline
+from bloomish.runtime.node.step.core import Core
+from bloomish.runtime.node.step.durable_delivery import Frames
+
+
+class GroupCommits(CommitPipeline):
+    """The commits of a hosted node.  `on_synced` is called when a commit should begin."""
+
+    def __init__(
+        self,
+        disk: GroupDisk,
+        core: Core,
+        counters: Counters,
+        latency: Histogram,
+        on_synced: Callable[[], None],
+    ) -> None:
+        super().__init__(core, None, counters, latency, on_synced)
+        self._disk = disk
+        self._is_open = True
+        self._is_scheduled = False
+        self.is_holding = True
+        disk.on_note = self._commit_soon
+
+    def commit(self, wait: bool) -> Frames:
+        """Put all ticks so far into the next commit.  Return the acknowledgements."""
+        for packed in self._core.writes(syncing=True):
+            self._disk.apply(packed)
+        if self._disk.has_uncommitted:
+            self._commit_soon()
+        return self._core.mark_synced()
+
+    def send_after_commit(self, send: Callable[[], None]) -> None:
+        """Call `send` when the group has taken the next commit."""
+        if self._is_open:
+            self._needed = self._disk.number + self._disk.is_committing + 1
+            self._held.append((self._needed, send))
+            self._commit_soon()
+
+    def answer(self, tell: Callable[[], None]) -> None:
+        """Call `tell` at once.
+
+        The connections of clients pass all that they send to `send_after_commit`.
+        """
+        tell()
+
+    def finish_synced_commit(self) -> bool:
+        """Return True, because the next commit needs the ticks that nobody has asked to commit."""
+        return True
+
+    def close(self) -> None:
+        """Drop all that is held.  The group may never commit it."""
+        super().close()
+        self._is_open = False
+
+    def on_log_applied(self, head: LogHead) -> None:
+        """Take note of what the log has applied, and send what has waited for that."""
+        if self._is_open and self._disk.on_log_applied(head):
+            self._record_latency(self._syncing or 0.0)
+            self._syncing = None
+            self._release_held_messages()
+            if self._disk.has_uncommitted or self._needed > self._disk.number:
+                self._commit_soon()
+
+    def _commit_soon(self) -> None:
+        """Begin a commit at the end of the event loop's turn, so that its ticks share it."""
+        if not (self._is_scheduled or self._disk.is_committing):
+            self._is_scheduled = True
+            asyncio.get_running_loop().call_soon(self._start_commit)
+
+    def _start_commit(self) -> None:
+        if self._is_open:
+            self._on_synced()
+        self._is_scheduled = False
+        if self._is_open:
+            self._syncing = time.monotonic()
+            self._disk.start_commit()
+
+    def _release_held_messages(self) -> None:
+        while self._held and self._held[0][0] <= self._disk.number and not self.is_paused:
+            self._held.popleft()[1]()

@@ -1,0 +1,147 @@
+"""The program of a group's members: the keeper, which carries the program of the hosted node.
+
+That program is a fact of the keeper, and the keeper declares its functions.  So a change of the
+hosted program is an upgrade of the log.  The members switch together, once all have the new one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from bloomish import ir
+from bloomish.analysis.result_cache import cached_object
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.externals import Externals
+from bloomish.ir.json import parse_stored_program, serialize_program
+from bloomish.runtime.evaluate.evaluator import Evaluator
+from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
+from bloomish.runtime.node.replica.code_digests import short_hash
+from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.program_versions import Version, version_of
+from bloomish.targets.external_lookup import find_external
+from bloomish.targets.roles import Roles, TargetRole
+
+ROLE = "replica"
+"""The role of the members in the keeper's rules."""
+LOG = "order.log."
+"""The path of the keeper's log."""
+CLAIM = "claim"
+COMMIT = "commit"
+HOSTING = "hosting"
+HEAD = "head"
+STORED = "stored"
+VACANCY = "vacancy"
+ACCEPT, DECIDE, SUSPECT = (LOG + name for name in ("accept", "decide", "detector.suspect"))
+"""The collections of the keeper that the runtime uses."""
+PROGRAM = "hosted_program"
+"""The const with the text of the hosted program."""
+_PREFIX = "hosted."
+"""The keeper declares each function of the hosted program under its name with this prefix."""
+
+
+class LogHead(NamedTuple):
+    """The present reign, the claim that began it, and the number of its last command."""
+
+    reign: int
+    holder: str
+    life: str
+    number: int
+
+    @staticmethod
+    def from_keeper(keeper: Evaluator) -> LogHead:
+        """Return the head, as far as a member has applied the log."""
+        rows: list[Any] = keeper.contents(HEAD)
+        return LogHead(*rows[0][1:]) if rows else LogHead(0, "", "", 0)
+
+
+def require_replicable(role: TargetRole) -> None:
+    """Raise BloomishError if a replicated role keeps a log of its own."""
+    if role.groups and log_prefixes(role.program):
+        raise BloomishError(
+            f"the nodes of the role {role.name} keep a log together, so they are replicas already",
+            cure="remove `replicated` from that role. Or write "
+            f"`{role.name}=replicated({role.program.name}, 3)` for one node, which needs no log",
+        )
+
+
+def hosted_version(declared: Roles, role: TargetRole) -> Version:
+    """Return the program that the primaries of a replicated role run."""
+    version = version_of(role.program, role.externals)
+    return replace(version, program=add_pipe_rules(version.program, declared))
+
+
+def portable_text(program: ir.Program) -> str:
+    """Return a hosted program without the parts that may differ between machines."""
+    collections = tuple(replace(collection, doc="") for collection in program.collections)
+    return serialize_program(
+        replace(program, collections=collections, doc="", classes=(), modules=())
+    )
+
+
+def portable_name(version: Version) -> str:
+    """Return a name of a version that is the same on all machines.  A replica's own name is."""
+    return short_hash(portable_text(version.program))
+
+
+def keeper_program_for(hosted: Version) -> Version:
+    """Return the program with which the members of a group host a program."""
+    program = cached_object("the keeper of a group", _keeper_ir)
+    functions = {function.name: find_external(function) for function in program.functions}
+    functions |= {_PREFIX + name: function for name, function in hosted.externals.functions.items()}
+    carried = (
+        replace(function, name=_PREFIX + function.name) for function in hosted.program.functions
+    )
+    text = ir.Collection(PROGRAM, "const", (ir.Column("text", ir.Plain("str")),))
+    program = replace(
+        program,
+        name=hosted.program.name,
+        collections=(*program.collections, text),
+        facts=(*program.facts, ir.Facts(PROGRAM, ((portable_text(hosted.program),),))),
+        functions=(*program.functions, *carried),
+        lattices=hosted.program.lattices,
+    )
+    return version_of(program, Externals(functions, hosted.externals.lattices))
+
+
+def _keeper_ir() -> ir.Program:
+    # This import builds the rules of the log, which takes longer than reading them from the cache.
+    from bloomish.programs.protocols.keeper import Keeper
+
+    return Keeper.ir
+
+
+def hosted_text(keeper: ir.Program) -> str:
+    """Return the text of the program that a keeper hosts; "" if it is no keeper."""
+    is_keeper = any(collection.name.startswith(LOG) for collection in keeper.collections)
+    found = (facts.rows[0][0] for facts in keeper.facts if facts.collection == PROGRAM)
+    return str(next(found, "")) if is_keeper else ""
+
+
+def hosted_program(keeper: Version, newest: Version) -> Version:
+    """Return the program that a keeper hosts.  That is `newest`, unless an upgrade is under way."""
+    functions: Mapping[str, Any] = {
+        name.removeprefix(_PREFIX): function
+        for name, function in keeper.externals.functions.items()
+        if name.startswith(_PREFIX)
+    }
+    externals = Externals(functions, keeper.externals.lattices)
+    text = hosted_text(keeper.program)
+    # Only the program that was loaded from its source knows the lines of its rules.
+    is_newest = text == portable_text(newest.program)
+    return Version(newest.program if is_newest else parse_stored_program(text), externals)
+
+
+def expand_groups(declared: Roles) -> Roles:
+    """Return a cluster as its processes see it: each group is a role of replicas, with a keeper."""
+    found: list[TargetRole] = []
+    for role in declared.roles:
+        require_replicable(role)
+        if role.groups:
+            keeper = keeper_program_for(hosted_version(declared, role))
+            layout = (keeper.program, keeper.externals)
+            found += (TargetRole(node, *layout, members) for node, members in role.groups.items())
+        else:
+            found.append(role)
+    return replace(declared, roles=tuple(found))

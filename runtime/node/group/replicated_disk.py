@@ -1,0 +1,160 @@
+"""The store of a hosted node: a slow disk, whose commits are commands of the group's log.
+
+This module does no I/O.  A real or simulated member submits the commands, and reports the head.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterable, Mapping
+from pathlib import Path
+
+from bloomish.ir.json import parse_stored_program
+from bloomish.runtime.evaluate.changes import join_changes
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.node.group.keeper_program import LogHead, portable_text
+from bloomish.runtime.node.group.row_encoding import NOTES, Cell, CellWrites, HostedState
+from bloomish.runtime.node.replica.program_versions import Version
+from bloomish.runtime.store.database import PROGRAM
+from bloomish.runtime.store.upgrade import upgraded
+
+BEGUN = "begun"
+"""The note that says that the node has taken its first tick, and so has inserted its facts."""
+
+
+def tables_for_version(
+    version: Version, stored: HostedState, path: Path
+) -> Mapping[str, Iterable[Row]]:
+    """Return the stored rows as a version needs them.  Raise UpgradeRefused if they do not fit."""
+    text = stored.notes.get(PROGRAM, "")
+    if BEGUN not in stored.notes or text == portable_text(version.program):
+        return stored.tables
+    tables = upgraded(
+        parse_stored_program(text), version.program, stored.tables, version.values, path
+    )
+    return {name: list(rows) for name, rows in tables.items()}
+
+
+class GroupDisk:
+    """The disk of one reign.  It has the members of `Store` that a running node uses.
+
+    `submit` takes a row for the keeper's input `commit`.  `path` is the member's own store.  The
+    first commit converts the `stored` rows if another version has written them.
+    """
+
+    needs_checkpoint = is_erasing = False
+    erasure_problem = ""
+    size = 0
+    disk_free = None
+
+    def __init__(
+        self,
+        version: Version,
+        stored: HostedState,
+        reign: int,
+        submit: Callable[[Row], None],
+        path: Path,
+    ) -> None:
+        self.path = path
+        self.reign = reign
+        self._submit = submit
+        self.number = 0
+        """How many commits the group has taken in this reign."""
+        self.commands = 0
+        """How many commands this reign has submitted.  A commit has one or more."""
+        self.is_committing = False
+        self.on_note: Callable[[], None] = lambda: None
+        """Called when a note needs a commit."""
+        self._parts = deque[tuple[Cell, ...]]()
+        self._pending: list[Mapping[str, bytes]] = []
+        self._writes = CellWrites(version.program)
+        self._notes = dict(stored.notes)
+        self._rows = tables_for_version(version, stored, path)
+        self.is_new = BEGUN not in stored.notes
+        if self._rows is not stored.tables:
+            self._convert_stored_rows(stored)
+        self._writes.contents = {**stored.folding, **self._writes.contents}
+        self.set_note(PROGRAM, portable_text(version.program))
+
+    def _convert_stored_rows(self, stored: HostedState) -> None:
+        old = CellWrites(parse_stored_program(stored.notes[PROGRAM]))
+        for name, rows in stored.tables.items():
+            old.change(name, (), rows)
+        for name, rows in self._rows.items():
+            self._writes.change(name, (), rows)
+        contents = dict.fromkeys(old.contents, b"") | self._writes.contents
+        self._writes.contents = {
+            key: content for key, content in contents.items() if old.contents.get(key) != content
+        }
+
+    def load_initial_store(self, seed: HostedState) -> None:
+        """Put the rows and notes of a single node's store into a disk that is new."""
+        for name, rows in seed.tables.items():
+            self._writes.change(name, (), rows)
+        for name, text in (seed.notes | {BEGUN: "yes"}).items():
+            if name != PROGRAM:
+                self.set_note(name, text)
+        self._rows = seed.tables
+        self.is_new = False
+
+    # -- what a node needs of its store
+
+    def rows(self) -> Mapping[str, Iterable[Row]] | None:
+        """Return the rows of each table once, or None if the node has never begun."""
+        rows, self._rows = self._rows, {}
+        return None if self.is_new else rows
+
+    def notes(self) -> dict[str, str]:
+        """Return the notes."""
+        return dict(self._notes)
+
+    def set_note(self, name: str, text: str) -> None:
+        """Put a note into the next commit."""
+        if self._notes.get(name) != text:
+            self._notes[name] = text
+            self._writes.change(NOTES, (), [(name, text)])
+            self.on_note()
+
+    def apply(self, packed: Mapping[str, bytes]) -> None:
+        """Add changes to the next commit."""
+        self._pending.append(packed)
+        self.set_note(BEGUN, "yes")
+
+    def reclaim_space(self) -> bool:
+        """Do nothing: the keeper looks after its own store."""
+        return False
+
+    def close(self) -> None:
+        """Do nothing: a commit that is under way may still take effect."""
+
+    # -- commits
+
+    @property
+    def has_uncommitted(self) -> bool:
+        """Whether some changes are in no commit yet."""
+        return bool(self._pending or self._writes.contents)
+
+    def start_commit(self) -> None:
+        """Begin to commit all changes.  Without any, the commit only confirms the reign."""
+        assert not self.is_committing, "one commit at a time"
+        pending, self._pending = self._pending, []
+        self._writes.append(join_changes(*pending))
+        self._parts = deque(self._writes.parts())
+        self.is_committing = True
+        self._submit_part()
+
+    def _submit_part(self) -> None:
+        self.commands += 1
+        cells = self._parts.popleft()
+        self._submit((self.reign, self.commands, cells, not self._parts))
+
+    def on_log_applied(self, head: LogHead) -> bool:
+        """Take note of what the log has applied.  Return whether a commit has just ended."""
+        if not self.is_committing or (head.reign, head.number) != (self.reign, self.commands):
+            return False
+        if self._parts:
+            self._submit_part()
+            return False
+        self.number = self.number + 1
+        self.is_committing = False
+        return True

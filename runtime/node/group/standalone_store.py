@@ -1,0 +1,64 @@
+"""Turns the store of a member into the store that its node would have alone."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from pathlib import Path
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.json import parse_stored_program
+from bloomish.lattices.values import Values
+from bloomish.runtime.network.node_directory import role_name
+from bloomish.runtime.node.group.keeper_program import STORED, hosted_text
+from bloomish.runtime.node.group.replicated_disk import BEGUN
+from bloomish.runtime.node.group.row_encoding import HostedState, decode_cells
+from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
+from bloomish.runtime.node.step.durable_delivery import TABLES
+from bloomish.runtime.store.database import PROGRAM
+from bloomish.runtime.store.store import Store
+from bloomish.runtime.store.upgrade import replace_store, saved_note, saved_program
+from bloomish.targets.external_lookup import find_externals
+
+
+def is_member_store(store: Path) -> bool:
+    """Return whether a closed store is that of a member of a group."""
+    saved = saved_program(store) if store.exists() else None
+    return saved is not None and bool(hosted_text(saved))
+
+
+def read_member_store(store: Path) -> HostedState:
+    """Return the rows of the replicated node in the closed store of a member."""
+    keeper = saved_program(store)
+    assert keeper is not None
+    with closing(
+        Store(store, saved_note(store, "node"), keeper, _values(keeper), TABLES)
+    ) as opened:
+        return decode_cells(() if opened.is_new else opened.lazy_rows()[STORED])
+
+
+def write_standalone_store(store: Path, folder: Path) -> Path:
+    """Write the store NODE.sqlite into a folder, given that of a member.  Return its path."""
+    node = role_name(saved_note(store, "node"))
+    stored = read_member_store(store)
+    if BEGUN not in stored.notes:
+        raise BloomishError(
+            f"this member has no rows of {node} yet", cure="wait until its group has a primary"
+        )
+    path = folder / f"{node}.sqlite"
+    program = parse_stored_program(stored.notes[PROGRAM])
+    durable = [
+        collection
+        for collection in (*program.collections, *TABLES)
+        if collection.kind == "table" and collection.durable
+    ]
+    rows = {collection.name: stored.tables.get(collection.name, ()) for collection in durable}
+    replace_store(
+        path, node, program, _values(program), TABLES, rows, 0, {NOTE: stored.notes[NOTE]}
+    )
+    return path
+
+
+def _values(program: ir.Program) -> Values:
+    externals = find_externals(program) if program.lattices else None
+    return Values(program.lattices, externals.lattices if externals is not None else {})

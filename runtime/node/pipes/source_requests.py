@@ -1,0 +1,369 @@
+"""Takes the rows of sources together with their positions, and derives the watermarks.
+
+A source says which version of its position it has read from.  The node takes the rows only if that
+is the version that it has.  So a retry, or a second reader, adds nothing twice.
+
+Each partition has a *mark*.  A watermark is the least mark of all partitions that feed its inputs.
+A partition without a mark holds it back, and so does an input without a source, until an operator
+declares them idle.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+from functools import cached_property
+from typing import Any, NamedTuple
+
+from bloomish import ir
+from bloomish.ir.inserted_waits import PREFIX, flatten_name
+from bloomish.ir.sink_collections import DECLARE_IDLE, IDLE, MOVED, POSITIONS, PUT_ASIDE
+from bloomish.ir.walk import atoms_of
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row
+from bloomish.runtime.input.end_of_input import EndInput, end_inputs, time_after_all_windows
+from bloomish.runtime.input.source_partitions import (
+    MOVED_ON,
+    PASSED,
+    Partition,
+    Span,
+    partition_name,
+)
+from bloomish.runtime.network.connection_context import ClientConnection
+from bloomish.runtime.network.framing import unpack_value
+from bloomish.runtime.network.node_status import SourceStatus
+from bloomish.runtime.node.clients.client_session import ClientSession
+from bloomish.runtime.node.clients.incremental_reads import RequestError
+from bloomish.runtime.node.clients.replies import send_reply
+from bloomish.runtime.node.clients.requests import ClientRequests
+from bloomish.runtime.node.status.stream_frontiers import time_text
+from bloomish.runtime.node.step.dropped_rows import Origin
+
+Positions = dict[str, tuple[int, Sequence[Any]]]
+"""For each source: the version of its position, and its partitions as tuples."""
+
+
+class PackedRows(Sequence[Row]):
+    """An array of rows in MessagePack.  The engine reads its bytes; others get Python values."""
+
+    def __init__(self, packed_rows: bytes) -> None:
+        self.packed_rows = packed_rows
+
+    @cached_property
+    def _rows(self) -> Sequence[Row]:
+        return tuple(unpack_value(self.packed_rows))
+
+    def __bool__(self) -> bool:
+        return self.packed_rows != b"\x90"
+
+    def __len__(self) -> int:
+        return len(self._rows)
+
+    def __iter__(self) -> Iterator[Row]:
+        return iter(self._rows)
+
+    def __getitem__(self, place: Any) -> Any:
+        return self._rows[place]
+
+
+class _Batch:
+    """The last rows of one source, and where it has read them."""
+
+    def __init__(self, rows: PackedRows, packed_spans: bytes) -> None:
+        self._rows = rows
+        self._packed_spans = packed_spans
+
+    @cached_property
+    def origins(self) -> dict[Row, Origin]:
+        """The origin of each row.  It is computed only if a row is rejected."""
+        spans = (Span(*span) for span in unpack_value(self._packed_spans))
+        origins = (
+            Origin(span.partition, span.place_name, place)
+            for span in spans
+            for place in span.all_places()
+        )
+        pairs = [*zip(self._rows, origins, strict=False)]
+        return dict(reversed(pairs))  # of equal rows, the first one counts
+
+
+class _SourcePartition(NamedTuple):
+    """A partition, or a stand-in for a source or an input that has none yet."""
+
+    name: str
+    input: str
+    state: Partition
+    is_idle: bool
+
+    @property
+    def is_active(self) -> bool:
+        return not (self.is_idle or self.state.has_ended)
+
+
+class SourceRequests:
+    """Answers the sources of one node."""
+
+    def __init__(self, program: ir.Program, evaluator: Evaluator, clients: ClientRequests) -> None:
+        self._evaluator = evaluator
+        self._clients = clients
+        self._names = {collection.name for collection in program.collections}
+        self._ends = [(end, _covered_inputs(program, end)) for end in end_inputs(program)]
+        self._heard: dict[str, tuple[float, str, Mapping[str, int]]] = {}
+        """For each source: when it has reported its lag, the unit, and the lag by partition."""
+        self._batches: dict[str, _Batch] = {}
+        """For each source: its last batch."""
+
+    @property
+    def verbs(self) -> dict[str, Callable[..., None]]:
+        """The function that answers each request."""
+        return {
+            "position": self._handle_position,
+            "insert_at": self._handle_insert_at,
+            "lag": self._handle_lag,
+            "declare_idle": self._handle_declare_idle,
+        }
+
+    def origin_of(self, input: str, row: Row) -> Origin | None:
+        """Return where a source has read a row of the next tick, if it has."""
+        for source, batch in self._batches.items():
+            if source.partition(":")[0] == input and (origin := batch.origins.get(row)):
+                return origin
+        return None
+
+    def _require_tables(self) -> None:
+        if POSITIONS not in self._names:
+            raise RequestError(
+                "this node cannot store the position of a source",
+                cure="a source needs a node "
+                "without a log. Its program must wait for a watermark and run with `--coordinate`, "
+                "or lead to an output with `sink=True`",
+            )
+
+    # -- the state, with the changes that wait for the next tick
+
+    def _rows_with_arrivals(self, table: str, input: str) -> list[Any]:
+        arrived = (row for name, row in self._evaluator.arrivals() if name == input)
+        return [*self._evaluator.contents(table), *arrived]
+
+    def _positions(self) -> Positions:
+        rows = sorted(self._rows_with_arrivals(POSITIONS, MOVED), key=lambda row: row[:2])
+        return {source: (version, state) for source, version, state in rows}
+
+    def _partitions(self, positions: Positions, idle: Sequence[Row]) -> list[_SourcePartition]:
+        """Return all partitions.  One is idle until it gets a record after that was declared."""
+        states = [
+            (partition_name(source, state.name), source.partition(":")[0], state)
+            for source, (_, rows) in positions.items()
+            for state in [Partition(*row) for row in rows] or [Partition("")]
+        ]
+        fed = {input for _, input, _ in states}
+        awaited = {name for _, inputs in self._ends if inputs & fed for name in inputs}
+        states += [(input, input, Partition("")) for input in sorted(awaited - fed)]
+        return [
+            _SourcePartition(name, input, partition, (name, partition.records) in idle)
+            for name, input, partition in states
+        ]
+
+    def _watermark_time(self, end: EndInput) -> Any:
+        """Return the time of a watermark, or None."""
+        table = f"{PREFIX}input_{flatten_name(end.collection.name)}.passed"
+        rows = self._evaluator.contents(table) if table in self._names else []
+        return rows[0][1] if rows else None
+
+    def _lateness_cutoff(self, input: str) -> Any:
+        """Return the time below which the node refuses the rows of an input, or None."""
+        times = (self._watermark_time(end) for end, inputs in self._ends if input in inputs)
+        return next((feeder_time for feeder_time in times if feeder_time is not None), None)
+
+    def _watermark_rows(
+        self, feeders: Sequence[_SourcePartition], input: str
+    ) -> Iterator[tuple[str, list[Row]]]:
+        """Yield the watermark of an input if it rises, or the row that ends the input."""
+        for pair in self._ends:
+            if input not in pair[1]:
+                continue
+            end, inputs = pair
+            own = [feeder for feeder in feeders if feeder.input in inputs]
+            part: Row | None = () if _has_ended(own) else None
+            if end.watermark is not None:
+                mark = _watermark(own, end.watermark.type)
+                passed = self._watermark_time(end)
+                part = (mark,) if mark is not None and (passed is None or mark > passed) else None
+            if part is not None and (row := end.row(part)):
+                yield end.collection.name, [row]
+
+    # -- requests
+
+    def _handle_position(self, client: ClientConnection, request: int, source: str) -> None:
+        """Reply with the version of a source's position, its partitions, and the watermark."""
+        self._require_tables()
+        version, state = self._positions().get(source, (0, ()))
+        send_reply(
+            client, request, [version, state, self._lateness_cutoff(source.partition(":")[0])]
+        )
+
+    def _handle_insert_at(
+        self,
+        session: ClientSession,
+        request: int,
+        source: str,
+        versions: tuple[int, int],
+        state: Sequence[Row],
+        packed: bytes,
+        earliest: Any,
+        aside: Sequence[Row],
+        packed_spans: bytes = b"",
+    ) -> None:
+        """Put rows and the position behind them into one tick.  `earliest` is their least time.
+
+        `packed_spans` has a list of `Span`, which say where these rows were read.
+        """
+        self._require_tables()
+        input = source.partition(":")[0]
+        old, new = versions
+        positions = self._positions()
+        if positions.get(source, (0,))[0] != old or new <= old:
+            raise RequestError(MOVED_ON)
+        if (
+            earliest is not None
+            and (floor := self._lateness_cutoff(input)) is not None
+            and earliest < floor
+        ):
+            raise RequestError(PASSED)
+        feeders = self._partitions(
+            positions | {source: (new, state)}, self._rows_with_arrivals(IDLE, DECLARE_IDLE)
+        )
+        rows = PackedRows(packed)
+        entries = [((order, *entry),) for order, entry in enumerate(aside)]
+        own = (MOVED, [(source, new, state)]), (PUT_ASIDE, entries), (input, rows)
+        self._insert_atomically([*own, *self._watermark_rows(feeders, input)])
+        if packed_spans:
+            self._batches[source] = _Batch(rows, packed_spans)
+        self._clients.expect_insert(session, request, input, rows)
+
+    def _insert_atomically(self, inserts: Sequence[tuple[str, Sequence[Row]]]) -> None:
+        """Put all these rows into the next tick, or none."""
+        before = self._evaluator.arrivals()
+        try:
+            for insert in inserts:
+                if not insert[1]:
+                    continue
+                collection, rows = insert
+                self._clients.put(collection, rows)
+        except Exception:
+            self._evaluator.set_arrivals(before)
+            raise
+
+    def _handle_lag(
+        self, client: ClientConnection, request: int, source: str, unit: str, lags: dict[str, int]
+    ) -> None:
+        """Note how much a source has yet to read."""
+        if source in self._positions():
+            self._heard[source] = time.monotonic(), str(unit), {key: int(lags[key]) for key in lags}
+        send_reply(client, request, None)
+
+    def _handle_declare_idle(self, session: ClientSession, request: int, name: str) -> None:
+        """Let the watermark go on without a partition.  Reply as for an insert."""
+        self._require_tables()
+        positions = self._positions()
+        idle = self._rows_with_arrivals(IDLE, DECLARE_IDLE)
+        found = next(
+            (feeder for feeder in self._partitions(positions, idle) if feeder.name == name), None
+        )
+        if found is None:
+            raise RequestError(f"this node has no source or partition {name!r}")
+        row = name, found.state.records
+        marks = self._watermark_rows(self._partitions(positions, [*idle, row]), found.input)
+        self._insert_atomically([(DECLARE_IDLE, [row]), *marks])
+        self._clients.expect_insert(session, request, DECLARE_IDLE, [row])
+
+    def status(self) -> list[SourceStatus]:
+        """Return how far each partition has come, and whether it holds a watermark back."""
+        if POSITIONS not in self._names:
+            return []
+        feeders = self._partitions(self._positions(), self._rows_with_arrivals(IDLE, DECLARE_IDLE))
+        holding = {
+            feeder.name
+            for end, inputs in self._ends
+            for feeder in _lagging_partitions([other for other in feeders if other.input in inputs])
+            if end.watermark is not None
+        }
+        return [self._partition_status(feeder, feeder.name in holding) for feeder in feeders]
+
+    def _partition_status(self, feeder: _SourcePartition, holds_back: bool) -> SourceStatus:
+        state = feeder.state
+        source = feeder.name.removesuffix(f"/{state.name}") if state.name else feeder.name
+        heard, unit, lags = self._heard.get(source, (None, "", {}))
+        marks = (end for end, inputs in self._ends if end.watermark and feeder.input in inputs)
+        return {
+            "name": feeder.name,
+            "source": source,
+            "watermark": next((flatten_name(end.collection.name) for end in marks), None),
+            "input": feeder.input,
+            "records": state.records,
+            "time": None if state.newest is None else time_text(state.newest),
+            "lag": lags.get(state.name),
+            "lag_unit": unit,
+            "silent_seconds": None if heard is None else time.monotonic() - heard,
+            "state": "ended" if state.has_ended else "idle" if feeder.is_idle else "open",
+            "held": len(state.held),
+            "late": state.late,
+            "implausible": state.implausible,
+            "unreadable": state.unreadable,
+            "holds_back": holds_back,
+        }
+
+
+def _covered_inputs(program: ir.Program, end: EndInput) -> set[str]:
+    """Return the inputs of which a row of `end` says that they have no more rows, or no earlier."""
+    read = {atom.collection for rule in program.rules for atom in atoms_of(rule)}
+    if end.watermark is not None:
+        return read.intersection(end.watermark.covered)
+    ends = {end_input.collection.name for end_input in end_inputs(program)}
+    inputs = {
+        collection.name for collection in program.collections if collection.kind == "input"
+    } - ends
+    return set() if end.key else {name for name in inputs & read if not name.startswith(PREFIX)}
+
+
+def _has_ended(feeders: Sequence[_SourcePartition]) -> bool:
+    """Return whether a source has ended, and all others have ended or were declared idle.
+
+    Only a source or an input that has never had a record can be left behind in that way.
+    """
+    are_over = (
+        feeder.state.has_ended or (feeder.is_idle and not feeder.state.records)
+        for feeder in feeders
+    )
+    return any(feeder.state.has_ended for feeder in feeders) and all(are_over)
+
+
+def _lagging_partitions(feeders: Sequence[_SourcePartition]) -> list[_SourcePartition]:
+    """Return the partitions without a mark, or else those with the least one."""
+    active = [feeder for feeder in feeders if feeder.is_active]
+    if silent := [feeder for feeder in active if feeder.state.mark is None]:
+        return silent
+    least = min((feeder.state.mark for feeder in active), default=None)
+    return [feeder for feeder in active if feeder.state.mark == least]
+
+
+def _watermark(feeders: Sequence[_SourcePartition], type_: ir.Type) -> Any:
+    """Return the time below which these partitions have no more rows, or None."""
+    if holders := _lagging_partitions(feeders):
+        return holders[0].state.mark
+    if not _has_ended(feeders):
+        return max(
+            (feeder.state.mark for feeder in feeders if feeder.state.mark is not None), default=None
+        )
+    times = [feeder.state.newest for feeder in feeders if feeder.state.newest is not None]
+    return time_after_all_windows(max(times) if times else _future_time_bound(type_))
+
+
+def _future_time_bound(type_: ir.Type) -> Any:
+    """Return a time that no stream has passed yet, whatever the unit of its numbers."""
+    now = datetime.now(UTC)
+    number = time.time_ns()
+    times = {"datetime": now, "date": now.date(), "timedelta": timedelta(seconds=time.time())}
+    return (times | {"int": number, "float": float(number), "Decimal": Decimal(number)})[
+        type_.name if isinstance(type_, ir.Plain) else "int"
+    ]

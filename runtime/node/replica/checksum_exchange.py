@@ -1,0 +1,102 @@
+"""Drives `checksums.py` on a real machine: it sums rows, and asks the other members for theirs."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+import traceback
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING
+
+from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.replica.checksums import LONGEST_PAUSE, PERIOD, differences_text
+from bloomish.runtime.node.replica.peer_requests import ask_all, connect_to_peers
+
+if TYPE_CHECKING:
+    from bloomish.runtime.client.client import RemoteNode
+
+POLL = PERIOD / 4
+"""Seconds between two checks for rows to sum."""
+YIELDS = 4
+"""If a step of a checksum took 1 ms, the next step waits 4 ms, to leave time for other work."""
+
+
+async def compare_periodically(node: Node) -> None:
+    """Compare the tables of a replica with the tables of the other members, again and again."""
+    try:
+        if node.core.logs.prefixes:
+            await _sum_and_compare(node)
+    except Exception:
+        node.stop(f"a checksum ended in a bug of bloomish:\n{traceback.format_exc()}")
+
+
+async def _sum_and_compare(node: Node) -> None:
+    core = node.core
+    asked = 0.0
+    while True:
+        await asyncio.sleep(POLL)
+        if _run_timed(node, partial(core.checksums.start_if_due, time.monotonic())):
+            node.loop.wake()
+        if core.checksums.unmet and node.address in core.members:
+            await _align_log_positions(node)
+        began = time.monotonic()
+        while _run_timed(node, core.checksums.step):
+            await asyncio.sleep(YIELDS * (time.monotonic() - began))
+            began = time.monotonic()
+        if began - asked >= PERIOD and (wanted := core.checksums.wanted(core.members)):
+            asked = began
+            await _compare_with_members(node, wanted)
+
+
+def _run_timed(node: Node, work: Callable[[], bool]) -> bool:
+    began = time.thread_time()
+    result = work()
+    node.administration.checksum_seconds += time.thread_time() - began
+    return result
+
+
+def _reachable_members(node: Node, members: Iterable[str]) -> list[str]:
+    silent = {member for log in node.core.logs.states() for member in log.silent}
+    return sorted({*members} - {node.address, *silent})
+
+
+async def _align_log_positions(node: Node) -> None:
+    """Bring the logs of all members to one position, at which each takes a checksum.
+
+    A member first waits one period for each member with a lower name, so that usually only one
+    member calls the meeting.
+    """
+    from bloomish.runtime.client.errors import RequestFailed  # the client takes long to import
+
+    async def pause(other: RemoteNode, goal: list[int] | None) -> list[int]:
+        # A member that runs an earlier release fails, too.
+        with suppress(RequestFailed, TimeoutError):
+            return await asyncio.wait_for(other._pause_logs(goal), LONGEST_PAUSE / 2)
+        return []
+
+    async def pause_all(goal: list[int] | None) -> list[int]:
+        own = node.core.checksums.pause_logs(goal)
+        node.loop.wake()
+        theirs = await asyncio.gather(*(pause(other, goal) for other in others))
+        stops = [own, *(digests for digests in theirs if len(digests) == len(own))]
+        return [*map(max, zip(*stops, strict=True))]
+
+    heard = _reachable_members(node, node.core.members)
+    if node.core.checksums.unmet <= sum(member < node.address for member in heard):
+        return
+    async with connect_to_peers(node.transport.context, heard) as others:
+        if others:
+            await pause_all(await pause_all(None))
+
+
+async def _compare_with_members(node: Node, wanted: list[str]) -> None:
+    core = node.core
+    others = _reachable_members(node, wanted)
+    answers = await ask_all(node.transport.context, others, lambda other: other.checksums())
+    before = dict(core.checksums.differences)
+    if core.compare_checksums({other: answers.get(other, {}) for other in others}):
+        node.loop.wake()
+    if core.checksums.differences and core.checksums.differences != before:
+        node.log.error("%s; see `bloomish status`", differences_text(core.checksums.differences))

@@ -1,0 +1,148 @@
+"""Tries the migrations of the offered version, when `serving/core/migrations.py` asks for that.
+
+A change of a column's number type counts as a migration, because it may round some value.
+"""
+
+from __future__ import annotations
+
+from itertools import islice
+from pathlib import Path
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.ir.errors import byte_size_text
+from bloomish.ir.migrations import CLOSING, OUTCOME, new_migrations, stored_name
+from bloomish.ir.service import SERVING
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row, RowRefused
+from bloomish.runtime.network.framing import pack
+from bloomish.runtime.node.replica.program_versions import Version
+from bloomish.runtime.node.status import memory_usage
+from bloomish.runtime.store.lazy_rows import LazyRows
+from bloomish.runtime.store.migrations import Tables, decided_attempt, migrated, needs_trial
+from bloomish.runtime.store.shapes import UpgradeRefused, durable_tables
+from bloomish.runtime.store.upgrade import upgraded
+
+LONGEST = 1000
+"""How many characters of a problem the log keeps."""
+PER_ROW = 400
+"""Until the switch has ended, each row of a migration's tables takes about this many bytes more."""
+COPIES = 4
+"""Until the switch has ended, each such row also takes this many copies of its values."""
+SAMPLE = 1000
+"""The size of a table's rows is estimated from this many rows."""
+SMALL = 16 << 20
+"""A migration may always take this many bytes."""
+
+
+class MigrationDryRun:
+    """The migrations between the version that a replica runs, and the one that it offers."""
+
+    def __init__(self, running: ir.Program, offered: Version, evaluator: Evaluator) -> None:
+        self._old = running
+        self._new = offered
+        self._evaluator = evaluator
+        facts = (
+            table_facts
+            for table_facts in offered.program.facts
+            if table_facts.collection == f"{SERVING}.version"
+        )
+        ((mark,),) = next(facts).rows
+        evaluator.insert(f"{SERVING}.migration_offer", [(offered.name, mark)])
+        self._mark = mark
+        self._outcomes: set[Row] | None = None
+        """The outcomes of the upgrade attempts that had ended at the last check."""
+        self._tried: set[Row] = set()
+        self._result: _DryRunResult | None = None
+
+    @staticmethod
+    def for_upgrade(
+        running: ir.Program, offered: Version, evaluator: Evaluator
+    ) -> MigrationDryRun | None:
+        """Return the trial for an upgrade to `offered`, or None if the upgrade needs no trial."""
+        is_needed = needs_trial(running, offered.program)
+        return MigrationDryRun(running, offered, evaluator) if is_needed else None
+
+    def run_if_requested(self) -> bool:
+        """Try the migrations if the rules ask for that.
+
+        Return whether this has inserted a result, so that the node must tick.
+        """
+        wanted = set(self._evaluator.contents(f"{SERVING}.wanted_trial")) - self._tried
+        for (attempt,) in wanted:
+            self._evaluator.insert(
+                f"{SERVING}.trial_result", [(attempt, self._try_migrations(attempt))]
+            )
+        self._tried |= wanted
+        if self._result and not wanted and not self._evaluator.count(CLOSING):
+            self._result = None  # another group has cancelled the upgrade
+        return bool(wanted)
+
+    def new_problems(self) -> list[str]:
+        """Return why the upgrade was called off, if that has happened since the last call."""
+        known, self._outcomes = self._outcomes, {*self._evaluator.contents(OUTCOME)}
+        ended = () if known is None else self._outcomes - known
+        return [str(problem) for _, mark, problem in ended if problem and mark == self._mark]
+
+    def _try_migrations(self, attempt: object) -> str:
+        new = self._new
+        self._result = None
+        stored = durable_tables(self._old).values()
+        tables = {table.name: LazyRows.of(self._evaluator, table) for table in stored}
+        if lack := self._lack_of_memory(tables):
+            return lack
+        try:
+            between, rows = migrated(self._old, new.program, tables, new.externals)
+            if between is not self._old:
+                upgraded(between, new.program, rows, new.values, Path("the data"))
+        except (UpgradeRefused, RowRefused, MemoryError) as fault:
+            return (str(fault) or repr(fault)).encode(errors="replace").decode()[:LONGEST]
+        # The switch to the new version empties this evaluator before the new tables are written.
+        # So for unchanged tables, keep only their names.
+        names = {id(table_rows): name for name, table_rows in tables.items()}
+        kept = {
+            name: names[id(table_rows)]
+            for name, table_rows in rows.items()
+            if id(table_rows) in names
+        }
+        derived = {name: table_rows for name, table_rows in rows.items() if name not in kept}
+        self._result = _DryRunResult(attempt, between, derived, kept, tables.keys() - rows.keys())
+        return ""
+
+    def _lack_of_memory(self, tables: Tables) -> str:
+        """Return why the migrations would not fit into this replica's memory, or ""."""
+        used = {
+            name
+            for migration in new_migrations(self._old, self._new.program)
+            for collection in migration.collections
+            for name in (stored_name(collection.name), collection.was)
+        }
+        need = 0
+        for name in used & tables.keys():
+            if sample := [*islice(tables[name], SAMPLE)]:
+                size = len(pack(sample)) // len(sample)
+                need += self._evaluator.count(name) * (PER_ROW + COPIES * size)
+        if need <= SMALL or need <= memory_usage.free_bytes():
+            return ""
+        return (
+            f"the migration needs about {byte_size_text(need)} of memory, and a replica has only "
+            f"{byte_size_text(memory_usage.free_bytes())} left; give the replicas more memory, or "
+            "delete rows"
+        )
+
+    def switched(self, old: ir.Program, tables: Tables) -> tuple[ir.Program, Tables]:
+        """Do what `Version.switched` does, but with the rows that the trial has derived."""
+        result, self._result = self._result, None
+        if result is None or result.attempt != decided_attempt(tables, self._new.name):
+            return self._new.switched(old, tables)
+        kept = {name: rows for name, rows in tables.items() if name not in result.dropped}
+        kept |= {name: tables[old_name] for name, old_name in result.kept.items()}
+        return result.program, {**kept, **result.derived, CLOSING: []}
+
+
+class _DryRunResult(NamedTuple):
+    attempt: object
+    program: ir.Program
+    derived: Tables
+    kept: dict[str, str]
+    """For each table whose rows stay: its old name."""
+    dropped: set[str]

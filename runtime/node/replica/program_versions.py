@@ -1,0 +1,403 @@
+"""Chooses the version of the program that a replica of a log runs.
+
+All replicas must apply a command with the same rules, so they change to a new version at the same
+slot: see `programs/log/versions.py`.  Until then, a replica that is started with a new version goes
+on with the old one.  Its store holds the old program, but not its Python functions.  These
+functions must still exist unchanged, either under the same names or as functions of the new
+version.  Only after a rollback, and under `run --reload`, may they be missing.  The replica then
+loads them with `stored_code.py`.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing
+from dataclasses import dataclass, replace
+from functools import cached_property, partial
+from pathlib import Path
+from typing import Any, cast
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.externals import Externals
+from bloomish.ir.json import parse_stored_program, serialize_program
+from bloomish.ir.memoization import once_per_key
+from bloomish.ir.migrations import service_rules_digest
+from bloomish.lattices.values import Values
+from bloomish.programs.log.interface import CONFIGURATION, NEW_DISK, Configuration
+from bloomish.programs.log.restoring import has_state
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row
+from bloomish.runtime.node.reload_environment import is_reloading
+from bloomish.runtime.node.replica.code_digests import (
+    PREFIX,
+    code_digest,
+    known_digests,
+    short_hash,
+)
+from bloomish.runtime.node.replica.legacy_digests import OUR_FUNCTIONS, matches_legacy_digest
+from bloomish.runtime.node.replica.log_lookup import log_prefixes, membership_inputs
+from bloomish.runtime.node.replica.stored_code import store_code, use_stored_modules
+from bloomish.runtime.node.step.durable_delivery import TABLES
+from bloomish.runtime.store.database import NEXT, PROGRAM, RELEASE
+from bloomish.runtime.store.errors import store_error
+from bloomish.runtime.store.lazy_rows import from_memory
+from bloomish.runtime.store.migrations import Tables, at_switch, migrated
+from bloomish.runtime.store.shapes import UpgradeRefused, durable_tables
+from bloomish.runtime.store.store import Store
+from bloomish.runtime.store.upgrade import (
+    OFFERED,
+    Migrate,
+    check_history,
+    check_restore,
+    check_rows,
+    check_upgrade,
+    converter,
+    finish_rewrite,
+    is_format_2,
+    open_store,
+    replace_store,
+    saved_note,
+    saved_program,
+    upgraded,
+)
+from bloomish.runtime.store.way_back import has_run
+from bloomish.targets.external_lookup import find_external
+from bloomish.version import __version__
+
+log = logging.getLogger("bloomish.store")
+Declared = ir.FunctionDecl | ir.LatticeDecl
+FUNCTIONS = "functions"
+"""The name of a note in the store with the digests of bloomish's own functions.  A function that
+moves to another module is found by its digest.
+"""
+OURS = "bloomish."
+"""The prefix of bloomish's own functions.  Their results never change, so a new release does not
+make a new version of them."""
+
+
+class ChangedFunction(BloomishError):
+    """A version lacks a Python function of the rules that the log runs."""
+
+
+@dataclass(frozen=True)
+class Version:
+    """A program with its Python functions."""
+
+    program: ir.Program
+    externals: Externals
+    remark: str = ""
+    """How a new cluster would differ, if the node keeps a plan for the sake of its store."""
+
+    @cached_property
+    def text(self) -> str:
+        """The program as its store keeps it."""
+        return serialize_program(self.program)
+
+    @cached_property
+    def name(self) -> str:
+        """A name that depends on everything that decides what a command does."""
+        return short_hash(self.text)
+
+    @cached_property
+    def values(self) -> Values:
+        """The `Values` that check and convert values of this program's types."""
+        return Values(self.program.lattices, self.externals.lattices)
+
+    def switched(self, old: ir.Program, tables: Tables) -> tuple[ir.Program, Tables]:
+        """Return the tables of a replica after the migrations with which this version begins."""
+        return at_switch(old, self.program, self.name, tables, self.externals)
+
+    def restored(self, old: ir.Program, tables: Tables) -> tuple[ir.Program, Tables]:
+        """Return the tables of a backup after the migrations that they lack."""
+        check_restore(old, self.program, tables)
+        return migrated(old, self.program, tables, self.externals, is_backup=True)
+
+
+def version_of(program: ir.Program, externals: Externals) -> Version:
+    """Return a program as a version.
+
+    For a replica of a log, the version includes the digests of its functions, and leaves out the
+    parts of the program that do not matter to the log.
+    """
+    if program.intents:  # they decide only the plan, which the program already has
+        program = once_per_key(program, "without intents", lambda: replace(program, intents=()))
+    if not membership_inputs(program, NEW_DISK):
+        return Version(program, externals)
+    functions = tuple(
+        replace(function, digest=_code_digest(function.path, externals.functions[function.name]))
+        for function in program.functions
+    )
+    lattices = tuple(
+        replace(lattice, digest=_code_digest(lattice.path, externals.lattices[lattice.name]))
+        for lattice in program.lattices
+    )
+
+    def bare() -> ir.Program:
+        return replace(
+            program,
+            functions=functions,
+            lattices=lattices,
+            collections=tuple(replace(collection, doc="") for collection in program.collections),
+            doc="",
+            classes=(),
+            modules=(),
+        )
+
+    # Cached: the nodes of one process get the same object, and therefore share its plan.
+    return Version(once_per_key(program, ("version", functions, lattices), bare), externals)
+
+
+def open_version(
+    path: Path, address: str, newest: Version, demanded: str = ""
+) -> tuple[Version, Store]:
+    """Open the store of a node.  Return the version that the node runs, and the store.
+
+    A replica runs the version that wrote its store until its log has `demanded` another one.  The
+    store also keeps all versions that the replica has offered since then.
+    """
+    text = saved_note(path, PROGRAM)
+    offered = json.loads(saved_note(path, OFFERED) or "{}")
+    ours = json.loads(saved_note(path, FUNCTIONS) or "{}")
+    saved = saved_program(path) if text != newest.text or offered else None
+    if saved is None or not membership_inputs(saved, NEW_DISK):
+        store = open_store(path, address, newest.program, newest.values, TABLES)
+        if not ours and membership_inputs(newest.program, NEW_DISK):
+            store.set_note(FUNCTIONS, json.dumps(_builtin_digests(newest)))
+        _store_code(store, newest, [newest.name])
+        return newest, store
+    if unfinished := saved_note(path, NEXT):
+        demanded = short_hash(unfinished)
+    runs = demanded or short_hash(text)
+    offered[short_hash(text)] = text
+    if demanded:
+        offered = {runs: offered[runs]}
+    version = newest
+    lost = None
+    if runs != newest.name:
+        running = parse_stored_program(offered[runs])
+        if is_format_2(path):  # once the store is opened, its own release cannot read it
+            check_upgrade(running, newest.program, path)
+        version, lost = _running_version(path, runs, running, newest)
+    stamps = {} if demanded else {name: saved_note(path, name) for name in (PROGRAM, RELEASE)}
+    opening = (path, address, version.program, version.values, TABLES, version.switched)
+    if unfinished:
+        finish_rewrite(*opening)
+    store = open_store(*opening)
+    try:
+        # A replica that has offered a version may still be started with another one, until the log
+        # demands the offered version.
+        if version is not newest:
+            _check_successor(version.program, newest.program, store, lost)
+        # Check only at the first offer.  At a later start, the log may have decided the switch
+        # already.
+        if newest.name not in offered:
+            check_rows(version.program, newest.program, store)
+    except (UpgradeRefused, BloomishError):
+        if not _is_blank(version.program, newest.program, store):
+            with closing(store):
+                # Restore the notes, so that the old release can open the store.
+                for name, stamp in stamps.items():
+                    store.set_note(name, stamp)
+            raise
+        version, store, offered = newest, _reset_blank_store(store, address, version, newest), {}
+    store.set_note(FUNCTIONS, json.dumps(ours | _builtin_digests(newest)))
+    store.set_note(OFFERED, json.dumps({**offered, newest.name: newest.text}))
+    _store_code(store, newest, [*offered, newest.name])
+    return version, store
+
+
+def _store_code(store: Store, newest: Version, needed: Sequence[str]) -> None:
+    try:
+        store_code(store.path, newest.name, newest.program, needed)
+    except OSError as fault:
+        store.close()
+        raise store_error(store.path, fault) from fault
+
+
+def _running_version(
+    path: Path, name: str, program: ir.Program, newest: Version
+) -> tuple[Version, BloomishError | None]:
+    """Return a stored program with its functions.
+
+    If these functions were found only in the saved source (`stored_code.py`), also return the error
+    of the normal look-up.
+    """
+    try:
+        return saved_version(path, program, newest), None
+    except BloomishError as lost:
+        declared: list[Declared] = [*program.functions, *program.lattices]
+        users = [declaration for declaration in declared if not declaration.path.startswith(OURS)]
+        is_other = service_rules_digest(program) != service_rules_digest(newest.program)
+        changed = [
+            declaration for declaration in users if _is_changed_in_place(declaration, newest)
+        ]
+        # Stored values may not fit an edited lattice.
+        is_edit = is_reloading() and not any(
+            isinstance(declaration, ir.LatticeDecl) for declaration in changed
+        )
+        if is_edit or (is_other and not changed):
+            try:
+                with use_stored_modules(path, name):
+                    for declaration in users:
+                        find_external(declaration)  # `saved_version` would hide why an import fails
+                    return saved_version(path, program, newest), None if is_edit else lost
+            except FileNotFoundError:
+                pass
+            except (Exception, SystemExit) as fault:  # the user's code may raise anything
+                log.warning("%s: the kept code of the running version fails: %r", path, fault)
+        raise lost from None
+
+
+def _is_changed_in_place(declared: Declared, newest: Version) -> bool:
+    """Return whether a function has different code under the same name.
+
+    A change like that is not a rollback.
+    """
+    try:
+        find_external(declared)
+    except (AttributeError, ImportError):
+        return False
+    present = [*newest.externals.functions.values(), *newest.externals.lattices.values()]
+    return _find_unchanged_function(declared, declared.digest, present) is None
+
+
+def _check_successor(
+    old: ir.Program, new: ir.Program, store: Store, lost: BloomishError | None
+) -> None:
+    """Raise an error unless a version can follow the running one.
+
+    `lost` is the error to report if functions of the running version are gone.
+    """
+    tables = store.lazy_rows()
+    check_upgrade(old, new, store.path, tables)
+    check_history(old, new, store)  # a version that ran before a migration may not run after it
+    if lost is not None and not has_run(old, new, tables):
+        raise lost
+
+
+def _is_blank(old: ir.Program, new: ir.Program, store: Store) -> bool:
+    """Return whether this is a new replica of a service, which has never had the state."""
+    logs = log_prefixes(old)
+    tables = cast("Any", store.lazy_rows())
+    is_service = bool(old.service and new.service) and logs == log_prefixes(new)
+    return is_service and not any(has_state(prefix, tables) for prefix in logs)
+
+
+def _reset_blank_store(store: Store, address: str, old: Version, newest: Version) -> Store:
+    """Rewrite the store of a replica that has never had any state for the `newest` version.
+
+    The replica keeps only the protocol's tables, which hold the facts about its disk.
+    """
+    (prefix,) = log_prefixes(old.program)
+    owner = prefix.rstrip(".").rpartition(".")[0]
+    ours = tuple(
+        collection for collection in old.program.collections if collection.name.startswith(owner)
+    )
+    bare = replace(old.program, collections=ours, service=None)
+    with closing(store):
+        tables = {
+            name: [*rows] for name, rows in store.lazy_rows().items() if name.startswith(owner)
+        }
+        rows = upgraded(bare, newest.program, tables, newest.values, store.path)
+        written = None if store.is_new else rows, store.number, store.notes()
+    replace_store(store.path, address, newest.program, newest.values, TABLES, *written)
+    return Store(store.path, address, newest.program, newest.values, TABLES)
+
+
+def switch_store(
+    store: Store, old: ir.Program, evaluator: Evaluator, newest: Version, migrate: Migrate
+) -> None:
+    """Switch an open store to the `newest` version, as `open_version` does for a closed one.
+
+    Until its first commit, the store serves its rows from the memory of the old `evaluator`.  That
+    evaluator frees the rows that are no longer needed.
+    """
+    convert = converter(old, newest.program, newest.values, migrate, store.path)
+    held = partial(from_memory, evaluator, durable_tables(old), convert)
+    notes = {OFFERED: json.dumps({newest.name: newest.text})}
+    store.rewrite(newest.program, newest.values, TABLES, held, notes, later=True)
+
+
+def saved_version(path: Path, program: ir.Program, newest: Version) -> Version:
+    """Return a program of a store with its functions.  Raise BloomishError if one has changed."""
+    ours = OUR_FUNCTIONS | json.loads(saved_note(path, FUNCTIONS) or "{}")
+    return Version(program, _old_externals(program, newest, ours))
+
+
+def adoption_rewrites(version: Version) -> dict[str, Callable[[Row], Row]]:
+    """Return row-changing functions, by table, that make a replica's log demand `version`."""
+
+    def change(row: Row) -> Row:
+        known = Configuration(*cast("Any", row[0]))
+        return (tuple(known._replace(version=version.name)),)
+
+    return dict.fromkeys(membership_inputs(version.program, CONFIGURATION), change)
+
+
+def _old_externals(program: ir.Program, newest: Version, ours: Mapping[str, str]) -> Externals:
+    """Return the functions of a saved program.  Raise BloomishError if one is not as it was.
+
+    `ours` has the digests of bloomish's own functions, by their paths.
+    """
+    declared: list[Declared] = [*program.functions, *program.lattices]
+    present = [*newest.externals.functions.values(), *newest.externals.lattices.values()]
+    found = {
+        declaration: _find_unchanged_function(
+            declaration, ours.get(declaration.path, declaration.digest), present
+        )
+        for declaration in declared
+    }
+    lost = [declaration.path for declaration in declared if found[declaration] is None]
+    if changed := [path for path in lost if not path.startswith(OURS)]:
+        raise ChangedFunction(
+            f"the log has commands for the old version of {', '.join(changed)}",
+            cure="put back the old function, and give the new one another name. Remove the old "
+            "one after all replicas have switched to the new rules",
+        )
+    if lost:
+        raise BloomishError(
+            f"the log has commands for {', '.join(lost)}, which bloomish {__version__} lacks",
+            cure="install the release that wrote the data again, and report this as a bug",
+        )
+    return Externals(
+        {function.name: found[function] for function in program.functions},
+        {lattice.name: found[lattice] for lattice in program.lattices},
+    )
+
+
+def _find_unchanged_function(declared: Declared, wanted: str, present: Sequence[Any]) -> Any:
+    """Return the function or class with this digest: at its old path, or under a new name."""
+    try:
+        at_path = [find_external(declared)]
+    except (AttributeError, ImportError):
+        at_path = []
+    if at_path and declared.path.startswith(OURS):
+        return at_path[0]
+    return find_by_digest(declared, wanted, (*at_path, *present))
+
+
+def find_by_digest(declared: Declared, wanted: str, candidates: Sequence[Any]) -> Any:
+    """Return the first of the `candidates` (functions and classes) with this digest, or None."""
+    for found in candidates:
+        if wanted.startswith(PREFIX):
+            if wanted in known_digests(found):
+                return found
+        elif found.__name__ == declared.path.rpartition(":")[2].rpartition(".")[2]:
+            if not wanted or matches_legacy_digest(found, wanted):
+                return found
+    return None
+
+
+def _builtin_digests(version: Version) -> dict[str, str]:
+    """Return the digests of bloomish's own functions, which are no part of a version."""
+    return {
+        function.path: code_digest(version.externals.functions[function.name])
+        for function in version.program.functions
+        if function.path.startswith(OURS)
+    }
+
+
+def _code_digest(path: str, external: Any) -> str:
+    return "" if path.startswith(OURS) else code_digest(external)

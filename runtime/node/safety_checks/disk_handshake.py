@@ -1,0 +1,336 @@
+"""Lets two nodes compare their disks and their rosters before they exchange rows.
+
+Suppose that a shard starts again with an empty disk.  It would give away the names that it has
+given away before.  It cannot know that by itself, but its peers can:
+
+- Each store of a node without a log gets a random name.  Replicas have `replica/log_bootstrap.py`.
+- A *handshake* has the name of its sender's disk, and the name that the sender knows for the
+  receiver's disk.  HELLO and WELCOME carry the handshake.
+- A node remembers the first disk that it hears of for each peer.
+- A node that is greeted with another disk than its own has *lost* that disk, and writes this down.
+- An operator may accept the loss.  The node's handshakes then say which disks it *replaces*.
+
+A node with a queue, a commit or a window is *guarded*.  While its disk is lost, it exchanges no
+rows with peers and takes none from clients.  Any other node goes on, with a warning.
+
+A node that is guarded, or has rosters to compare, greets all peers when it starts: they may never
+send it a row.  With an empty disk, it does so before its first tick, but does not wait for peers
+that are down.  A replicated node greets all peers, too, so that they learn of its new primary.
+
+A restore gives all disks a new *history*.  Disks of different histories exchange no rows.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Callable, Mapping, Sequence
+from secrets import token_hex
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
+
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.network.connection_context import ConnectionContext, Primary
+from bloomish.runtime.network.node_status import GuardsStatus
+from bloomish.runtime.node.replica.bootstrap_wait import BootstrapWait
+from bloomish.runtime.node.replica.peer_requests import ask_all
+from bloomish.runtime.node.safety_checks.requirements import Rosters
+from bloomish.runtime.node.safety_checks.stored_rosters import (
+    SAME_NODES,
+    roster_difference,
+    save_rosters,
+)
+from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.store import Store
+
+if TYPE_CHECKING:
+    from bloomish.runtime.client.client import RemoteNode
+
+NOTE = "greetings"
+"""The name under which a store keeps its own name, and those of the peers' disks."""
+RETRY = 1.0
+"""Seconds until a peer that has not answered is greeted again."""
+ONE_HISTORY = (
+    "stop the nodes of the old cluster, and start all nodes with the stores of one restore"
+)
+
+
+class SafetyRequirements(NamedTuple):
+    """What a node relies on: see `requirements.py`."""
+
+    is_guarded: bool
+    rosters: Rosters
+    groups: frozenset[str] = frozenset()
+    """The replicated nodes of the cluster."""
+
+
+def disk_loss_text(witnesses: Sequence[str], is_guarded: bool) -> str:
+    """Return what is wrong with a node whose earlier disk is known to these peers."""
+    effect = "so it takes no rows" if is_guarded else "so it may lack rows that it has acknowledged"
+    return f"has lost its disk: it had another one when it met {', '.join(witnesses)}, {effect}"
+
+
+def history_mismatch_text(first: str, second: str) -> str:
+    """Return what is wrong with two nodes whose disks have different histories."""
+    return (
+        f"the disks of {first} and {second} are not from the same restore, so they exchange no rows"
+    )
+
+
+def disk_loss_cure(name: str) -> str:
+    """Return the cure for a node without a log that runs with another disk."""
+    return (
+        f"start {name} with its own data folder. If that is gone, accept the loss of its rows: "
+        f"`bloomish members replace {name} --empty`"
+    )
+
+
+class DiskHandshake:
+    """What one node knows about its own disk and those of its peers.
+
+    With `waits`, a node with an empty disk begins only when all peers have answered.  Until then,
+    it takes the store of a restore that has the same `version` of the program.
+    """
+
+    def __init__(
+        self,
+        context: ConnectionContext,
+        store: Store | None,
+        needs: SafetyRequirements,
+        has_log: bool,
+        waits: bool,
+        version: str,
+    ) -> None:
+        self._context = context
+        self._store = store
+        self._rosters = needs.rosters
+        self.on_loss: Callable[[], None] = lambda: None
+        """Called when a guarded node learns that it has lost its disk."""
+        self.on_primary: Callable[[str, Primary], None] = lambda peer, primary: None
+        """Called when a replicated peer says which member runs it."""
+        kept = json.loads(store.notes().get(NOTE, "{}")) if store else {}
+        self._known: dict[str, str] = kept.get("known", {})
+        """The disk of each peer."""
+        self._lost: dict[str, str] = {} if has_log else kept.get("lost", {})
+        """For each peer that knows another disk of this node: the name of that disk."""
+        self._replaces: list[str] = kept.get("replaces", [])
+        self._disk: str = "" if has_log else kept.get("disk", "")
+        is_open = store is None or store.is_new or has_log
+        self._history: str | None = kept.get("history") or (None if is_open else "")
+        """The restore that this disk comes from, or "".  A new disk takes its first peer's."""
+        if store is not None and not has_log and not self._disk:
+            self._disk = token_hex(8)
+            try:
+                self._save()
+            except StoreError as fault:
+                store.close()
+                raise BloomishError(str(fault)) from fault
+        self._has_log = has_log
+        self._is_guarded = needs.is_guarded and not has_log
+        self._is_empty = store is not None and store.is_new and not has_log
+        self._waits = waits and self._is_empty
+        path = store.path if store and self._waits and not context.primary else None
+        self.waiting = BootstrapWait(context, (), (), path, path is not None, version)
+        greets = store is not None and not has_log and (self._is_guarded or bool(needs.rosters))
+        self._silent = self._peers if greets or self._waits or context.primary else []
+        """The peers that this node has yet to greet."""
+        self._other_rosters = ""
+        """How the rosters of a peer have differed from this node's."""
+
+    @property
+    def _peers(self) -> list[str]:
+        return [
+            address
+            for address in self._context.directory.addresses
+            if address != self._context.address
+        ]
+
+    def _save(self) -> None:
+        """Write down what the node knows.  Raise StoreError if that fails."""
+        if self._store is not None:
+            own = {"disk": self._disk, "lost": self._lost, "replaces": self._replaces}
+            more = {"known": self._known, **({"history": self._history} if self._history else {})}
+            self._store.set_note(NOTE, json.dumps(own | more))
+
+    # -- what others are told
+
+    @property
+    def refusal(self) -> str:
+        """Why this node takes no rows, or ""."""
+        return self._disk_loss_message() if self._is_guarded and self._lost else ""
+
+    def _disk_loss_message(self) -> str:
+        name = self._context.address
+        text = disk_loss_text(sorted(self._lost), self._is_guarded)
+        return f"{name} {text}\n  help: {disk_loss_cure(name)}"
+
+    def why_not_ready(self) -> str:
+        """Return why this node should get no requests now, or ""."""
+        if self._waits and not self._lost:
+            return (
+                f"this node has an empty disk, and has no answer from {', '.join(self._silent)}\n"
+                "  help: start all nodes; they may know an earlier disk of this one"
+            )
+        return self.refusal
+
+    def status(self) -> GuardsStatus:
+        """Return what `health.py` needs to compare this node with the others."""
+        found = self._own_handshake_fields() | {
+            "witnesses": sorted(self._lost),
+            "known": self._known,
+        }
+        return cast(GuardsStatus, found)
+
+    def _own_handshake_fields(self) -> dict[str, Any]:
+        return {
+            "disk": self._disk,
+            "replaces": self._replaces,
+            "guarded": self._is_guarded,
+            "rosters": self._rosters,
+            "history": self._history,
+        }
+
+    # -- handshakes
+
+    def handshake_fields(self, peer: str) -> dict[str, Any]:
+        """Return this node's part of the handshake with a peer."""
+        more = {"lost": bool(self._lost), "yours": self._known.get(peer, "")}
+        if (
+            self.waiting.is_receiving_store or self.waiting.restored
+        ):  # no peer may remember this disk
+            more["disk"] = ""
+        return self._own_handshake_fields() | more | {"primary": self._context.primary}
+
+    def on_handshake(self, peer: str, greeting: Mapping[str, Any] | None) -> str:
+        """Take note of a peer's handshake.  Return why no rows may flow between the two, or "".
+
+        Earlier releases send no such fields.  Raise ValueError, TypeError or LookupError if the
+        handshake is malformed.
+        """
+        if greeting is None:
+            return self.refusal
+        disk = str(greeting["disk"])
+        yours = str(greeting["yours"])
+        before = dict(self._known), dict(self._lost), self._history
+        if why := self._record_peer_history(peer, greeting.get("history")):
+            return why
+        if self.waiting.is_on:
+            self.waiting.follow([self._history])
+        if self.waiting.restored:
+            return f"{self._context.address} is about to start with the store of a restore"
+        if primary := greeting.get("primary"):
+            self.on_primary(peer, Primary(int(primary[0]), str(primary[1])))
+        self._check_own_disk(peer, yours)
+        is_other = self._record_peer_disk(peer, disk, greeting["replaces"], greeting["lost"])
+        if before != (self._known, self._lost, self._history):
+            try:
+                self._save()
+            except StoreError as fault:  # the next commit stops the node, if the fault stays
+                self._context.warn("greeting", f"cannot write down the disk of {peer}: {fault}")
+        rosters = {role: [*map(str, nodes)] for role, nodes in dict(greeting["rosters"]).items()}
+        if found := roster_difference(rosters, self._rosters):
+            self._other_rosters = (
+                f"{peer} runs with {found[0]}, but {self._context.address} with {found[1]}. The "
+                f"rules place rows or close windows by these nodes\n  help: {SAME_NODES}"
+            )
+            return self._other_rosters
+        if greeting["guarded"] and (is_other or greeting["lost"]):
+            return f"{peer} has lost its disk, so it gets no rows\n  help: {disk_loss_cure(peer)}"
+        return self.refusal
+
+    def _record_peer_history(self, peer: str, history: str | None) -> str:
+        """Take note of the history of a peer's disk.  Return why no rows may flow, or ""."""
+        if self._history is None and self._disk and history is not None:
+            self._history = str(history)
+        if None in (history, self._history) or history == self._history:
+            return ""
+        return f"{history_mismatch_text(peer, self._context.address)}\n  help: {ONE_HISTORY}"
+
+    def _check_own_disk(self, peer: str, known: str) -> None:
+        """Take note of the disk that a peer knows for this node."""
+        if self._has_log or known in ("", self._disk, *self._replaces):
+            return
+        is_first = not self._lost
+        self._lost[peer] = known
+        if is_first and self._is_guarded:
+            self._context.log.error("%s", self._disk_loss_message())
+            self.on_loss()
+        elif is_first:
+            self._context.log.warning("%s", self._disk_loss_message())
+
+    def _record_peer_disk(self, peer: str, disk: str, replaces: Sequence[str], lost: bool) -> bool:
+        """Take note of a peer's disk.  Return whether this node knows another one."""
+        known = self._known.get(peer, disk)
+        if known != disk and known not in replaces:
+            return True
+        if disk and not lost:
+            self._known[peer] = disk
+        else:  # the peer may yet come back with its earlier disk
+            self._known.pop(peer, None)
+        return False
+
+    async def _shake_hands_with(self, peers: Sequence[str]) -> list[str]:
+        """Shake hands with some peers.  Return those that have not answered."""
+        if not peers:
+            return []
+        from bloomish.runtime.client.store_download import (  # takes long to import
+            UnknownRequest,
+            request_if_supported,
+        )
+
+        async def exchange(node: RemoteNode) -> None:
+            own = self._context.address
+            peer = node.address
+            try:
+                self.on_handshake(
+                    peer,
+                    await request_if_supported(node, "greet", own, self.handshake_fields(peer)),
+                )
+            except UnknownRequest:  # an earlier release knows no disks
+                return
+
+        answered = await ask_all(self._context, peers, exchange)
+        return [peer for peer in peers if peer not in answered]
+
+    # -- the life of a node
+
+    async def before_first_tick(self) -> None:
+        """Ask the peers about an empty disk.  Raise BloomishError if the node must not begin."""
+        if self._is_empty:
+            self._silent = await self._shake_hands_with(self._silent)
+            while self._waits and self._silent and not (self._lost or self.waiting.restored):
+                self._context.warn("founding", self.why_not_ready())
+                await asyncio.sleep(RETRY)
+                self._silent = await self._shake_hands_with(self._silent)
+            self.waiting.end()
+            if self.waiting.restored:
+                return
+            self._waits = False
+            if self._lost:  # the peers that have just met this disk must forget it
+                await self._shake_hands_with(self._peers)
+            if self._other_rosters:
+                raise BloomishError(self._other_rosters)
+        if self._store is not None and not self._context.primary:  # the keeper has done that
+            save_rosters(self._store.path, self._rosters)
+
+    async def handshake_with_remaining_peers(self) -> None:
+        """Greet the peers that have not answered yet, until all have."""
+        if self._context.primary:
+            self._silent = await self._shake_hands_with(self._silent)
+        while self._silent:
+            await asyncio.sleep(RETRY)
+            self._silent = await self._shake_hands_with(self._silent)
+
+    async def accept_loss(self) -> bool:
+        """Let this disk replace the earlier ones.  Return False if no peer knows an earlier one.
+
+        Raise StoreError if that cannot be written down.
+        """
+        await self._shake_hands_with(self._peers)
+        if not self._lost:
+            return False
+        self._replaces = sorted({*self._replaces, *self._lost.values()})
+        self._lost = {}
+        self._save()
+        self._context.log.warning("an operator has accepted the loss of this node's earlier disk")
+        await self._shake_hands_with(self._peers)
+        return True

@@ -1,0 +1,73 @@
+"""Keeps the rosters that a store's rows depend on, and refuses a start with other ones.
+
+They are in a file beside the store, so that an operator can accept a change by deleting that file.
+A store of an earlier release has no such file, and gets one at its next start.
+"""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+from bloomish.ir.errors import BloomishError, pluralize
+from bloomish.runtime.node.safety_checks.requirements import Rosters
+from bloomish.runtime.store.copies import sync_file
+from bloomish.runtime.store.disk import sync_folder
+
+ENDING = ".rosters"
+SAME_NODES = (
+    "give all nodes the same cluster file, with the nodes that the cluster had before. To change "
+    "these nodes, start a new cluster with empty data folders, and insert the rows there"
+)
+
+
+def roster_difference(first: Rosters, second: Rosters) -> tuple[str, str] | None:
+    """Return how each side describes the first roster in which they differ, if there is one."""
+    for role in sorted(first.keys() & second.keys()):
+        if first[role] != second[role]:
+            return _describe_roster(role, first[role]), _describe_roster(role, second[role])
+    return None
+
+
+def _describe_roster(role: str, nodes: list[str]) -> str:
+    return f"{pluralize(len(nodes), 'node')} of the role {role} ({', '.join(nodes)})"
+
+
+def check_rosters(store: Path, rosters: Rosters) -> None:
+    """Raise BloomishError if the rows of a closed store were written with other rosters."""
+    path = store.with_suffix(ENDING)
+    if not (rosters and store.exists() and path.exists()):
+        return
+    try:
+        found = roster_difference(json.loads(path.read_bytes()), rosters)
+    except (OSError, ValueError, TypeError, AttributeError) as fault:
+        raise BloomishError(
+            f"{path} cannot be read: {fault}",
+            cure="if the cluster has the same nodes as before, delete this file",
+        ) from fault
+    if found:
+        raise BloomishError(
+            f"{store.stem} has stored its rows with {found[0]}, but now there are {found[1]}. The "
+            "rules place rows or close windows by these nodes, so their results would be wrong",
+            cure=f"{SAME_NODES}. If your rules allow for the change, stop all nodes, and delete "
+            f"the file NODE{ENDING} in each data folder",
+        )
+
+
+def save_rosters(store: Path, rosters: Rosters) -> None:
+    """Write down the rosters with which a node begins.  Raise BloomishError if that fails."""
+    path = store.with_suffix(ENDING)
+    content = json.dumps(rosters).encode()
+    try:
+        if not rosters:
+            path.unlink(missing_ok=True)
+        elif not path.exists() or path.read_bytes() != content:
+            draft = path.with_name(f".{path.name}")
+            draft.write_bytes(content)
+            sync_file(draft)
+            draft.replace(path)
+            sync_folder(path.parent)
+    except OSError as fault:
+        raise BloomishError(
+            f"{path} cannot be written: {fault}", cure="make room in a folder that is writable"
+        ) from fault

@@ -1,0 +1,146 @@
+"""Finds out how close a process is to its memory limit."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import suppress
+from itertools import product
+from pathlib import Path
+from typing import NamedTuple
+
+from bloomish.ir.errors import byte_size_text
+
+WARNING = 0.7
+"""At this share of the memory limit, a node warns."""
+SHORT = 0.85
+"""At this share, a node accepts no more rows, unless many were deleted (see `FREED`)."""
+FULL = 0.95
+"""At this share, a node accepts no more rows in any case."""
+DIRE = 0.89
+"""From this share on, a service also refuses the operations that both add and delete rows.  Below
+it they pass, because they may be the only ones that delete.
+"""
+FREED = 0.9
+"""Below `FULL`, a node accepts rows again once their number falls to this share of its peak.
+
+A process keeps most of the memory of deleted rows, and uses it for the next ones.
+"""
+SPARE = 2 / 3
+"""The ordered calls of a tick may take this share of the free memory.  The memory that they need is
+only estimated.
+"""
+SHRUNK = 0.97
+"""From `WARNING` on, a service frees the values of deleted rows at once if the number of its rows
+falls to this share of its peak.
+"""
+CURE = "delete rows, or start the node with more memory"
+CGROUPS = Path("/sys/fs/cgroup")
+OWN_CGROUPS = Path("/proc/self/cgroup")
+_STATM = Path("/proc/self/statm")
+
+
+class MemoryUsage(NamedTuple):
+    """A process's memory use in bytes, its limit, and who sets that limit."""
+
+    used: int
+    limit: int
+    source: str
+
+    @property
+    def share(self) -> float:
+        return self.used / self.limit
+
+    def __str__(self) -> str:
+        return (
+            f"{byte_size_text(self.used)} of memory, {self.share:.0%} of the "
+            f"{byte_size_text(self.limit)} that {self.source} allows"
+        )
+
+
+def memory_usage(reserved: int = 0) -> MemoryUsage:
+    """Return the memory usage for the limit that this process is closest to."""
+    return max(_usage_per_limit(reserved), key=lambda memory_usage: memory_usage.share)
+
+
+def free_bytes(reserved: int = 0) -> int:
+    """Return how many bytes this process may still take."""
+    return max(
+        min(memory_usage.limit - memory_usage.used for memory_usage in _usage_per_limit(reserved)),
+        0,
+    )
+
+
+def spare_bytes_for_calls(reserved: int = 0) -> int:
+    """Return how many bytes the ordered calls of a tick may take."""
+    return int(SPARE * free_bytes(reserved))
+
+
+def _usage_per_limit(reserved: int) -> list[MemoryUsage]:
+    """Return the usage of each limit.  `reserved` bytes count as used already."""
+    import resource  # a browser lacks it
+
+    resident, virtual, data = (size + reserved for size in _process_sizes())
+    machine = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    found = [MemoryUsage(resident, machine, "the machine")]
+    found += (MemoryUsage(resident, limit, "its cgroup") for limit in _cgroup_limits())
+    for used, kind, name in (
+        (virtual, resource.RLIMIT_AS, "`ulimit -v`"),
+        (data, resource.RLIMIT_DATA, "`ulimit -d`"),
+    ):
+        if (limit := resource.getrlimit(kind)[0]) > 0:
+            found.append(MemoryUsage(used, limit, name))
+    return found
+
+
+def _process_sizes() -> tuple[int, int, int]:
+    """Return the bytes that are resident, that are mapped, and that are mapped for data."""
+    try:
+        pages = [
+            int(page_count) * os.sysconf("SC_PAGE_SIZE")
+            for page_count in _STATM.read_text().split()
+        ]
+    except OSError:
+        import psutil  # takes long to import, and Linux does not need it
+
+        return psutil.Process().memory_info().rss, 0, 0
+    return pages[1], pages[0], pages[5]
+
+
+def _cgroup_limits() -> Iterator[int]:
+    """Yield the memory limits of the process's cgroup and its ancestors, in cgroup v1 and v2."""
+    lines: list[str] = []
+    with suppress(OSError):
+        lines = OWN_CGROUPS.read_text().splitlines()
+    for line in lines:
+        _, controllers, path = line.split(":", 2)
+        if not controllers or "memory" in controllers.split(","):
+            # Above `memory.high`, the kernel slows the process down until it is of no use.
+            names = ["memory.limit_in_bytes"] if controllers else ["memory.max", "memory.high"]
+            own = Path(path.lstrip("/"))
+            for folder, name in product((own, *own.parents), names):
+                with suppress(OSError, ValueError):  # "max" is no limit
+                    yield max(int((CGROUPS / controllers / folder / name).read_text()), 1)
+
+
+def memory_pressure_level(share: float) -> int:
+    """Return how often to halve the allowance for unused values, given the used memory `share`.
+
+    With 0 halvings, unused values may take as much memory as the values in use.
+    """
+    return 5 if share >= WARNING else 3 if share >= WARNING / 2 else 0
+
+
+class MemoryShortage:
+    """Decides whether a node may take more rows."""
+
+    def __init__(self, begins_at: float = SHORT) -> None:
+        self._begins_at = begins_at
+        self._most_rows = 0
+        """The peak number of rows while the node was short of memory."""
+
+    def should_refuse_rows(self, share: float, rows: int) -> bool:
+        """Return whether to refuse new rows, given the used `share` of memory and the row count."""
+        is_short = share >= self._begins_at
+        self._most_rows = max(self._most_rows, rows) if is_short else 0
+        return share >= FULL or (is_short and rows >= FREED * self._most_rows)

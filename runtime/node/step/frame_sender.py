@@ -1,0 +1,105 @@
+"""Hands a node's frames to its peers' queues, once the changes they depend on are on disk."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from bloomish.ir.errors import pluralize
+from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM
+from bloomish.runtime.network.connection_context import NodeTransport
+from bloomish.runtime.network.framing import START_OF_DURABLE, count_rows
+from bloomish.runtime.node.group.frame_batching import FrameBatcher
+from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
+from bloomish.runtime.node.status.traffic_counters import TrafficCounters
+from bloomish.runtime.node.step.commit_pipeline import CommitPipeline
+from bloomish.runtime.node.step.durable_delivery import Frames
+
+
+class FrameSender:
+    """Sends the frames of one node.  `to_self` takes the frames that the node sends to itself."""
+
+    def __init__(
+        self,
+        transport: NodeTransport,
+        commits: CommitPipeline,
+        traffic: TrafficCounters,
+        recorder: NodeTraceRecorder | None,
+        to_self: Callable[[bytes], None],
+    ) -> None:
+        self.leave = commits.answer
+        """Lets an answer to clients wait in the same queue as the frames."""
+        self.bundles: FrameBatcher | None = None
+        """Holds some frames back, at the primary of a group."""
+        self.on_undeliverable: Callable[[bytes, str], None] = lambda body, why: None
+        """Gets each frame that cannot be sent, and the reason."""
+        self._transport = transport
+        self._commits = commits
+        self._traffic = traffic
+        self._recorder = recorder
+        self._to_self = to_self
+
+    def send(self, frames: Frames, resend: bool = False) -> None:
+        """Send frames now, or after the sync that is under way."""
+        if self._commits.is_holding:
+            self._commits.send_after_commit(partial(self._send_now, frames, resend))
+        else:
+            self._send_now(frames, resend)
+
+    def _send_now(self, frames: Frames, resend: bool) -> None:
+        transport = self._transport
+        context = self._transport.context
+        counters = context.counters
+        if self._traffic.counts_rows:
+            self._traffic.sent(frames)
+        for peer, body in frames:
+            if peer == context.address:
+                self._send_to_self(body)
+                continue
+            outbound = transport.outbound.get(peer)
+            if outbound is None or len(body) > FRAME_MAXIMUM:
+                if not self._is_deliverable(peer, body, resend):
+                    continue
+                outbound = transport.outbound_to(peer)
+            if resend and outbound.queue:
+                # The same rows wait in the queue already, or behind what waits there.
+                counters.resends_held_back += 1
+                continue
+            counters.frames_out += 1
+            counters.bytes_out += len(body)
+            if self.bundles is None:
+                outbound.send(body)
+            else:
+                self.bundles.send(peer, body)
+            if self._recorder is not None:
+                self._recorder.sent(peer, outbound.last_number, body, resend)
+
+    def _is_deliverable(self, peer: str, body: bytes, resend: bool) -> bool:
+        """Return whether a frame can be sent.  If not, count its rows as lost, and log them.
+
+        Rows that are sent again are counted only once.
+        """
+        context = self._transport.context
+        if not context.directory.knows(peer):
+            why = f"this cluster has no node {peer!r}"
+        elif len(body) > FRAME_MAXIMUM:
+            why = f"a row for {peer} is too big: its frame has {len(body):,} bytes"
+        else:
+            return True
+        if not resend:
+            rows = count_rows(body)
+            context.counters.rows_lost += rows
+            context.warn("undeliverable", f"{pluralize(rows, 'row')} lost: {why}")
+            self.on_undeliverable(body, why)
+        return False
+
+    def _send_to_self(self, body: bytes) -> None:
+        """Pass on rows that the node sends to itself.
+
+        They cannot get lost.  But rules may have ignored them, so standing sends are repeated, too.
+        So are durable messages: after a start, their numbers jump, and a FIFO message behind that
+        gap is taken only when it is repeated.
+        """
+        if self._recorder is not None and not body.startswith(START_OF_DURABLE):
+            self._recorder.record_self_send(body)
+        self._to_self(body)

@@ -1,0 +1,128 @@
+"""Repeats the messages that peers may have lost: standing sends, and those of durable channels."""
+
+from __future__ import annotations
+
+import asyncio
+
+from bloomish.runtime.network.connection_context import NodeTransport
+from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
+from bloomish.runtime.node.step.core import Core
+from bloomish.runtime.node.step.durable_delivery import Frames
+from bloomish.runtime.node.step.frame_sender import FrameSender
+from bloomish.runtime.node.step.timers import ResendTimer
+
+RESEND_ROUND_TRIPS = 4
+"""The first repetition waits for this many round trips, or for at least half as long: see
+`ResendTimer`.
+"""
+LONGEST_FIRST_RESEND = 1.0
+"""The first repetition waits no longer than this, because a briefly paused peer looks like a slow
+network."""
+BUSY = 1.0
+"""A receiver that makes progress gets no repetitions until it is silent for this many seconds.
+
+Repetitions would only add to its work.  If a connection breaks, all messages are repeated at once.
+"""
+
+
+class Retransmitter:
+    """The two timers with which one node repeats its rows."""
+
+    def __init__(
+        self,
+        core: Core,
+        transport: NodeTransport,
+        sender: FrameSender,
+        recorder: NodeTraceRecorder | None,
+        has_standing_sends: bool,
+    ) -> None:
+        self._core = core
+        self._transport = transport
+        self._sender = sender
+        self._recorder = recorder
+        waits = self.initial_delay, transport.context.limits.resend_last
+        self._durable = ResendTimer(self._find_unacknowledged, self._repeat_unacknowledged, *waits)
+        self._oldest: dict[str, int] = {}
+        """For each receiver: the oldest unacknowledged message when the timer last fired."""
+        self._busy_until: dict[str, float] = {}
+        self._stuck: dict[str, int] = {}
+        """The entries of `_oldest` that are due to be repeated."""
+        self._standing: ResendTimer | None = None
+        if has_standing_sends:
+            self._standing = ResendTimer(self._find_standing, self._send_standing, *waits)
+        self._found: tuple[Frames, int] = [], 0
+        """The frames of standing sends that the timer is about to repeat, and their rows."""
+
+    def begin(self) -> None:
+        """Send the unacknowledged messages that were loaded from the disk."""
+        if self._core.delivery.unacknowledged():
+            self._sender.send(self._core.delivery.due())
+            self._durable.on_send()
+
+    def on_send(self, may_stand: bool = True) -> None:
+        """Check soon for rows to repeat, because a tick has sent rows."""
+        if self._core.delivery.sends:
+            self._durable.on_send()
+        if self._standing is not None and may_stand:
+            self._standing.on_send()
+
+    def resend_to(self, peer: str) -> None:
+        """Repeat at once, because the last connection to a peer has broken."""
+        self._core.delivery.repeat([peer])
+        self._sender.send(self._core.delivery.due())
+        if self._standing is not None:
+            self._standing.resend_now()
+
+    def stop(self) -> None:
+        """Stop the timers."""
+        if self._standing is not None:
+            self._standing.stop()
+        self._durable.stop()
+
+    def initial_delay(self) -> float:
+        """Return the first wait of `ResendTimer`.
+
+        It allows for the round trip that an answer needs.
+        """
+        long = min(RESEND_ROUND_TRIPS * self._transport.round_trip, LONGEST_FIRST_RESEND)
+        return max(self._transport.context.limits.resend_first, long)
+
+    def _find_standing(self) -> int | None:
+        """Find the standing sends that are due to be repeated.
+
+        This is the `look` of `ResendTimer`.
+        """
+        rows, standing = self._core.evaluator.resend_stood()
+        frames = self._core.evaluator.frames() if rows else []
+        self._found = frames, rows
+        if not rows:
+            return 0 if standing else None
+        return hash(tuple(frames))
+
+    def _send_standing(self) -> None:
+        """Repeat standing sends.  The store was committed before they were first sent."""
+        (frames, rows), self._found = self._found, ([], 0)
+        self._transport.context.counters.rows_resent += rows
+        self._sender.send(frames, resend=True)
+        if self._recorder is not None:
+            self._recorder.record_resends()
+
+    def _find_unacknowledged(self) -> int | None:
+        """Find the durable messages that are due again.  This is the `look` of `ResendTimer`."""
+        before, self._oldest = self._oldest, self._core.delivery.unacknowledged()
+        now = asyncio.get_running_loop().time()
+        self._stuck = {}
+        for receiver, number in self._oldest.items():
+            if before.get(receiver, number) != number:
+                self._busy_until[receiver] = now + BUSY
+            elif receiver in before and self._busy_until.get(receiver, now) <= now:
+                self._stuck[receiver] = number
+        if not self._oldest:
+            return None
+        return hash(frozenset(self._stuck.items())) if self._stuck else 0
+
+    def _repeat_unacknowledged(self) -> None:
+        self._core.delivery.repeat(self._stuck)
+        self._sender.send(self._core.delivery.due(), resend=True)
+        # A slow receiver may be down by now, and then clients need no longer wait for it.
+        self._transport.context.clients.congestion_changed()

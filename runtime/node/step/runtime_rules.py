@@ -1,0 +1,27 @@
+"""The rules that a node adds to its program, on a real machine as in a simulation."""
+
+from __future__ import annotations
+
+from bloomish import ir
+from bloomish.runtime.node.replica.admission_control import add_admission_rules
+from bloomish.runtime.node.replica.checksums import add_pause_rules
+from bloomish.runtime.node.replica.command_retention import retain_commands
+from bloomish.runtime.node.replica.file_snapshots import add_file_snapshot_rules
+from bloomish.runtime.node.replica.learners import add_learner_rules
+from bloomish.runtime.node.replica.log_retention import add_retention_rules
+from bloomish.runtime.node.replica.member_rosters import bind_rosters_to_members
+from bloomish.runtime.node.replica.sender_sessions import add_session_inputs, add_stale_disk_rules
+from bloomish.runtime.node.replica.snapshots import send_snapshots_in_blocks
+from bloomish.runtime.node.replica.version_withdrawal import add_withdrawal_rules
+from bloomish.runtime.node.step.suspended_views import SuspendedViews, add_suspension_rules
+
+
+def add_runtime_rules(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
+    """Return a program with the rules that the runtime adds, and the views that it may suspend."""
+    program = add_stale_disk_rules(
+        add_session_inputs(retain_commands(add_withdrawal_rules(program)))
+    )
+    program = add_learner_rules(
+        add_file_snapshot_rules(send_snapshots_in_blocks(bind_rosters_to_members(program)))
+    )
+    return add_suspension_rules(add_retention_rules(add_pause_rules(add_admission_rules(program))))
