@@ -26,7 +26,7 @@ from benchmarks.embedded import free_ports
 from benchmarks.row import Row, at_most, beside
 from benchmarks.turns import processor_seconds, settled
 from bloomish import RemoteNode, connect
-from bloomish.runtime.operate.continuous.folder import INDEX, Folder
+from bloomish.runtime.operate.continuous.backup_folder import INDEX, BackupFolder
 
 log = logging.getLogger(__name__)
 PROGRAM = f"{Path(__file__).parent / 'programs' / 'services.py'}:all_ordered"
@@ -71,8 +71,12 @@ class _Cluster:
         self._leader = await self._stack.enter_async_context(connect(leader, cluster=file))
 
     def lag(self) -> float | None:
-        index = Folder.read(self.backups).index if (self.backups / INDEX).exists() else None
-        return time.time() - index.reach(index.copies[-1]) if index and index.copies else None
+        index = BackupFolder.read(self.backups).index if (self.backups / INDEX).exists() else None
+        return (
+            time.time() - index.latest_restorable_time(index.copies[-1])
+            if index and index.copies
+            else None
+        )
 
     async def turn(self, seconds: float) -> None:
         began, used, calls = time.perf_counter(), processor_seconds(*self._processes), 0

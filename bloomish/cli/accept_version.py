@@ -12,7 +12,7 @@ from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
 from bloomish.ir.service import SERVING
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
-from bloomish.runtime.operate.cluster.statuses import as_operator, ready_replicas
+from bloomish.runtime.operate.cluster.status_polling import as_operator, ready_replicas
 
 REQUEST, RULES, MISSING = (
     f"{SERVING}.{name}" for name in ("acceptance_request", "rules_mark", "missing_migration")

@@ -23,18 +23,18 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.safety_checks.requirements import depends_on_own_disk
-from bloomish.runtime.operate.backup import Replicas, Taken, has_one_log, take_backup
+from bloomish.runtime.operate.backup import BackupReplicas, BackupResult, has_one_log, take_backup
 from bloomish.runtime.operate.backup_files import is_backup
-from bloomish.runtime.operate.continuous.folder import require_unlisted
-from bloomish.runtime.operate.continuous.following import follow
-from bloomish.runtime.operate.replacing import require_replaceable
-from bloomish.runtime.operate.whole_backup import Say, Whole, take_whole_backup
+from bloomish.runtime.operate.cluster_backup import ClusterBackupResult, Say, take_cluster_backup
+from bloomish.runtime.operate.continuous.backup_folder import require_unlisted
+from bloomish.runtime.operate.continuous.follow_loop import run_continuous_backup
+from bloomish.runtime.operate.overwrite_guard import require_replaceable
 from bloomish.runtime.store.errors import StoreError
 from bloomish.targets.roles import Roles, roles
 
 EVERY = "1h"
 KEEP = "3d"
-Written = TypeVar("Written", Taken, Whole)
+Written = TypeVar("Written", BackupResult, ClusterBackupResult)
 
 
 class Duration(click.ParamType[float]):
@@ -146,7 +146,7 @@ def backup(
     declared = roles(load_target(file.spec), tuple(file.nodes))
     if all_nodes or not has_one_log(declared):
         return _back_up_all_nodes(file, declared, target, chosen)
-    replicas = Replicas.of(file)
+    replicas = BackupReplicas.from_cluster_file(file)
     doubts: list[str] = []
     _write_backup(target, partial(take_backup, file, replicas, target, doubts.append, chosen))
     if replicas.left_out:
@@ -169,7 +169,7 @@ def _back_up_all_nodes(
             "group",
             cure="leave out `--all-nodes`, and run each service in a cluster of its own",
         )
-    taken = _write_backup(target, partial(take_whole_backup, file, declared, target))
+    taken = _write_backup(target, partial(take_cluster_backup, file, declared, target))
     if taken.absent:
         click.echo(f"not included: the replicas {', '.join(taken.absent)}", err=True)
     return 0
@@ -197,5 +197,5 @@ async def _run_continuous_backup(cluster_file: str, folder: Path, every: float, 
     for number in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
 
-    await follow(cluster_file, folder, every, keep, stop, click.echo, print_warning)
+    await run_continuous_backup(cluster_file, folder, every, keep, stop, click.echo, print_warning)
     return 0

@@ -23,9 +23,9 @@ from bloomish.runtime.node.group.standalone_store import is_member_store
 from bloomish.runtime.node.replica.program_versions import Version, adoption_rewrites
 from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.operate.backup_files import copied_store, is_backup, without_warnings
-from bloomish.runtime.operate.imported import Reread, require_own_rows, signed
-from bloomish.runtime.operate.replacing import require_replaceable
+from bloomish.runtime.operate.backup_files import copy_store, is_backup, suppress_marker_warning
+from bloomish.runtime.operate.import_checks import SpooledLines, add_replica_name, require_own_rows
+from bloomish.runtime.operate.overwrite_guard import require_replaceable
 from bloomish.runtime.store.completeness import accept_gap, gap_in, missing_endings
 from bloomish.runtime.store.errors import StoreError, StoreInUse
 from bloomish.runtime.store.transfer import export_rows, import_rows
@@ -90,7 +90,7 @@ def data(
                 _write_lines(
                     map(
                         escape_control_characters,
-                        signed(export_rows(source, TABLES, running), source),
+                        add_replica_name(export_rows(source, TABLES, running), source),
                     )
                 )
             return 0
@@ -104,7 +104,7 @@ def data(
             )
         require_replaceable(store, "store of a node", _is_store)
         file = ClusterFile.read(cluster_file)
-        with closing(Reread(input_lines(), store.parent)) as lines:
+        with closing(SpooledLines(input_lines(), store.parent)) as lines:
             version = _version_for(file, store.stem, lines)
             require_own_rows(lines, store, version.program, allow_empty)
             count = import_rows(
@@ -125,9 +125,9 @@ def _readable(store: Path, missing: Sequence[str], accepts_loss: bool) -> Iterat
         yield store
         return
     with TemporaryDirectory() as folder:
-        copy = copied_store(store, Path(folder), store.stem)
+        copy = copy_store(store, Path(folder), store.stem)
         accept_gap(copy, gap, accepts_loss, TABLES, print_warning)
-        with without_warnings():
+        with suppress_marker_warning():
             yield copy
 
 

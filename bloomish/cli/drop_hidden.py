@@ -14,7 +14,7 @@ from bloomish.ir.service import SERVING
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.status.health import service_status_of
-from bloomish.runtime.operate.cluster.statuses import as_operator, ready_replicas
+from bloomish.runtime.operate.cluster.status_polling import as_operator, ready_replicas
 
 REQUEST = f"{SERVING}.drop_request"
 POLL = 0.1

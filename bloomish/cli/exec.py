@@ -17,8 +17,8 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.errors import OutcomeUnknown, RequestFailed
 from bloomish.runtime.client.service.answers import Refused
 from bloomish.runtime.inspect.query.prepared_query import SECONDS, SQL, QueryResult
-from bloomish.runtime.operate.edits.draft import Draft, Pair, summary
-from bloomish.runtime.operate.edits.editor import Editor, note_of
+from bloomish.runtime.operate.edits.edit_draft import EditDraft, Pair, change_summary
+from bloomish.runtime.operate.edits.editor import Editor, audit_note
 
 
 @click.command("exec")
@@ -61,11 +61,11 @@ def exec(
 
     async def run() -> int:
         async with place.open() as source:
-            editor = await Editor.of(source, patience)
+            editor = await Editor.for_node(source, patience)
             try:
                 return await _preview_and_apply(editor, texts, yes, expect)
             except Refused as refusal:
-                problem = f"nothing is changed: {editor.explained(refusal)}"
+                problem = f"nothing is changed: {editor.explain_refusal(refusal)}"
             except OutcomeUnknown as fault:
                 problem = edit_failure_text(fault)
             except RequestFailed as fault:
@@ -81,7 +81,7 @@ async def _preview_and_apply(editor: Editor, texts: Sequence[str], yes: bool, ex
     draft = await _draft_edit(editor, texts)
     for warning in dict.fromkeys(draft.warnings):
         print_warning(warning)
-    pairs = draft.pairs()
+    pairs = draft.old_and_new_rows()
     fingerprint = draft.fingerprint()
     for table, changes in pairs.items():
         click.echo(f"{table}:")
@@ -94,21 +94,21 @@ async def _preview_and_apply(editor: Editor, texts: Sequence[str], yes: bool, ex
     if not pairs:
         click.echo("no row changes")
         return 0
-    done = "; ".join(summary(table, changes) for table, changes in pairs.items())
+    done = "; ".join(change_summary(table, changes) for table, changes in pairs.items())
     if yes:
-        await editor.write(draft.changes(), note_of(f"changed {done}", "; ".join(texts)))
+        await editor.write(draft.changes(), audit_note(f"changed {done}", "; ".join(texts)))
         click.echo(f"done: {done}")
     else:
-        await editor.attempt(draft.changes())
+        await editor.dry_run(draft.changes())
         click.echo(f"nothing is changed yet; with `--yes --expect {fingerprint}`: {done}")
     return 0
 
 
-async def _draft_edit(editor: Editor, texts: Sequence[str]) -> Draft:
-    draft = Draft(editor, SECONDS)
+async def _draft_edit(editor: Editor, texts: Sequence[str]) -> EditDraft:
+    draft = EditDraft(editor, SECONDS)
     in_sql = [bool(SQL.match(text) or re.match(r"(?i)\s*replace\s+into", text)) for text in texts]
     if all(in_sql):
-        from bloomish.runtime.operate.edits.statements import (
+        from bloomish.runtime.operate.edits.sql_statements import (
             run_statements,  # sqlglot is slow to import
         )
 
@@ -117,7 +117,7 @@ async def _draft_edit(editor: Editor, texts: Sequence[str]) -> Draft:
     elif any(in_sql):
         raise BloomishError("some statements are SQL, and others are not", cure="use one of them")
     else:
-        from bloomish.runtime.operate.edits.rules import run_rules
+        from bloomish.runtime.operate.edits.write_rules import run_rules
 
         await run_rules(draft, texts)
     return draft

@@ -24,11 +24,11 @@ from bloomish.runtime.operate.export.kubernetes import (
     APPLY,
     ApiOptions,
     kubernetes_files,
-    with_own_lines,
+    merge_dockerfile,
 )
-from bloomish.runtime.operate.export.placement import crowded, placed
+from bloomish.runtime.operate.export.placement import assign_addresses, colocation_warnings
 from bloomish.runtime.operate.export.systemd import systemd_units
-from bloomish.runtime.operate.replacing import begins_with, require_replaceable
+from bloomish.runtime.operate.overwrite_guard import file_prefix_test, require_replaceable
 from bloomish.targets.roles import roles
 from bloomish.version import __version__
 
@@ -155,7 +155,7 @@ def _write(folder: Path, contents: Mapping[str, bytes]) -> None:
     for name, content in contents.items():
         path = folder / name
         if name == "Dockerfile" and path.is_file():
-            content = with_own_lines(content.decode(), read_text(path)).encode()
+            content = merge_dockerfile(content.decode(), read_text(path)).encode()
         make_folder(path.parent)
         files.append(NewFile(path, content, 0o600 if path.suffix in (".key", ".token") else 0o644))
     replace_files(file for file in files if not _links_to(file.path, file.content))
@@ -170,7 +170,7 @@ def _links_to(path: Path, content: bytes) -> bool:
 
 def _check_overwrites_only_exports(folder: Path, contents: Mapping[str, bytes]) -> None:
     """Raise BloomishError if the export would change a file that no earlier export has written."""
-    has_head = begins_with(b"# Made by `bloomish export ")
+    has_head = file_prefix_test(b"# Made by `bloomish export ")
     listing = folder / "kustomization.yaml"
     listed = read_text(listing) if listing.is_file() and has_head(listing) else ""
 
@@ -209,10 +209,11 @@ def _systemd_unit_files(cluster: Path, file: ClusterFile, machines: str | None) 
     declared = expand_groups(roles(load_target(file.spec), tuple(file.nodes)))
     if machines is not None:
         file = replace(
-            file, nodes=placed(declared, [machine.strip() for machine in machines.split(",")])
+            file,
+            nodes=assign_addresses(declared, [machine.strip() for machine in machines.split(",")]),
         )
     units = systemd_units(cluster, file)
-    for warning in crowded(declared, file.nodes):
+    for warning in colocation_warnings(declared, file.nodes):
         print_warning(warning)
     if machines is not None:
         lines = [f'{name} = "{host_port_text(place)}"' for name, place in file.nodes.items()]

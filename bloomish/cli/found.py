@@ -9,7 +9,7 @@ import click
 from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
 from bloomish.cli.progress import ProgressLine
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.operate import beginning
+from bloomish.runtime.operate import bootstrap
 
 
 @click.command()
@@ -37,5 +37,5 @@ def found(cluster_file: str, roles: tuple[str, ...], patience: float) -> None:
     """
     file = ClusterFile.read(cluster_file)
     with ProgressLine() as line:
-        is_new = asyncio.run(beginning.found(file, roles, patience, line))
+        is_new = asyncio.run(bootstrap.bootstrap_logs(file, roles, patience, line))
     click.echo("founded" if is_new else "this cluster has been founded before; nothing has changed")

@@ -13,7 +13,11 @@ from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import GIVE_UP
 from bloomish.runtime.client.client import RequestFailed
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.operate.cluster.statuses import answering, as_operator, in_log
+from bloomish.runtime.operate.cluster.status_polling import (
+    answering_statuses,
+    as_operator,
+    log_collection_name,
+)
 
 POLL = 0.3
 """Seconds between two polls of the replicas."""
@@ -46,7 +50,7 @@ async def _give_up_stalled_command(file: ClusterFile, position: int, patience: f
     asked: set[str] = set()
     async with asyncio.timeout(patience):
         while True:
-            up = await answering(file)
+            up = await answering_statuses(file)
             stalled = [
                 (name, log)
                 for name, status in up.items()
@@ -65,6 +69,6 @@ async def _give_up_stalled_command(file: ClusterFile, position: int, patience: f
                     async with as_operator(
                         name, cluster=file.path, timeout=3.0, wait=False
                     ) as node:
-                        await node.insert(in_log(log, GIVE_UP), [(position,)])
+                        await node.insert(log_collection_name(log, GIVE_UP), [(position,)])
                         asked.add(name)
             await asyncio.sleep(POLL)

@@ -25,7 +25,7 @@ import click
 from bloomish.analysis.result_cache import PACKAGE
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.node.reload_environment import FOLDER
-from bloomish.runtime.operate.cluster.cluster import require_of_a_run
+from bloomish.runtime.operate.cluster.cluster import require_generated_cluster_file
 from bloomish.targets.spec import TargetSpec
 
 LOOK = 0.1
@@ -46,7 +46,7 @@ def run_reloading(
         afresh = f"stop this command, and delete {data}" if data else "start this command again"
         data = data or f"{folder}/data"
         cluster_file = cluster_file or f"{folder}/cluster.toml"
-        require_of_a_run(Path(cluster_file))
+        require_generated_cluster_file(Path(cluster_file))
         command = ["run", "--data", data, "--cluster", cluster_file, *arguments]
         deadline = time.monotonic() + seconds if seconds is not None else float("inf")
         os.environ[FOLDER] = folder
@@ -116,7 +116,7 @@ class _Reloader:
                 _print_notice("the new version starts, and keeps the data")
             self._stop()
             # This file signals that a version is ready.
-            require_of_a_run(Path(self.cluster_file))
+            require_generated_cluster_file(Path(self.cluster_file))
             Path(self.cluster_file).unlink(missing_ok=True)
             self.child = _spawn_module("bloomish", *self.command)
             self.status = 0
@@ -185,14 +185,14 @@ def _file_stamps(files: Iterable[str]) -> Stamps:
 def _why_cannot_start(target: TargetSpec, data: str, cluster_file: str) -> tuple[str, bool]:
     """Return why a version cannot start, and whether the data is the reason."""
     from bloomish.runtime.operate.cluster.cluster import roles_to_launch
-    from bloomish.runtime.operate.preview import preview
+    from bloomish.runtime.operate.upgrade_preview import preview_upgrade
 
     try:
         roles_to_launch(target, data)
     except BloomishError as error:
         return str(error), False
     try:
-        found = preview(target, cluster_file) if cluster_file else None
+        found = preview_upgrade(target, cluster_file) if cluster_file else None
     except BloomishError:
         # No preview is possible, because the old nodes do not answer. The new nodes will refuse the
         # data themselves if they must.

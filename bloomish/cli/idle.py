@@ -10,7 +10,7 @@ from bloomish.cli.options import CLUSTER_FILE
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.store_download import request_if_supported
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.operate.cluster.statuses import answering, as_operator
+from bloomish.runtime.operate.cluster.status_polling import answering_statuses, as_operator
 
 
 @click.command()
@@ -31,7 +31,7 @@ def idle(partition: str, cluster_file: str) -> int:
 
 
 async def _declare_partition_idle(file: ClusterFile, partition: str) -> None:
-    statuses = await answering(file)
+    statuses = await answering_statuses(file)
     known = [
         (node, source["name"])
         for node, status in statuses.items()

@@ -16,7 +16,7 @@ from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
 from bloomish.runtime.inspect.why.value_parsing import parse_constant
-from bloomish.runtime.operate.feeds import select
+from bloomish.runtime.operate.file_input import parse_collection_target
 from bloomish.targets.roles import Roles, TargetRole
 
 _LINE = re.compile(r"(?:(?P<who>[\w*-]+)(?:\s*:\s*|\s+))?(?P<name>[\w.]+)\s*(?P<values>\(.*)")
@@ -87,7 +87,9 @@ def parse_input_line(line: str, declared: Roles) -> tuple[Sequence[str], str, Ro
         collection.name != found["name"] for _, collection in user_inputs(declared)
     ):
         raise BloomishError("this is no row of an input", cure=f"write one of: {known}")
-    to = select(":".join(filter(None, (found["who"], found["name"]))), declared, ["input"], "input")
+    to = parse_collection_target(
+        ":".join(filter(None, (found["who"], found["name"]))), declared, ["input"], "input"
+    )
     role = declared.of(to.nodes[0])
     (collection,) = (
         declaration for declaration in role.program.collections if declaration.name == to.collection

@@ -21,8 +21,8 @@ from bloomish.ir.service import GROUPS
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.evaluate.garbage_collection import collector_paused
 from bloomish.runtime.input.time_parsing import TimeParser
+from bloomish.runtime.operate.edits.bulk_load import BulkLoad, LoadRefused, ReadOptions, read_files
 from bloomish.runtime.operate.edits.editor import Editor
-from bloomish.runtime.operate.edits.loading import Load, LoadRefused, Reading, read_files
 
 REPORT = 5.0
 """Seconds between two lines of progress, if there is no terminal."""
@@ -88,7 +88,7 @@ def load(
         )
     if header is not None and not postgresql:
         raise click.UsageError("--header and --no-header need --postgresql.")
-    reading = Reading(TimeParser(time_zone, time_unit), postgresql, header)
+    reading = ReadOptions(TimeParser(time_zone, time_unit), postgresql, header)
     paths = [*zip(pairs[::2], pairs[1::2], strict=True)]
     return _run_load(
         ReadTarget(cluster_file, node, None, program), paths, skip_existing, reading, patience
@@ -99,7 +99,7 @@ def _run_load(
     place: ReadTarget,
     paths: Sequence[tuple[str, str]],
     skips: bool,
-    reading: Reading,
+    reading: ReadOptions,
     patience: float,
 ) -> int:
     work = None
@@ -112,7 +112,7 @@ def _run_load(
             # An event loop would put off Ctrl-C until all files are read.
             with collector_paused():
                 files = read_files(editor, paths, progress, reading, len(groups))
-            work = Load(files, skips, progress)
+            work = BulkLoad(files, skips, progress)
             problem = asyncio.run(_send_rows(work, place, editor, groups))
     except KeyboardInterrupt:
         if work is None:
@@ -134,12 +134,14 @@ def _run_load(
 async def _open_service_editor(place: ReadTarget, patience: float) -> tuple[Editor, list[Any]]:
     """Return an editor that knows the service's tables, and the number and role of each group."""
     async with place.open(any_group=True) as source:
-        editor = await Editor.of(source, patience)
+        editor = await Editor.for_node(source, patience)
         node = editor.node
         return editor, await node.contents(GROUPS) if GROUPS in node.collections else []
 
 
-async def _send_rows(work: Load, place: ReadTarget, editor: Editor, groups: Sequence[Any]) -> str:
+async def _send_rows(
+    work: BulkLoad, place: ReadTarget, editor: Editor, groups: Sequence[Any]
+) -> str:
     """Load the rows into each group that gets some.  Return why that has failed, or ""."""
     needed = work.groups
     targets = [(number, role) for number, role in groups if number in needed]
@@ -147,8 +149,10 @@ async def _send_rows(work: Load, place: ReadTarget, editor: Editor, groups: Sequ
         numbered_roles = targets if groups else [(0, place.node)]
         for number, role in numbered_roles:
             async with replace(place, node=role).open() as source:
-                own = replace(await Editor.of(source, editor.patience), version=editor.version)
-                await work.into(own, number if groups else None)
+                own = replace(
+                    await Editor.for_node(source, editor.patience), version=editor.version
+                )
+                await work.load_into(own, number if groups else None)
     except LoadRefused as fault:
         return str(fault)
     except RequestFailed as fault:

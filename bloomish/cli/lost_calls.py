@@ -23,7 +23,7 @@ from bloomish.runtime.inspect.query.stopped_store import read_store
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.status.health import former_members, service_status_of
 from bloomish.runtime.operate import lost_calls as lost
-from bloomish.runtime.operate.cluster.statuses import as_operator, statuses_of
+from bloomish.runtime.operate.cluster.status_polling import as_operator, fetch_statuses
 
 Columns = Mapping[str, Sequence[str]]
 
@@ -68,7 +68,7 @@ def lost_calls(cluster_file: str | None, store: Path | None, forget: bool, form:
 
 
 async def _of_cluster(file: ClusterFile, forgets: bool, as_json: bool) -> int:
-    statuses = await statuses_of(file)
+    statuses = await fetch_statuses(file)
     former = former_members(statuses)
     failures = []
     has_found = False

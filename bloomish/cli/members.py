@@ -12,7 +12,12 @@ from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
-from bloomish.runtime.operate.members import accept_loss, add_member, find_logs, remove_member
+from bloomish.runtime.operate.membership_changes import (
+    accept_disk_loss,
+    add_member,
+    find_logs,
+    remove_member,
+)
 
 
 @click.command()
@@ -83,7 +88,7 @@ def members(
 async def _accept_loss(file: ClusterFile, name: str, patience: float) -> int:
     try:
         async with asyncio.timeout(patience):
-            was_lost = await accept_loss(file, name, partial(click.echo, err=True))
+            was_lost = await accept_disk_loss(file, name, partial(click.echo, err=True))
     except TimeoutError:
         return _report_timeout(patience)
     if was_lost:

@@ -21,7 +21,7 @@ from bloomish.runtime.node.listener import node_listener
 from bloomish.runtime.node.replica.program_versions import ChangedFunction
 from bloomish.runtime.node.startup import NodeOptions, serve
 from bloomish.runtime.node.step import event_loop
-from bloomish.runtime.operate.replacing import TRACE, begins_with, require_replaceable
+from bloomish.runtime.operate.overwrite_guard import TRACE, file_prefix_test, require_replaceable
 from bloomish.runtime.store.shapes import UpgradeRefused
 
 WAY_BACK = "  help: if you have just gone back to this version, apply the newer version again"
@@ -156,7 +156,7 @@ def node(
     if tls is not None:
         file = replace(file, tls=str(tls))
     if trace is not None:
-        require_replaceable(Path(trace), "trace", begins_with(TRACE))
+        require_replaceable(Path(trace), "trace", file_prefix_test(TRACE))
     options = NodeOptions(
         data=data,
         in_memory=in_memory,

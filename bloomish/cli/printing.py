@@ -10,10 +10,10 @@ import click
 
 from bloomish.files import WriteFailed, replace_file, writing
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.operate.replacing import (
+from bloomish.runtime.operate.overwrite_guard import (
     PAGE,
     TRACE,
-    begins_with,
+    file_prefix_test,
     require_replaceable,
 )
 
@@ -46,7 +46,7 @@ def write_file(path: Path, text: str, kind: str, *beginnings: bytes) -> None:
     """
     try:
         with writing(path):
-            require_replaceable(path, kind, begins_with(*beginnings))
+            require_replaceable(path, kind, file_prefix_test(*beginnings))
         replace_file(path, text.encode())
     except WriteFailed as failure:
         raise BloomishError(failure.what, cure=failure.cure) from None

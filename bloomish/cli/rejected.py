@@ -13,7 +13,7 @@ from bloomish.ir.text import row_text
 from bloomish.runtime.client.client import NodeUnavailable
 from bloomish.runtime.input.row_reader import row_json
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.operate.cluster.statuses import as_operator
+from bloomish.runtime.operate.cluster.status_polling import as_operator
 
 
 @click.command()

@@ -13,7 +13,11 @@ from bloomish.programs.log.interface import REPAIR_FROM, REPAIRS
 from bloomish.runtime.client.dialer import group_of_node
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_status import LogStatus
-from bloomish.runtime.operate.cluster.statuses import answering, as_operator, in_log
+from bloomish.runtime.operate.cluster.status_polling import (
+    answering_statuses,
+    as_operator,
+    log_collection_name,
+)
 
 POLL = 0.1
 """Seconds between two polls of a replica."""
@@ -43,7 +47,7 @@ def repair(giver: str, cluster_file: str, patience: float) -> int:
 
 
 async def _repair_replicas(file: ClusterFile, giver: str, patience: float) -> None:
-    up = await answering(file, group_of_node(file.nodes, giver))
+    up = await answering_statuses(file, group_of_node(file.nodes, giver))
     logs = [log for log in up[giver]["logs"] if giver in log["members"]] if giver in up else []
     if not logs:
         raise BloomishError(
@@ -65,13 +69,15 @@ async def _repair_replicas(file: ClusterFile, giver: str, patience: float) -> No
 
 async def _request_repair(file: ClusterFile, name: str, log: LogStatus, giver: str) -> None:
     async with as_operator(name, cluster=file.path) as node:
-        if in_log(log, REPAIR_FROM) not in node.collections:
+        if log_collection_name(log, REPAIR_FROM) not in node.collections:
             raise BloomishError(
                 f"the log of {name} cannot repair a replica",
                 cure=f"`bloomish backup FILE --node {giver}`, then `bloomish restore`",
             )
-        before = await node.contents(in_log(log, REPAIRS))
-        while await node.contents(in_log(log, REPAIRS)) == before:
-            await node.insert(in_log(log, REPAIR_FROM), [(giver,)])  # repeated until it is done
+        before = await node.contents(log_collection_name(log, REPAIRS))
+        while await node.contents(log_collection_name(log, REPAIRS)) == before:
+            await node.insert(
+                log_collection_name(log, REPAIR_FROM), [(giver,)]
+            )  # repeated until it is done
             await asyncio.sleep(POLL)
     click.echo(f"{name}: has the rows of {giver}")

@@ -21,7 +21,7 @@ from bloomish.runtime.node.status.clocks import (
     clock_skew_warnings,
     format_duration,
 )
-from bloomish.runtime.operate.cluster.statuses import answering, as_operator
+from bloomish.runtime.operate.cluster.status_polling import answering_statuses, as_operator
 
 SET_TIME_BACK, SETBACKS, GROUPS = (
     f"{SERVING}.{name}" for name in ("set_time_back", "setbacks", "groups")
@@ -63,7 +63,9 @@ async def _reset_all_services(file: ClusterFile, patience: float) -> None:
 async def _clocks_by_service(file: ClusterFile) -> list[Clocks]:
     """Return the clocks of the replicas that are ready, for each service with all its groups."""
     replicas = {
-        name: status for name, status in (await answering(file)).items() if status.get("service")
+        name: status
+        for name, status in (await answering_statuses(file)).items()
+        if status.get("service")
     }
     ready = {name: status for name, status in replicas.items() if not status["why_not_ready"]}
     if not ready:

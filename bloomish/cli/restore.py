@@ -23,14 +23,19 @@ from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.operate.backup import Replicas
-from bloomish.runtime.operate.backup_files import is_whole
+from bloomish.runtime.operate.backup import BackupReplicas
+from bloomish.runtime.operate.backup_files import is_cluster_backup
 from bloomish.runtime.operate.backup_restore import restore_backup
-from bloomish.runtime.operate.beginning import require_waiting, running_replicas, send_stores
-from bloomish.runtime.operate.continuous.folder import INDEX, Folder
-from bloomish.runtime.operate.continuous.moments import Moment, listed_events, spans, time_text
-from bloomish.runtime.operate.continuous.salvage import restorable, whole_part
-from bloomish.runtime.operate.whole_backup import restore_whole, send_whole
+from bloomish.runtime.operate.bootstrap import require_waiting, running_replicas, send_stores
+from bloomish.runtime.operate.cluster_backup import restore_cluster, send_cluster_backup
+from bloomish.runtime.operate.continuous.backup_folder import INDEX, BackupFolder
+from bloomish.runtime.operate.continuous.restore_points import (
+    RestorePoint,
+    restorable_events,
+    restorable_spans,
+    time_text,
+)
+from bloomish.runtime.operate.continuous.salvage import intact_index, intact_restore_point
 from bloomish.runtime.store.errors import StoreError
 from bloomish.targets.roles import roles
 
@@ -167,13 +172,13 @@ def restore(
     # The other files of a store lie beside the file that a link leads to.
     source = _chosen_source(destination(backup), until, before)
     file = ClusterFile.read(cluster_file)
-    if isinstance(source, Path) and is_whole(source):
+    if isinstance(source, Path) and is_cluster_backup(source):
         if new_salt:
             raise BloomishError(
                 f"{source} has the stores of all nodes, and no tasks", cure="leave out `--new-salt`"
             )
         return _restore_all_nodes(source, file, data)
-    replicas = Replicas.of(file)
+    replicas = BackupReplicas.from_cluster_file(file)
     warnings: list[str] = []
     with _destination_stores(file, replicas, data) as (stores, deliver):
         try:
@@ -203,9 +208,9 @@ def _restore_all_nodes(backup: Path, file: ClusterFile, data: str | None) -> int
     try:
         with ProgressLine() as line:
             if data is None:
-                restored = send_whole(backup, file, declared, PATIENCE, line)
+                restored = send_cluster_backup(backup, file, declared, PATIENCE, line)
             else:
-                restored = restore_whole(backup, declared, data, line)
+                restored = restore_cluster(backup, declared, data, line)
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
     for name, folder in restored.folders.items():
@@ -221,7 +226,7 @@ def _restore_all_nodes(backup: Path, file: ClusterFile, data: str | None) -> int
 
 @contextmanager
 def _destination_stores(
-    file: ClusterFile, replicas: Replicas, data: str | None
+    file: ClusterFile, replicas: BackupReplicas, data: str | None
 ) -> Iterator[tuple[dict[str, Path], Callable[[str], None]]]:
     """Yield the stores' paths, and a function to call afterwards with the new identity."""
     names = replicas.names
@@ -246,21 +251,23 @@ def _destination_stores(
         yield stores, deliver
 
 
-def _chosen_source(backup: Path, until: float | None, before: int | None) -> Path | Moment:
+def _chosen_source(backup: Path, until: float | None, before: int | None) -> Path | RestorePoint:
     """Return what to restore: a backup file, or a moment of a continuous backup.
 
     If `backup` is a full copy inside such a folder, the moment is replayed from that copy.
     """
     if backup.is_dir():
-        return restorable(_open_backup_folder(backup), until, before, "", print_warning)
+        return intact_restore_point(_open_backup_folder(backup), until, before, "", print_warning)
     if until is None and before is None:
         return backup
     if not backup.with_name(INDEX).exists():
         raise _not_continuous_error(backup)
-    return restorable(Folder.read(backup.parent), until, before, backup.name, print_warning)
+    return intact_restore_point(
+        BackupFolder.read(backup.parent), until, before, backup.name, print_warning
+    )
 
 
-def _open_backup_folder(path: Path) -> Folder:
+def _open_backup_folder(path: Path) -> BackupFolder:
     if not path.is_dir():
         raise _not_continuous_error(path)
     if not (path / INDEX).exists() and not any(path.glob("[0-9]*.backup")):
@@ -268,7 +275,7 @@ def _open_backup_folder(path: Path) -> Folder:
             f"{path} is no folder of `bloomish backup --follow`",
             cure="name such a folder, a backup, or the .sqlite file of a stopped replica",
         )
-    return Folder.read(path)
+    return BackupFolder.read(path)
 
 
 def _not_continuous_error(backup: Path) -> BloomishError:
@@ -281,7 +288,7 @@ def _print_restore_points(path: Path) -> int:
     """Print the copies and events of a continuous backup.  Return 1 if a file is damaged."""
     folder = _open_backup_folder(path)
     with ProgressLine() as line:
-        index, problems = whole_part(folder, line)
+        index, problems = intact_index(folder, line)
     lines = [
         (copy.time, True, "", f"full copy {copy.file}, {decimal(copy.size)}")
         for copy in index.copies
@@ -290,7 +297,7 @@ def _print_restore_points(path: Path) -> int:
         if old.cluster != new.cluster:
             text = f"a restore begins a new history, as the cluster {new.cluster}"
             lines.append((new.time, True, "", escape_control_characters(text)))
-    for event in listed_events(index):
+    for event in restorable_events(index):
         text = " ".join(event.text.split())
         text = text if len(text) <= LONGEST else f"{text[:LONGEST]}..."
         lines.append(
@@ -304,7 +311,7 @@ def _print_restore_points(path: Path) -> int:
     click.echo(f"{'time':<24}  event  what")
     for time, up, number, text in sorted(lines):
         click.echo(f"{time_text(time, up)}  {number:>5}  {text}")
-    for first, last in spans(index):
+    for first, last in restorable_spans(index):
         if time_text(first, up=True) < time_text(last):
             click.echo(f"any moment from {time_text(first, up=True)} to {time_text(last)}")
     for damage in problems:
@@ -312,5 +319,5 @@ def _print_restore_points(path: Path) -> int:
     if not folder.index.copies:
         click.echo("problem: there is no full copy yet")
     elif not problems:
-        click.echo(f"checked: {pluralize(len(index.listed()), 'file')}")
+        click.echo(f"checked: {pluralize(len(index.all_files()), 'file')}")
     return 1 if problems or not index.copies else 0

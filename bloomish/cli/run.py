@@ -56,17 +56,17 @@ from bloomish.runtime.operate.cluster.cluster import (
     roles_to_launch,
 )
 from bloomish.runtime.operate.cluster.launcher import Launcher, LocalProcesses, StartFailed
-from bloomish.runtime.operate.feed_jumps import FeedJumps
-from bloomish.runtime.operate.feed_marks import FeedMarks
-from bloomish.runtime.operate.feeds import (
+from bloomish.runtime.operate.file_input import (
     BadOption,
+    CollectionTarget,
     Feed,
-    Selection,
-    feed,
-    insert,
+    insert_rows,
+    parse_collection_target,
     parse_feed,
-    select,
+    run_feed,
 )
+from bloomish.runtime.operate.file_input_outliers import InputOutlierFilter
+from bloomish.runtime.operate.file_input_watermarks import InputWatermarks
 from bloomish.targets.roles import Roles, service_roles, unfilled_roster_warnings
 from bloomish.targets.spec import TargetSpec
 
@@ -254,7 +254,7 @@ def run(
         parsed = [parse_feed(text, declared, progress, times) for text in feeds]
     if sum(input_file.source == "-" for input_file in parsed) > 1:
         raise BadOption("standard input can feed only one collection")
-    marks = FeedMarks(declared, parsed, lateness, closes=not keep_open)
+    marks = InputWatermarks(declared, parsed, lateness, closes=not keep_open)
     watched = _watched_collections(watches, no_watch, declared)
     _check_files(declared, trace=trace, cluster=cluster_file, data=data, tls=tls)
     launcher = _connect_to_ray(trace, tls, insecure) if on else LocalProcesses()
@@ -305,7 +305,7 @@ def _connect_to_ray(trace: str | None, tls: str | None, insecure: bool) -> Launc
             cure="create some with `bloomish certificates DIR NODE...`, and add `--tls DIR`. Or "
             "add `--insecure`: then everybody who reaches a port can read and write",
         )
-    from bloomish.runtime.operate.cluster.on_ray import RayMachines
+    from bloomish.runtime.operate.cluster.ray_launcher import RayMachines
 
     return RayMachines()
 
@@ -333,7 +333,7 @@ def _watched_collections(
     watches: Sequence[str], no_watch: bool, declared: Roles
 ) -> list[tuple[str, str]]:
     """Return what is printed, as (node, collection): the chosen outputs and all invariants."""
-    places = [select(text, declared, WATCHABLE, "output") for text in watches]
+    places = [parse_collection_target(text, declared, WATCHABLE, "output") for text in watches]
     kinds = ("invariant",) if no_watch or watches else WATCHABLE
     for role in declared.roles:
         for_runtime = membership_inputs(role.program, SWITCH)
@@ -343,7 +343,7 @@ def _watched_collections(
                 and collection.name not in for_runtime
                 and not role.program.service
             ):
-                places.append(Selection(collection.name, role.nodes))
+                places.append(CollectionTarget(collection.name, role.nodes))
     return list(
         dict.fromkeys(
             (node, selection.collection) for selection in places for node in selection.nodes
@@ -357,7 +357,7 @@ class _ClusterRun:
 
     declared: Roles
     feeds: Sequence[Feed]
-    marks: FeedMarks
+    marks: InputWatermarks
     watched: Sequence[tuple[str, str]]
     seconds: float | None
     until_quiet: bool
@@ -488,16 +488,16 @@ class _ClusterRun:
         ends = self._end_of_input()
 
         async def mark(number: int, has_ended: bool = False) -> None:
-            for risen in self.marks.after(number, has_ended):
-                await insert(risen.watermark, nodes, self.output.print_problem)
-                await insert(risen.late, nodes, self.output.print_problem)
+            for risen in self.marks.advance(number, has_ended):
+                await insert_rows(risen.watermark, nodes, self.output.print_problem)
+                await insert_rows(risen.late, nodes, self.output.print_problem)
 
         async def one_feed(number: int, input_file: Feed) -> bool:
-            holds_back = partial(self.marks.holds_back, number, self.output.print_message)
+            holds_back = partial(self.marks.hold_if_late, number, self.output.print_message)
             to = input_file.selection
-            jumps = FeedJumps(self.declared, to.nodes[0], to.collection, self.max_jump)
+            jumps = InputOutlierFilter(self.declared, to.nodes[0], to.collection, self.max_jump)
             try:
-                async for rows in feed(
+                async for rows in run_feed(
                     input_file, nodes, self.output.print_problem, ends, holds_back, jumps
                 ):
                     self.output.count_inserted(to, len(rows))
@@ -527,7 +527,9 @@ class _ClusterRun:
                 self.output.print_problem(str(fault))
         if len(self.output.problems) == problems:
             with suppress(RequestFailed):  # these rows are counted as late in any case
-                await insert(self.marks.rest(), nodes, self.output.print_problem)
+                await insert_rows(
+                    self.marks.remaining_late_rows(), nodes, self.output.print_problem
+                )
         for latest in filter(is_beyond_any_watermark, ends.latest.values()):
             self.output.print_problem(
                 f"a row has the time {latest}, which is so great that its window may never close\n"
@@ -551,7 +553,9 @@ class _ClusterRun:
                     await nodes[name].insert(collection, [row])
                     ends.record(name, collection, [row])
                     roles.add(self.declared.of(name).name)
-                self.output.count_inserted(Selection(collection, tuple(names), every_node=True), 1)
+                self.output.count_inserted(
+                    CollectionTarget(collection, tuple(names), every_node=True), 1
+                )
             except (BloomishError, RequestFailed) as fault:
                 self.output.print_message(str(fault))
         typed_at = [

@@ -16,7 +16,7 @@ from bloomish.runtime.client.client import Change
 from bloomish.runtime.input.row_reader import row_json
 from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
-from bloomish.runtime.operate.feeds import Selection
+from bloomish.runtime.operate.file_input import CollectionTarget
 from bloomish.targets.roles import Roles
 
 COUNTERS = {
@@ -72,7 +72,7 @@ class RunPrinter:
         self.fed_at: Counter[str] = Counter()
         self.shown_at: Counter[str] = Counter()
 
-    def count_inserted(self, to: Selection, rows: int) -> None:
+    def count_inserted(self, to: CollectionTarget, rows: int) -> None:
         """Count inserted rows.  Unless each node gets all of them, the nodes take turns."""
         self.fed += rows
         share, rest = (rows, 0) if to.every_node else divmod(rows, len(to.nodes))

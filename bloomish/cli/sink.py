@@ -10,9 +10,9 @@ from bloomish.cli.options import CLUSTER_FILE
 from bloomish.cli.source import counts_printed_on_exit, print_notice
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.operate.pipes.endpoint_lookup import resolve_sink
 from bloomish.runtime.operate.pipes.interface import Incomplete
-from bloomish.runtime.operate.pipes.places import sink_at
-from bloomish.runtime.operate.pipes.writing import run_sink
+from bloomish.runtime.operate.pipes.sink_runner import run_sink
 
 
 @click.command()
@@ -53,7 +53,7 @@ def sink(pair: str, cluster_file: str, table: str, since: str, until_quiet: bool
             "a sink is [WHO:]OUTPUT=PLACE", cure="write it like per_minute=results.jsonl"
         )
     file = ClusterFile.read(cluster_file)
-    target = sink_at(place, table)
+    target = resolve_sink(place, table)
     try:
         with counts_printed_on_exit("result", "stored", "skipped") as counts:
             asyncio.run(run_sink(file, output, target, since, until_quiet, print_notice, counts))

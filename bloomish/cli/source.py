@@ -17,10 +17,10 @@ from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.operate.pipes.admission import Reading
-from bloomish.runtime.operate.pipes.drops import DROPPED
-from bloomish.runtime.operate.pipes.places import source_at
-from bloomish.runtime.operate.pipes.reading import Feeding, Stop, run_sources
+from bloomish.runtime.operate.pipes.dropped_row_notices import DROPPED
+from bloomish.runtime.operate.pipes.endpoint_lookup import resolve_source
+from bloomish.runtime.operate.pipes.record_admission import SourceOptions
+from bloomish.runtime.operate.pipes.source_runner import SourceBinding, StopConditions, run_sources
 
 NOT_INSERTED = ("late", "implausible", "unreadable", "rejected", DROPPED)
 
@@ -93,7 +93,7 @@ def counts_printed_on_exit(noun: str, first: str, *others: str) -> Iterator[Coun
 @click.option(
     "--max-waiting",
     type=IntegerType(1),
-    default=Stop.max_waiting,
+    default=StopConditions.max_waiting,
     show_default=True,
     help="Wait while a node keeps more results than this for a sink.",
 )
@@ -132,8 +132,8 @@ def source(
         raise click.UsageError("--lateness must be finite. With --end, you can leave it out.")
     feedings = [_parse_source_argument(pair, end) for pair in pairs]
     feedings[0].source.name = name or feedings[0].source.name
-    reading = Reading(lateness, max_jump, TimeParser(time_zone, time_unit), id_column)
-    stop = Stop(until_quiet or end, end, max_waiting)
+    reading = SourceOptions(lateness, max_jump, TimeParser(time_zone, time_unit), id_column)
+    stop = StopConditions(until_quiet or end, end, max_waiting)
     file = ClusterFile.read(cluster_file)
     with counts_printed_on_exit("row", "inserted", *NOT_INSERTED) as counts:
         asyncio.run(run_sources(file, feedings, reading, stop, print_notice, counts))
@@ -145,11 +145,11 @@ def source(
     return 1 if others else 0
 
 
-def _parse_source_argument(pair: str, is_whole: bool) -> Feeding:
+def _parse_source_argument(pair: str, is_whole: bool) -> SourceBinding:
     left, _, place = pair.partition("=")
     who, _, input = left.rpartition(":")
     if not (input and place) or "/" in left:
         raise BloomishError(
             "a source is [NODE:]INPUT=PLACE", cure="write it like click=clicks.jsonl"
         )
-    return Feeding(who, input, source_at(place, is_whole))
+    return SourceBinding(who, input, resolve_source(place, is_whole))

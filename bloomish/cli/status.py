@@ -25,13 +25,13 @@ from bloomish.runtime.node.status.clocks import format_duration
 from bloomish.runtime.node.status.group_status import hosted_nodes, member_reports, primaries
 from bloomish.runtime.node.status.health import assess_health, newest_backup
 from bloomish.runtime.node.status.pipe_status import sink_text, source_text
-from bloomish.runtime.operate.cluster.statuses import (
-    PATIENCE,
+from bloomish.runtime.operate.cluster.status_polling import (
+    STATUS_TIMEOUT,
     escrow_rights,
-    led_services,
-    state_of,
-    statuses_of,
-    upgrades,
+    fetch_statuses,
+    leader_service_statuses,
+    node_state_label,
+    pending_upgrades,
 )
 
 COLUMNS = ("node", "state", "slot", "behind", "rejected", "queued", "store", "disk left", "memory")
@@ -43,7 +43,10 @@ COLUMNS = ("node", "state", "slot", "behind", "rejected", "queued", "store", "di
 @click.option(
     "--patience",
     type=SecondsType(0.001),
-    help=f"Wait this many seconds for each node, also while it starts; by default {PATIENCE:g}.",
+    help=(
+        "Wait this many seconds for each node, also while it starts; by default "
+        f"{STATUS_TIMEOUT:g}."
+    ),
 )
 @click.option(
     "--web",
@@ -96,7 +99,7 @@ def status(
         raise click.UsageError(
             "--web-writes, --web-cert, --web-cert-key and --web-authorize need --web."
         )
-    statuses = asyncio.run(statuses_of(file, patience=patience))
+    statuses = asyncio.run(fetch_statuses(file, patience=patience))
     found = assess_health(statuses)
     problems = found.problems
     if form == "json":
@@ -126,7 +129,7 @@ def status(
     for warning in found.warnings:
         print(f"warning: {warning}")
     print("healthy" if not problems else "\n".join(["", "problems:", *problems]))
-    for waiting in upgrades(statuses):
+    for waiting in pending_upgrades(statuses):
         print(waiting)
     return 1 if problems else 0
 
@@ -182,7 +185,7 @@ def _source_and_sink_lines(statuses: Statuses) -> Iterator[str]:
 
 def _cross_group_commit_lines(statuses: Statuses) -> Iterator[str]:
     """Yield each group's unfinished commits with other groups, as its leader knows them."""
-    for name, service in led_services(statuses).items():
+    for name, service in leader_service_statuses(statuses).items():
         commits = service.get("commits")
         if commits and any(commits.values()):
             yield (
@@ -194,7 +197,7 @@ def _cross_group_commit_lines(statuses: Statuses) -> Iterator[str]:
 
 def _timer_and_task_lines(statuses: Statuses) -> Iterator[str]:
     """Yield the state of each timer and task, as each leader knows it."""
-    for node, service in led_services(statuses).items():
+    for node, service in leader_service_statuses(statuses).items():
         for name, state in service.get("scheduled", {}).items():
             counts = f"{state['due']:,} due, {state['running']:,} running"
             line = f"{state['kind']} {name} at {node}: {counts}, {state['failing']:,} failing"
@@ -217,11 +220,11 @@ def _node_table(statuses: Statuses) -> Table:
     hosts = primaries(statuses).values()
     for name, node_status in statuses.items():
         if isinstance(node_status, str):
-            table.add_row(escape_control_characters(name), state_of(node_status))
+            table.add_row(escape_control_characters(name), node_state_label(node_status))
             continue
         logs = node_status["logs"]
         free = node_status["disk_free_bytes"]
-        state = state_of(node_status)
+        state = node_state_label(node_status)
         if name in hosts:
             state = "primary" if state == "up" else f"primary, {state}"
         table.add_row(

@@ -9,7 +9,7 @@ from textwrap import indent
 import click
 
 from bloomish.ir.errors import pluralize
-from bloomish.runtime.operate.preview import Preview, preview
+from bloomish.runtime.operate.upgrade_preview import UpgradePreview, preview_upgrade
 from bloomish.targets.spec import TargetSpec
 
 
@@ -17,7 +17,7 @@ def check_against(target: TargetSpec, old: str, form: str, accepted: Sequence[st
     """Print the report, and return the exit status."""
     if form not in ("text", "json"):
         raise click.UsageError("--against prints only text or json.")
-    found = preview(target, old)
+    found = preview_upgrade(target, old)
     for finding in accepted:
         found.accept(finding)
     if form == "json":
@@ -28,7 +28,7 @@ def check_against(target: TargetSpec, old: str, form: str, accepted: Sequence[st
     return 0 if found.is_safe else 1
 
 
-def _report_lines(found: Preview) -> Iterator[str]:
+def _report_lines(found: UpgradePreview) -> Iterator[str]:
     fix = "help: put back the old function, and give the new one another name"
     finish = "help: leave its `due` rows as they are, or make sure that none is due at the switch"
     retire = (

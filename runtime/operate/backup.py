@@ -7,7 +7,7 @@ version of the program opens it like any other store.
 For a partitioned service, a backup is a zip file with a copy for each group.  The groups refuse new
 calls until all copies are open, so that the copies show the same moment.
 
-A program without such a log is copied node by node: see `whole_backup.py`.
+A program without such a log is copied node by node: see `cluster_backup.py`.
 """
 
 from __future__ import annotations
@@ -42,13 +42,13 @@ from bloomish.runtime.node.replica.log_tail import backed_up_log
 from bloomish.runtime.node.replica.program_versions import Version, version_of
 from bloomish.runtime.operate.backup_files import (
     OpenedBackup,
-    archived,
+    archive_member_name,
+    archive_stores,
     backup_drafts,
-    member,
-    opened_backup,
+    open_backup,
 )
-from bloomish.runtime.operate.backup_origins import marks_of, replace_backup
-from bloomish.runtime.operate.regrouping import SETBACKS
+from bloomish.runtime.operate.backup_rotation import cluster_marks, replace_backup
+from bloomish.runtime.operate.repartitioning import SETBACKS
 from bloomish.runtime.store.copies import NOT_ALL_ROWS, require_whole
 from bloomish.runtime.store.database import CLOSED, YES
 from bloomish.runtime.store.upgrade import TIME, saved_note
@@ -69,7 +69,7 @@ Warn = Callable[[str], None]
 
 
 @dataclass(frozen=True)
-class Group:
+class ReplicaGroup:
     """The replicas of one log."""
 
     role: str
@@ -78,10 +78,10 @@ class Group:
 
 
 @dataclass(frozen=True)
-class Replicas:
+class BackupReplicas:
     """The replicas that keep a cluster's state, and any other nodes that have durable tables."""
 
-    groups: tuple[Group, ...]
+    groups: tuple[ReplicaGroup, ...]
     left_out: tuple[str, ...]
 
     @property
@@ -90,7 +90,7 @@ class Replicas:
         return [name for group in self.groups for name in group.names]
 
     @staticmethod
-    def of(file: ClusterFile) -> Replicas:
+    def from_cluster_file(file: ClusterFile) -> BackupReplicas:
         """Return the replicas of a cluster file.
 
         Raise BloomishError unless exactly one role, or one partitioned service, has logs.
@@ -113,11 +113,11 @@ class Replicas:
                 cure="list all groups; they are backed up and restored together",
             )
         groups = (
-            Group(role.name, role.nodes, version_of(role.program, role.externals))
+            ReplicaGroup(role.name, role.nodes, version_of(role.program, role.externals))
             for role in keeping
         )
         others = (role for role in declared.roles if role.durable and role not in keeping)
-        return Replicas(tuple(groups), tuple(node for role in others for node in role.nodes))
+        return BackupReplicas(tuple(groups), tuple(node for role in others for node in role.nodes))
 
 
 def has_one_log(declared: Roles) -> bool:
@@ -128,7 +128,7 @@ def has_one_log(declared: Roles) -> bool:
     return len(keeping) == logs and not declared.groups
 
 
-class Position(NamedTuple):
+class LogPosition(NamedTuple):
     """The position of a backup in the log.
 
     The backup includes all rounds before round number `rank` of `slot`.
@@ -144,7 +144,7 @@ class Position(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Taken:
+class BackupResult:
     """A backup that has been written."""
 
     sources: str
@@ -152,19 +152,19 @@ class Taken:
     cluster: str
     time: float
     """When the backup's copies were opened."""
-    position: Position
+    position: LogPosition
     kept: Path | None = None
     """The new name of an earlier file that this backup does not supersede."""
 
 
 async def take_backup(
     file: ClusterFile,
-    replicas: Replicas,
+    replicas: BackupReplicas,
     target: Path,
     warn: Warn,
     chosen: Collection[str] = (),
     progress: Warn = lambda text: None,
-) -> Taken:
+) -> BackupResult:
     """Write a backup with all commands that were acknowledged before this call.
 
     If a group has a `chosen` replica, the group's store is copied from that replica.
@@ -176,25 +176,28 @@ async def take_backup(
         )
     pause = token_hex(8) if len(replicas.groups) > 1 else None
     with backup_drafts(target) as folder:
-        paths = [folder / member(number) for number in range(len(replicas.groups))]
+        paths = [folder / archive_member_name(number) for number in range(len(replicas.groups))]
         async with AsyncExitStack() as stack:
-            choosing = (_source(file, group, stack, warn, chosen) for group in replicas.groups)
+            choosing = (
+                _choose_source_replica(file, group, stack, warn, chosen)
+                for group in replicas.groups
+            )
             nodes = await asyncio.gather(*choosing)
             roles_ = {group.role: node for group, node in zip(replicas.groups, nodes, strict=True)}
-            async with nullcontext() if pause is None else _paused(roles_, pause):
-                copies = await asyncio.gather(*(_opened(node, stack) for node in nodes))
+            async with nullcontext() if pause is None else _pause_calls(roles_, pause):
+                copies = await asyncio.gather(*(_open_copy_on_stack(node, stack) for node in nodes))
                 opened = time.time()
-            await fetch_all(nodes, copies, paths, progress)
+            await fetch_all_copies(nodes, copies, paths, progress)
         progress("checking the rows")
-        rows, position = await in_thread(_check, replicas, paths, target, pause)
-        marks = [*map(marks_of, paths)]
-        draft = await in_thread(_as_one_file, paths)
-        kept = await in_thread(replace_backup, draft, marks, target)
+        rows, position = await run_in_thread(_check_copies, replicas, paths, target, pause)
+        marks = [*map(cluster_marks, paths)]
+        draft = await run_in_thread(_as_one_file, paths)
+        kept = await run_in_thread(replace_backup, draft, marks, target)
     sources = ", ".join(node.address for node in nodes)
-    return Taken(sources, rows, nodes[0].origin.name or "", opened, position, kept)
+    return BackupResult(sources, rows, nodes[0].origin.name or "", opened, position, kept)
 
 
-async def in_thread(work: Callable[..., Any], *arguments: object) -> Any:
+async def run_in_thread(work: Callable[..., Any], *arguments: object) -> Any:
     """Run `work` in another thread.
 
     If this task is cancelled, still wait for the thread, because it uses the unfinished backup
@@ -208,16 +211,16 @@ async def in_thread(work: Callable[..., Any], *arguments: object) -> Any:
 
 
 def _as_one_file(paths: Sequence[Path]) -> Path:
-    return paths[0] if len(paths) == 1 else archived(paths, paths[0].with_name("all.zip"))
+    return paths[0] if len(paths) == 1 else archive_stores(paths, paths[0].with_name("all.zip"))
 
 
-async def _opened(node: RemoteNode, stack: AsyncExitStack) -> OpenCopy | bytes:
+async def _open_copy_on_stack(node: RemoteNode, stack: AsyncExitStack) -> OpenCopy | bytes:
     copy = await open_copy(node)
     stack.push_async_callback(close_copy, node, copy)
     return copy
 
 
-async def fetch_all(
+async def fetch_all_copies(
     nodes: Sequence[RemoteNode],
     copies: Sequence[OpenCopy | bytes],
     paths: Sequence[Path],
@@ -242,16 +245,16 @@ async def fetch_all(
             task.cancel()
 
 
-def _check(
-    replicas: Replicas, paths: Sequence[Path], target: Path, pause: str | None
-) -> tuple[int, Position]:
+def _check_copies(
+    replicas: BackupReplicas, paths: Sequence[Path], target: Path, pause: str | None
+) -> tuple[int, LogPosition]:
     """Check the copies, and merge each into one file.  Return the row count and the position."""
     with ExitStack() as stack:
         sources = [
-            stack.enter_context(opened_backup(path, target, group.version, as_written=True))
+            stack.enter_context(open_backup(path, target, group.version, as_written=True))
             for group, path in zip(replicas.groups, paths, strict=True)
         ]
-        require_one_moment([group.role for group in replicas.groups], sources, pause)
+        require_consistent_cut([group.role for group in replicas.groups], sources, pause)
         for source in sources:
             if source.store.lazy_rows().get(VOID):
                 raise BloomishError(
@@ -259,7 +262,9 @@ def _check(
                     cure="start the other replicas, and try again",
                 )
         rows = sum(backup.store.count() for backup in sources)
-        position = position_of(sources[0].program, [backup.store.lazy_rows() for backup in sources])
+        position = log_position(
+            sources[0].program, [backup.store.lazy_rows() for backup in sources]
+        )
     for path in paths:
         require_whole(path, target)
         if saved_note(path, CLOSED) != YES:  # a restore would take it for a part of a store
@@ -267,7 +272,7 @@ def _check(
     return rows, position
 
 
-def position_of(program: ir.Program, groups: Sequence[Mapping[str, Iterable[Any]]]) -> Position:
+def log_position(program: ir.Program, groups: Sequence[Mapping[str, Iterable[Any]]]) -> LogPosition:
     """Return the log position of a backup, given the tables of each of its groups."""
 
     def row(tables: Mapping[str, Iterable[Any]], name: str) -> Any:
@@ -275,21 +280,25 @@ def position_of(program: ir.Program, groups: Sequence[Mapping[str, Iterable[Any]
 
     agreed = max(row(tables, TIME)[0] - row(tables, SETBACKS)[0] for tables in groups)
     if (log := backed_up_log(program)) is None:
-        return Position(agreed, "", 0, 0)
+        return LogPosition(agreed, "", 0, 0)
     (slot, base), (applied,), (_, version) = (
         row(groups[0], log + name) for name in (CURRENT, APPLIED, RUNNING)
     )
-    return Position(agreed, version, slot, applied - base)
+    return LogPosition(agreed, version, slot, applied - base)
 
 
-async def _source(
-    file: ClusterFile, group: Group, stack: AsyncExitStack, warn: Warn, chosen: Collection[str]
+async def _choose_source_replica(
+    file: ClusterFile,
+    group: ReplicaGroup,
+    stack: AsyncExitStack,
+    warn: Warn,
+    chosen: Collection[str],
 ) -> RemoteNode:
     """Return the replica to copy, once it has every command that its group has acknowledged."""
-    statuses = await _statuses(file, group, stack)
+    statuses = await _flush_group(file, group, stack)
     if _has_majority(statuses.values()) and not _has_leader(statuses.values()):
-        await _election(statuses)
-        statuses = await _statuses(file, group, stack)
+        await _wait_for_leader(statuses)
+        statuses = await _flush_group(file, group, stack)
     names = [name for name in group.names if name in chosen] or group.names
     having = [
         node
@@ -304,7 +313,10 @@ async def _source(
     outvoted = {node.address for node, status in statuses.items() if status.get("outvoted")}
     node = max(
         having,
-        key=lambda candidate: (candidate.address not in outvoted, _merit(statuses[candidate])),
+        key=lambda candidate: (
+            candidate.address not in outvoted,
+            _source_preference(statuses[candidate]),
+        ),
     )
     differences = statuses[node].get("differences", {})
     if differences.keys() - outvoted and node.address not in chosen:
@@ -314,7 +326,7 @@ async def _source(
         # No catching up is needed: the request to pause goes through the log, after all
         # acknowledged calls.
         return node
-    if not await _catches_up(node, statuses):
+    if not await _wait_until_caught_up(node, statuses):
         warn("no leader confirms that the backup has the latest acknowledged commands")
     if service is not None and (service.free or service.escrow):
         flushed = {candidate.address for candidate, status in statuses.items() if status["flushed"]}
@@ -325,7 +337,7 @@ async def _source(
 
 
 @asynccontextmanager
-async def _paused(nodes: Mapping[str, RemoteNode], pause: str) -> AsyncIterator[None]:
+async def _pause_calls(nodes: Mapping[str, RemoteNode], pause: str) -> AsyncIterator[None]:
     """Make all groups turn away new calls during the block.
 
     The block begins once the states of `nodes` form a consistent cut.
@@ -360,22 +372,22 @@ async def _paused(nodes: Mapping[str, RemoteNode], pause: str) -> AsyncIterator[
                 await close_for(0.0)
 
 
-class _Flushed(Status):
+class _FlushStatus(Status):
     """The status of a replica after it was asked to flush, and whether it has done so in time."""
 
     flushed: bool
 
 
-async def _statuses(
-    file: ClusterFile, group: Group, stack: AsyncExitStack
-) -> dict[RemoteNode, _Flushed]:
-    found = await asyncio.gather(*(_status(file, name, stack) for name in group.names))
+async def _flush_group(
+    file: ClusterFile, group: ReplicaGroup, stack: AsyncExitStack
+) -> dict[RemoteNode, _FlushStatus]:
+    found = await asyncio.gather(*(_flush_replica(file, name, stack) for name in group.names))
     return {node: status for node, status in filter(None, found) if status["logs"]}
 
 
-async def _status(
+async def _flush_replica(
     file: ClusterFile, name: str, stack: AsyncExitStack
-) -> tuple[RemoteNode, _Flushed] | None:
+) -> tuple[RemoteNode, _FlushStatus] | None:
     with suppress(RequestFailed, TimeoutError):
         async with asyncio.timeout(ANSWER):
             opening = connect(name, cluster=file.directory, tls=file.tls, wait=False)
@@ -402,7 +414,7 @@ def _has_leader(statuses: Iterable[Status]) -> bool:
     return all(any(log["leads"] and log["quorum"] for log in logs) for logs in by_log)
 
 
-async def _election(nodes: Collection[RemoteNode]) -> None:
+async def _wait_for_leader(nodes: Collection[RemoteNode]) -> None:
     """Wait for a leader.  A log has none just after a start, an upgrade or a leader's failure."""
     with suppress(RequestFailed, TimeoutError):
         async with asyncio.timeout(ELECTION):
@@ -414,13 +426,13 @@ def _has_state(log: LogStatus) -> bool:
     return bool(log["members"])
 
 
-def _merit(status: Status) -> tuple[bool, bool, int]:
+def _source_preference(status: Status) -> tuple[bool, bool, int]:
     logs = status["logs"]
     follows = not status["why_not_ready"] and not any(log["leads"] for log in logs)
     return not status["why_not_ready"], follows, sum(log["slot"] for log in logs)
 
 
-async def _catches_up(node: RemoteNode, statuses: Mapping[RemoteNode, Status]) -> bool:
+async def _wait_until_caught_up(node: RemoteNode, statuses: Mapping[RemoteNode, Status]) -> bool:
     """Wait until a replica has caught up with the others.  Return whether that is certain."""
     by_log = list(zip(*(status["logs"] for status in statuses.values()), strict=True))
     goals = [max(max(log["slot"], log.get("proposed", 0)) for log in logs) for logs in by_log]
@@ -443,7 +455,7 @@ async def _catches_up(node: RemoteNode, statuses: Mapping[RemoteNode, Status]) -
     return _has_leader(statuses.values())
 
 
-def require_one_moment(
+def require_consistent_cut(
     roles: Sequence[str], sources: Sequence[OpenedBackup], pause: str | None = None
 ) -> None:
     """Raise BloomishError unless the stores of several groups form a consistent cut."""

@@ -17,7 +17,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.readers.text_decoding import file_lines
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.operate.imported import require_whole_export
+from bloomish.runtime.operate.import_checks import require_complete_export
 from bloomish.runtime.store.copies import ENDINGS
 from bloomish.runtime.store.database import META, PROGRAM, RELEASE
 from bloomish.runtime.store.disk import make_private
@@ -32,7 +32,7 @@ SQLITE = b"SQLite format 3\0"
 ZIP = b"PK\3\4"
 """The first bytes of a backup of several groups."""
 NODES = "nodes.json"
-"""Only a backup of all nodes has this file: see `whole_backup.py`."""
+"""Only a backup of all nodes has this file: see `cluster_backup.py`."""
 
 
 class OpenedBackup(NamedTuple):
@@ -46,7 +46,7 @@ class OpenedBackup(NamedTuple):
     program: ir.Program
 
 
-def member(group: int) -> str:
+def archive_member_name(group: int) -> str:
     """Return the name of a group's store in a backup."""
     return f"group-{group}.sqlite"
 
@@ -60,14 +60,14 @@ def is_backup(path: Path) -> bool:
     with suppress(BadZipFile, sqlite3.Error):
         if start.startswith(ZIP):
             with ZipFile(path) as archive:
-                return not {member(0), NODES}.isdisjoint(archive.namelist())
+                return not {archive_member_name(0), NODES}.isdisjoint(archive.namelist())
         with closing(sqlite3.connect(f"{path.absolute().as_uri()}?immutable=1", uri=True)) as db:
             db.execute(f"SELECT 1 FROM {quoted(META)}")
             return True
     return False
 
 
-def is_whole(path: Path) -> bool:
+def is_cluster_backup(path: Path) -> bool:
     """Return whether a file is a backup of all nodes."""
     with suppress(BadZipFile, OSError), ZipFile(path) as archive:
         return NODES in archive.namelist()
@@ -97,17 +97,17 @@ def backup_drafts(backup: Path) -> Iterator[Path]:
         yield folder
 
 
-def archived(stores: Sequence[Path], path: Path) -> Path:
+def archive_stores(stores: Sequence[Path], path: Path) -> Path:
     """Move the stores of all groups into one new file, and return it."""
     make_private(path)
     with ZipFile(path, "w") as archive:
         for number, store in enumerate(stores):
-            archive.write(store, member(number))
+            archive.write(store, archive_member_name(number))
             store.unlink()
     return path
 
 
-def unpacked(backup: Path, folder: Path) -> list[Path]:
+def unpack_stores(backup: Path, folder: Path) -> list[Path]:
     """Copy the store of each group into a folder, and return the paths.
 
     For an export, return one path at which no file exists yet.
@@ -117,19 +117,22 @@ def unpacked(backup: Path, folder: Path) -> list[Path]:
     with backup.open("rb") as content:
         start = content.read(len(SQLITE))
     if not start.startswith(ZIP):
-        return [copied_store(backup, folder) if start == SQLITE else folder / member(0)]
+        return [copy_store(backup, folder) if start == SQLITE else folder / archive_member_name(0)]
     try:
         with ZipFile(backup) as archive:
             groups = max(len(archive.namelist()), 1)
             for number in range(groups):
-                make_private(folder / member(number))
-            return [Path(archive.extract(member(number), folder)) for number in range(groups)]
+                make_private(folder / archive_member_name(number))
+            return [
+                Path(archive.extract(archive_member_name(number), folder))
+                for number in range(groups)
+            ]
     except (BadZipFile, KeyError, EOFError) as fault:
         raise BloomishError(f"{backup} is damaged: {fault}", cure="use another backup") from fault
 
 
 @contextmanager
-def opened_backup(
+def open_backup(
     copy: Path, backup: Path, version: Version, as_written: bool = False
 ) -> Iterator[OpenedBackup]:
     """Check a copy of a backup's store, and give it the tables of a version of the program.
@@ -138,10 +141,10 @@ def opened_backup(
     The release that wrote the store can then still open it.
     """
     is_export = not copy.exists()
-    with without_warnings():
+    with suppress_marker_warning():
         if is_export:
             import_rows(copy, version.program, TABLES, file_lines(backup), is_backup=True)
-            require_whole_export(file_lines(backup), version.program, backup)
+            require_complete_export(file_lines(backup), version.program, backup)
         source = saved_note(copy, "node")
         kept = {name: saved_note(copy, name) for name in (PROGRAM, RELEASE) if as_written}
         try:
@@ -159,7 +162,7 @@ def opened_backup(
         yield OpenedBackup("" if is_export else source, store, program)
 
 
-def copied_store(store: Path, folder: Path, name: str = "copy") -> Path:
+def copy_store(store: Path, folder: Path, name: str = "copy") -> Path:
     """Copy a backup, or all files of the store of a stopped node, into a folder."""
     copy = folder / f"{name}.sqlite"
     if store.with_suffix(".mark").exists():
@@ -175,7 +178,7 @@ def copied_store(store: Path, folder: Path, name: str = "copy") -> Path:
 
 
 @contextmanager
-def without_warnings() -> Iterator[None]:
+def suppress_marker_warning() -> Iterator[None]:
     """Keep a store from warning that its commit marker is missing.  A backup has none."""
     log = logging.getLogger("bloomish.store")
     before, log.disabled = log.disabled, True

@@ -17,18 +17,18 @@ from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.programs.log.restoring import Tables
 from bloomish.runtime.node.replica.log_bootstrap import DISKS, IDENTITY
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.operate.backup import Group, Replicas, require_one_moment
+from bloomish.runtime.operate.backup import BackupReplicas, ReplicaGroup, require_consistent_cut
 from bloomish.runtime.operate.backup_files import (
     OpenedBackup,
-    opened_backup,
+    open_backup,
     store_drafts,
-    unpacked,
+    unpack_stores,
 )
-from bloomish.runtime.operate.continuous.moments import Moment
-from bloomish.runtime.operate.continuous.replay import advance
+from bloomish.runtime.operate.continuous.log_replay import replay_to_restore_point
+from bloomish.runtime.operate.continuous.restore_points import RestorePoint
 from bloomish.runtime.operate.lost_calls import pending_calls
-from bloomish.runtime.operate.regrouping import group_count, regrouped
-from bloomish.runtime.operate.restoring import restored
+from bloomish.runtime.operate.repartitioning import group_count, repartition
+from bloomish.runtime.operate.restored_state import restored_replica_tables
 from bloomish.runtime.store.completeness import accept_gap, gap_in, missing_endings
 from bloomish.runtime.store.copies import put_in_place, require_whole, sync_file
 from bloomish.runtime.store.disk import make_private
@@ -37,8 +37,8 @@ from bloomish.runtime.store.upgrade import saved_program
 
 
 def restore_backup(
-    source: Path | Moment,
-    replicas: Replicas,
+    source: Path | RestorePoint,
+    replicas: BackupReplicas,
     stores: Mapping[str, Path],
     new_salt: bool = False,
     progress: Callable[[str], None] = lambda text: None,
@@ -51,24 +51,24 @@ def restore_backup(
     """
     for path in stores.values():
         require_no_store(path)
-    backup = source if isinstance(source, Path) else source.folder.require_there(source.copy)
+    backup = source if isinstance(source, Path) else source.folder.require_file(source.copy)
     identity = token_hex(8)
     salt = token_hex(8) if new_salt else None
     missing = missing_endings(backup)
     drafts: dict[str, Path] = {}
     with restore_drafts(stores[replicas.names[0]].parent) as folder:
-        copies = unpacked(backup, folder)
+        copies = unpack_stores(backup, folder)
         if len(copies) == 1 and (gap := gap_in(copies[0], backup, missing)):
             accept_gap(copies[0], gap, accepts_loss, TABLES, warn)
-        if isinstance(source, Moment):
-            advance(copies[0], source, replicas.groups[0].version, progress)
+        if isinstance(source, RestorePoint):
+            replay_to_restore_point(copies[0], source, replicas.groups[0].version, progress)
         with ExitStack() as stack:
-            sources = _sources(copies, backup, replicas.groups, stack)
+            sources = _group_source_stores(copies, backup, replicas.groups, stack)
             for group, opened in zip(replicas.groups, sources, strict=True):
                 if warning := _unlogged_calls(opened, backup):
                     warn(warning)
                 progress(f"writing the stores of {group.role}")
-                drafts |= _new_stores(group, opened, identity, time.time(), salt)
+                drafts |= _create_replica_stores(group, opened, identity, time.time(), salt)
         for name, draft in drafts.items():
             require_whole(draft, stores[name])
         place_stores({stores[name]: draft for name, draft in drafts.items()}, shutil.move)
@@ -102,8 +102,8 @@ def require_no_store(path: Path) -> None:
         )
 
 
-def _sources(
-    copies: Sequence[Path], backup: Path, groups: Sequence[Group], stack: ExitStack
+def _group_source_stores(
+    copies: Sequence[Path], backup: Path, groups: Sequence[ReplicaGroup], stack: ExitStack
 ) -> Iterator[OpenedBackup]:
     """Yield a store with the tables of each new group."""
     first = groups[0].version
@@ -119,10 +119,10 @@ def _sources(
         raise BloomishError(f"{backup} has too many stores", cure="use another backup")
     if group_count(saved) == group_count(first.program):
         sources = [
-            stack.enter_context(opened_backup(copy, backup, group.version))
+            stack.enter_context(open_backup(copy, backup, group.version))
             for copy, group in zip(copies, groups, strict=True)
         ]
-        require_one_moment([group.role for group in groups], sources)
+        require_consistent_cut([group.role for group in groups], sources)
         yield from sources
         return
     if saved.service is None or first.program.service is None:
@@ -131,12 +131,12 @@ def _sources(
             cure="restore it with the program that wrote it",
         )
     old = [
-        stack.enter_context(opened_backup(path, backup, first, as_written=True)) for path in copies
+        stack.enter_context(open_backup(path, backup, first, as_written=True)) for path in copies
     ]
     if saved.service.partition:
-        require_one_moment(saved.service.partition.roles, old)
+        require_consistent_cut(saved.service.partition.roles, old)
     rows = [(old_backup.program, old_backup.store.lazy_rows()) for old_backup in old]
-    shares = regrouped(rows, [group.version for group in groups], backup)
+    shares = repartition(rows, [group.version for group in groups], backup)
     for group, tables in zip(groups, shares, strict=True):
         path = copies[0].with_name(f"new-{group.role}.sqlite")
         version = group.version
@@ -146,8 +146,8 @@ def _sources(
         yield OpenedBackup("", store, version.program)
 
 
-def _new_stores(
-    group: Group, source: OpenedBackup, identity: str, now: float, salt: str | None
+def _create_replica_stores(
+    group: ReplicaGroup, source: OpenedBackup, identity: str, now: float, salt: str | None
 ) -> dict[str, Path]:
     """Make a store for each replica.  The stores differ only in a few small tables."""
     version = group.version
@@ -165,7 +165,7 @@ def _new_stores(
                 for table, table_rows in rows.items()
             },
         )
-        for name, rows in restored(
+        for name, rows in restored_replica_tables(
             program, version.name, source.replica, tables, disks, identity, now, salt
         )
     ]

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from itertools import count
 
-from bloomish.runtime.operate.continuous.folder import INDEX, Folder
-from bloomish.runtime.operate.continuous.following import follow
+from bloomish.runtime.operate.continuous.backup_folder import INDEX, BackupFolder
+from bloomish.runtime.operate.continuous.follow_loop import run_continuous_backup
 from tests.runtime.operate.edits.sites import Site, site_of
 
 SOURCE = """
@@ -135,7 +135,9 @@ class Following(threading.Thread):
         async def main() -> None:
             self._loop, self._end = asyncio.get_running_loop(), asyncio.Event()
             self._begun.set()
-            await follow(*self._arguments, self._end, lambda text: None, self.warnings.append)
+            await run_continuous_backup(
+                *self._arguments, self._end, lambda text: None, self.warnings.append
+            )
 
         try:
             asyncio.run(main())
@@ -156,7 +158,7 @@ class Following(threading.Thread):
 
     @property
     def index(self):
-        return Folder.read(self.folder).index
+        return BackupFolder.read(self.folder).index
 
     def now(self) -> float:
         """Return this moment, as soon as the folder has it."""
@@ -165,7 +167,9 @@ class Following(threading.Thread):
             if self.error:
                 raise self.error
             index = (self.folder / INDEX).exists() and self.index
-            return index and index.copies and index.reach(index.copies[-1]) > moment
+            return (
+                index and index.copies and index.latest_restorable_time(index.copies[-1]) > moment
+            )
 
         until(lambda: has(0.0))
         moment = time.time()

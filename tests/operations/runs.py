@@ -22,7 +22,7 @@ from typing import Any
 from bloomish.programs.log.interface import ADD, REMOVE
 from bloomish.runtime.node.replica.learners import INVITE
 from bloomish.runtime.node.status.health import Health, assess_health
-from bloomish.runtime.operate import restoring
+from bloomish.runtime.operate import restored_state
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
 from tests.operations.machines import Machine, Machines, Software
 from tests.operations.workloads import WORKLOADS, Workload, Write
@@ -306,7 +306,7 @@ class Run:
         disks = {name: f"disk {next(world.names)}" for name in names}
         identity, now = f"cluster {next(world.names)}", EPOCH + world.now
         program = world.software.program
-        for name, rows in restoring.restored(
+        for name, rows in restored_state.restored_replica_tables(
             program, self.version, source, tables, disks, identity, now
         ):
             Machine(world, name, disks[name], identity, self.version).install(rows)

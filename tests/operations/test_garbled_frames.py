@@ -12,7 +12,7 @@ from benchmarks.embedded import free_ports
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.framing import LENGTH, add_length_prefix
 from bloomish.runtime.node.status.health import assess_health, is_unknown
-from bloomish.runtime.operate.cluster.statuses import statuses_of
+from bloomish.runtime.operate.cluster.status_polling import fetch_statuses
 from tests.operations import guests
 from tests.runtime.node.replicas import REPLICAS
 from tests.runtime.node.status.test_missing_answers import HARM
@@ -72,7 +72,7 @@ async def test_no_flipped_bit_gets_into_a_replica_or_into_a_status(tmp_path):
 
         async def is_healthy() -> bool:
             await asyncio.sleep(0.1)
-            statuses.update(await statuses_of(file))
+            statuses.update(await fetch_statuses(file))
             return not assess_health(statuses).problems
 
         await until(is_healthy)

@@ -17,7 +17,7 @@ from bloomish import BloomishError
 from bloomish.programs.log.interface import Configuration
 from bloomish.runtime.node.replica import stalls
 from bloomish.runtime.node.startup import NodeOptions
-from bloomish.runtime.operate.pipes import nodes
+from bloomish.runtime.operate.pipes import node_connections
 from tests.operations.cashbook import until, version, words
 from tests.operations.slips import each_full_disk, each_kill
 from tests.runtime.operate.continuous.test_continuous import pay
@@ -123,9 +123,9 @@ def source(folder, patch):
     def gives_up(notes, subject, why):
         raise BloomishError("the operator ends a source that waits for its node")
 
-    patch.setattr(nodes, "PATIENCE", 1.0)
+    patch.setattr(node_connections, "PATIENCE", 1.0)
     with windows(folder) as (site, feeding):
-        patch.setattr(nodes.Notes, "waits", gives_up)
+        patch.setattr(node_connections.WaitReporter, "waits", gives_up)
         yield Order(site, feeding, "node-0", (folder / "given.jsonl").read_text)
         assert sorted(site.rows("rows")) == [(n, 1, n) for n in range(30)]
         assert not site.nodes["node-0"].rejected_rows()

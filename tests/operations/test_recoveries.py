@@ -23,11 +23,17 @@ from bloomish.programs.serving.partitions import cuts
 from bloomish.runtime.node.clients.backup_followers import make_backup_report
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate import backup_restore
-from bloomish.runtime.operate.backup import Group, Replicas, position_of
-from bloomish.runtime.operate.backup_files import archived, member
-from bloomish.runtime.operate.continuous.folder import COPY, Copy, Folder, Index, checksum_of
-from bloomish.runtime.operate.continuous.follower import Follower
-from bloomish.runtime.operate.continuous.moments import Moment, listed_events
+from bloomish.runtime.operate.backup import BackupReplicas, ReplicaGroup, log_position
+from bloomish.runtime.operate.backup_files import archive_member_name, archive_stores
+from bloomish.runtime.operate.continuous.backup_folder import (
+    COPY,
+    BackupFolder,
+    BackupIndex,
+    FullCopy,
+    checksum_of,
+)
+from bloomish.runtime.operate.continuous.follower import BackupFollower
+from bloomish.runtime.operate.continuous.restore_points import RestorePoint, restorable_events
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import replace_store
@@ -48,7 +54,7 @@ class Operator(test_changes.Operator):
         self.history = {self.softwares[0].version.name: self.ledger}
         self.backups = folder / f"backups {seed}"
         self.backups.mkdir()
-        Folder(self.backups, Index()).save()
+        BackupFolder(self.backups, BackupIndex()).save()
 
     def play(self, steps: int) -> Counter[str]:
         self._found({name: ("", None) for one in self.softwares for name in one.founders}, "")
@@ -99,7 +105,10 @@ class Operator(test_changes.Operator):
         def warn(text: str) -> None:
             self.common.happened["gap"] += 1
 
-        self.follower, self.follows = Follower(Folder.read(self.backups), EVERY, inf, warn), True
+        self.follower, self.follows = (
+            BackupFollower(BackupFolder.read(self.backups), EVERY, inf, warn),
+            True,
+        )
 
     def _lose_follower(self) -> None:
         self.follows = False
@@ -116,15 +125,15 @@ class Operator(test_changes.Operator):
         if not self.follows or self.ledger.groups:
             return
         for machine in self.plans.sample(machines, len(machines)):
-            wish = self.follower.wish(wants_entries=self.plans.random() < 0.7)
+            wish = self.follower.next_request(wants_entries=self.plans.random() < 0.7)
             if report := make_backup_report(machine.core, machine.identity, wish, machine.clock):
-                self.follower.take(report, self.time)
+                self.follower.process_report(report, self.time)
         if self.plans.random() < 0.05:
             self.common.happened["crash of the follower"] += 1
             self._restart_follower()
             return
         self.follower.save()
-        if machines and self.follower.wants_copy(self.time):
+        if machines and self.follower.needs_full_copy(self.time):
             self._copy(self.plans.choice(machines))
 
     def _stored(self, machine: Machine, path):
@@ -136,17 +145,17 @@ class Operator(test_changes.Operator):
         return version.program, tables
 
     def _copy(self, machine: Machine) -> None:
-        wish = self.follower.wish(wants_entries=False)
+        wish = self.follower.next_request(wants_entries=False)
         has_state = make_backup_report(machine.core, machine.identity, wish, 0.0)
         machine.sync()
         if has_state and machine.up and not machine.evaluator.count(VOID):
-            self.follower.roll()
+            self.follower.roll_segment()
             path = self.follower.folder.new_file(COPY)
             program, tables = self._stored(machine, path.with_suffix(".sqlite"))
             path.with_suffix(".sqlite").rename(path)
             file = path.name, path.stat().st_size, checksum_of(path)
-            position = position_of(program, [tables])
-            self.follower.add(Copy(*file, machine.identity, self.time, *position))
+            position = log_position(program, [tables])
+            self.follower.add(FullCopy(*file, machine.identity, self.time, *position))
 
     # -- recovering and regrouping
 
@@ -154,20 +163,20 @@ class Operator(test_changes.Operator):
         """Go back to some moment of this cluster, or to just before one of its upgrades."""
         cluster = self._machines()[0].identity
 
-        def copies() -> list[Copy]:
+        def copies() -> list[FullCopy]:
             return [one for one in self.follower.folder.index.copies if one.cluster == cluster]
 
         self.first._wait("full copy", lambda: self.follows and copies())
-        folder = Folder.read(self.backups)
-        upgrades = [one for one in listed_events(folder.index) if one.cluster == cluster]
+        folder = BackupFolder.read(self.backups)
+        upgrades = [one for one in restorable_events(folder.index) if one.cluster == cluster]
         while True:
             until = self.plans.uniform(copies()[0].time, self.time)
-            moment = Moment.chosen(folder, until)
+            moment = RestorePoint.choose(folder, until)
             if self.plans.random() < 0.5:  # more entries, and perhaps upgrades, lie on the way
-                moment = Moment.chosen(folder, until, file=copies()[0].file)
+                moment = RestorePoint.choose(folder, until, file=copies()[0].file)
             if upgrades and self.plans.random() < 0.3:
                 event = self.plans.choice(upgrades)
-                moment, until = Moment.chosen(folder, before=event.number), event.time
+                moment, until = RestorePoint.choose(folder, before=event.number), event.time
             passed = [one for one in upgrades if one.time < until and one.kind == "upgrade"]
             versions = [moment.copy.version, *(o.id for o in passed if o.slot >= moment.copy.slot)]
             try:
@@ -177,7 +186,7 @@ class Operator(test_changes.Operator):
                 assert any(one in str(refusal) for one in reasons), refusal
                 self.common.happened["refused moment"] += 1
                 self.world.run(PERIOD)
-                folder = Folder.read(self.backups)
+                folder = BackupFolder.read(self.backups)
                 continue
             self.common.happened["before an upgrade" if moment.before else "moment"] += 1
             self.common.happened["replayed upgrade"] += len(versions) > 1
@@ -191,10 +200,10 @@ class Operator(test_changes.Operator):
             return
         began, chosen = self.time, list[Machine]()
         self.first._wait("backup", lambda: self._pause(chosen))
-        paths = [self.folder / member(number) for number in range(len(chosen))]
+        paths = [self.folder / archive_member_name(number) for number in range(len(chosen))]
         for machine, path in zip(chosen, paths, strict=True):
             self._stored(machine, path)
-        backup = archived(paths, self.folder / "all.zip")
+        backup = archive_stores(paths, self.folder / "all.zip")
         self._restore_from(backup, self.ledger, groups, began, latest=self.time)
 
     def _pause(self, chosen: list[Machine]) -> bool:
@@ -217,8 +226,13 @@ class Operator(test_changes.Operator):
         """Replace the cluster.  It must have the moment `until`, or one up to `latest`."""
         ledger = replace(ledger, groups=groups, is_free=ledger.is_free and not groups)
         softwares = self._built(ledger)
-        roles = [Group(s.names[0].partition("-")[0], s.founders, s.version) for s in softwares]
-        replicas, data = Replicas(tuple(roles), ()), self.folder / f"data {self.seed} {self.time}"
+        roles = [
+            ReplicaGroup(s.names[0].partition("-")[0], s.founders, s.version) for s in softwares
+        ]
+        replicas, data = (
+            BackupReplicas(tuple(roles), ()),
+            self.folder / f"data {self.seed} {self.time}",
+        )
         stores = {name: data / f"{name}.sqlite" for name in replicas.names}
         with patch.object(backup_restore, "time", SimpleNamespace(time=lambda: self.time)):
             identity = backup_restore.restore_backup(source, replicas, stores)
@@ -230,7 +244,7 @@ class Operator(test_changes.Operator):
                     tables = store.tables()
                 disks[name] = tables[f"{software.log}disk"][0][0], tables
         shares = [disks[one.founders[0]][1] for one in softwares]
-        is_before = isinstance(source, Moment) and source.before
+        is_before = isinstance(source, RestorePoint) and source.before
         kept = self._judge_moment(ledger, shares, until, inf if is_before else latest or until)
         self._replace_cluster(ledger, softwares)
         self._found(disks, identity)

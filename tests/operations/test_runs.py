@@ -13,7 +13,7 @@ from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.node.replica import log_state, sender_sessions
 from bloomish.runtime.node.step import core, durable_delivery, runtime_rules, suspended_views
 from bloomish.runtime.node.step.tick_recovery import UnrecoverableTick
-from bloomish.runtime.operate import restoring
+from bloomish.runtime.operate import restored_state
 from tests.operations.__main__ import main
 from tests.operations.machines import Machine, Software
 from tests.operations.runs import STEPS, Run, play, software
@@ -110,7 +110,7 @@ def sessions_by_name_alone(patch: pytest.MonkeyPatch) -> None:
 
 def restored_senders_keep_their_sessions(patch: pytest.MonkeyPatch) -> None:
     sessions_by_name_alone(patch)
-    patch.setattr(restoring, "session_of", lambda node, disk, now: node)
+    patch.setattr(restored_state, "session_of", lambda node, disk, now: node)
 
 
 def fixed_rosters(patch: pytest.MonkeyPatch) -> None:
@@ -118,7 +118,7 @@ def fixed_rosters(patch: pytest.MonkeyPatch) -> None:
 
 
 def tokens_begin_again(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(restoring, "FENCE", ())
+    patch.setattr(restored_state, "FENCE", ())
 
 
 def health_counts_no_votes(patch: pytest.MonkeyPatch) -> None:

@@ -21,11 +21,11 @@ from bloomish.programs.log.interface import Configuration
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.operate.backup import Replicas
-from bloomish.runtime.operate.edits import editor, loading
+from bloomish.runtime.operate.backup import BackupReplicas
+from bloomish.runtime.operate.edits import bulk_load, editor
 from bloomish.runtime.operate.export import kubernetes
-from bloomish.runtime.operate.imported import require_whole_export
-from bloomish.runtime.operate.pipes.files import FileSink
+from bloomish.runtime.operate.import_checks import require_complete_export
+from bloomish.runtime.operate.pipes.file_pipes import FileSink
 from bloomish.runtime.store.transfer import export_rows
 from tests.operations.cashbook import TO_CENTS, Following, refusal, restored, until, version, words
 from tests.operations.slips import (
@@ -117,11 +117,11 @@ def test_an_export_that_was_cut_short_is_neither_imported_nor_restored(kept, tmp
 
     export, program = (
         tmp_path / "rows.jsonl",
-        Replicas.of(ClusterFile.read(file)).groups[0].version.program,
+        BackupReplicas.from_cluster_file(ClusterFile.read(file)).groups[0].version.program,
     )
     for count in range(len(lines)):
         with pytest.raises(BloomishError, match="only a part of an export"):
-            require_whole_export(lines[:count], program, export)
+            require_complete_export(lines[:count], program, export)
     export.write_text("".join(lines[:-1]))
     assert "lacks the last line" in refusal(tmp_path, export)
     export.write_text("".join(sorted(one for one in lines if '"balance"' not in one[:20])))
@@ -229,7 +229,9 @@ def test_nor_at_any_step_of_a_backup_of_all_nodes(tmp_path, fault):
 @FAULTS
 def test_certificates_and_exports_can_be_repeated_after_any_fault(tmp_path, fault, monkeypatch):
     # So many exports would take minutes with the real wheel and real syncs.
-    monkeypatch.setattr(kubernetes, "own_wheel", lambda: ("bloomish-0-py3-none-any.whl", b"wheel"))
+    monkeypatch.setattr(
+        kubernetes, "build_wheel", lambda: ("bloomish-0-py3-none-any.whl", b"wheel")
+    )
     monkeypatch.setattr(os, "fsync", lambda descriptor: None)
     (program := tmp_path / "relay.py").write_text(RELAY)
     settings = '[tls]\nfolder = "certificates"'
@@ -326,7 +328,7 @@ AUTHORS = [(number, f"author {number}", None) for number in range(24)]
 @pytest.fixture
 def library(tmp_path, monkeypatch):
     """Yield a service with one author.  Its file `authors.csv` takes several steps."""
-    monkeypatch.setattr(loading, "STEP", 100)
+    monkeypatch.setattr(bulk_load, "STEP", 100)
     monkeypatch.setattr(editor, "LARGEST", 300)
     lines = (f"{number},{name}\n" for number, name, _ in AUTHORS[1:])
     (tmp_path / "authors.csv").write_text("".join(["author,name\n", *lines]))

@@ -17,7 +17,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.step import store_maintenance
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.operate.backup import Replicas
+from bloomish.runtime.operate.backup import BackupReplicas
 from bloomish.runtime.operate.backup_restore import restore_backup
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.lazy_rows import LazyRows
@@ -477,7 +477,7 @@ def test_a_node_migrates_and_its_old_store_restores_into_the_new_version(tmp_pat
         assert node.contents("contacts") == [*CONTACTS, (4, "d@x")]
 
     def restore(folder: Path, backup: Path = backup):
-        replicas = Replicas.of(ClusterFile.read(tmp_path / "cluster.toml"))
+        replicas = BackupReplicas.from_cluster_file(ClusterFile.read(tmp_path / "cluster.toml"))
         restore_backup(backup, replicas, {"till-0": folder / "till-0.sqlite"})
 
     restore(tmp_path / "restored")

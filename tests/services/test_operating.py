@@ -30,7 +30,7 @@ def patient(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -
     caplog.set_level("CRITICAL", "bloomish")
     for name, seconds in (("ANSWER", 30.0), ("CATCH_UP", 30.0), ("PAUSED", 90.0)):
         monkeypatch.setattr(f"bloomish.runtime.operate.backup.{name}", seconds)
-    monkeypatch.setattr("bloomish.runtime.operate.cluster.statuses.PATIENCE", 30.0)
+    monkeypatch.setattr("bloomish.runtime.operate.cluster.status_polling.STATUS_TIMEOUT", 30.0)
 
 
 def cluster_file(path: Path, program: object, *names: str) -> Path:

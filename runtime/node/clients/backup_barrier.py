@@ -2,7 +2,7 @@
 
 Each node opens a copy of its store.  From then on it holds back all frames and answers, until every
 node has opened its copy.  So no copy has the effect of a message that was sent after another copy.
-The node goes on ticking.  See `operate/whole_backup.py` for the other side.
+The node goes on ticking.  See `operate/cluster_backup.py` for the other side.
 """
 
 from __future__ import annotations

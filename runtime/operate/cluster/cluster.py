@@ -46,11 +46,11 @@ from bloomish.runtime.operate.cluster.launcher import (
     Launcher,
     LocalProcesses,
     NodeProcess,
-    Place,
+    NodeSlot,
     StartFailed,
 )
-from bloomish.runtime.operate.cluster.rest import Rest
-from bloomish.runtime.operate.replacing import TRACE, begins_with, require_replaceable
+from bloomish.runtime.operate.cluster.quiescence import QuiescenceDetector
+from bloomish.runtime.operate.overwrite_guard import TRACE, file_prefix_test, require_replaceable
 from bloomish.runtime.trace.tables import columns, inner, inputs, replicas
 from bloomish.runtime.trace.trace import RunRecord, TraceFile
 from bloomish.targets.load import load
@@ -99,7 +99,7 @@ class Member:
     """One node of the cluster."""
 
     name: str
-    place: Place
+    place: NodeSlot
     state: State = "starting"
     process: NodeProcess | None = None
     client: RemoteNode | None = None
@@ -136,7 +136,7 @@ class RunningCluster:
     async def start(self) -> None:
         """Start every node and wait until all answer."""
         if isinstance(self._settings.cluster_file, Path):
-            require_of_a_run(self._settings.cluster_file)
+            require_generated_cluster_file(self._settings.cluster_file)
         self._start_trace()
         data = self._settings.data
         try:
@@ -145,43 +145,46 @@ class RunningCluster:
                     is_durable = role.durable or bool(role.groups)
                     for name in role.processes:
                         keeps_data = data is not None and (is_durable or _has_store(data, name))
-                        group.create_task(self._place(name, keeps_data))
+                        group.create_task(self._place_node(name, keeps_data))
             for name in self.roles.processes:
                 self.directory.nodes[name] = self.members[name].place.address
-            self._tell_nodes()
+            self._distribute_addresses()
             async with asyncio.TaskGroup() as group:
                 for member in self.members.values():
-                    group.create_task(self._open(member))
+                    group.create_task(self._start_process(member))
                 # The check takes no longer than the processes take to start.
                 if self._settings.check:
                     group.create_task(self._report_missing_coordination())
             if self._settings.data is not None or self.roles.groups:
-                await self._replicas_switched()
+                await self._wait_for_version_switch()
         except BaseExceptionGroup as faults:
             await self.stop()
             raise faults.exceptions[0] from None
         except BaseException:
             await self.stop()
             raise
-        self._tell_clients()
+        self._write_client_file()
 
-    async def _replicas_switched(self) -> None:
+    async def _wait_for_version_switch(self) -> None:
         """Wait until the replicas of logs run this version of the program.
 
         They begin with the version that has written their data.  Also wait until each group has a
         primary.
         """
         news = "the replicas still run the old version of the program"
-        async with self._news(
+        async with self._report_progress(
             lambda: news + ", or a group has no primary" * bool(self.roles.groups)
         ):
-            while not (_run_newest(statuses := await self.status()) and self._are_all(statuses)):
+            while not (
+                _all_run_newest_version(statuses := await self.status())
+                and self._have_all_answered(statuses)
+            ):
                 for member in self.members.values():
                     if member.state == "dead" and not member.returning:
                         raise StartFailed(f"{member.name} is gone: {member.reason}")
                 await asyncio.sleep(0.1)
 
-    def _are_all(self, statuses: Mapping[str, object]) -> bool:
+    def _have_all_answered(self, statuses: Mapping[str, object]) -> bool:
         """Return whether all running processes have answered, and each group that can run does."""
         up = {*self.running}
         groups = self.roles.groups.items()
@@ -193,7 +196,7 @@ class RunningCluster:
         return statuses.keys() >= {*up, *able}
 
     @asynccontextmanager
-    async def _news(self, news: Callable[[], str]) -> AsyncIterator[None]:
+    async def _report_progress(self, news: Callable[[], str]) -> AsyncIterator[None]:
         """Report progress every few seconds while the block waits."""
 
         async def tell() -> None:
@@ -211,7 +214,7 @@ class RunningCluster:
         nodes = ", ".join(f"{name} {member.state}" for name, member in self.members.items())
         return f"<cluster {self.roles.spec.text}: {nodes or 'not started'}>"
 
-    async def _place(self, name: str, keeps_data: bool) -> None:
+    async def _place_node(self, name: str, keeps_data: bool) -> None:
         place = await self._settings.launcher.place(name, keeps_data)
         self.members[name] = Member(name, place)
 
@@ -225,7 +228,7 @@ class RunningCluster:
         if file is None:
             return
         try:
-            require_replaceable(Path(file), "trace", begins_with(TRACE))
+            require_replaceable(Path(file), "trace", file_prefix_test(TRACE))
             with open(file, "w"):
                 pass
             trace = TraceFile(str(file), self._settings.report)
@@ -251,9 +254,9 @@ class RunningCluster:
     @property
     def file(self) -> ClusterFile:
         """The cluster file for clients, even if it is not written to disk."""
-        return self._file(self.directory)
+        return self._cluster_file(self.directory)
 
-    def _file(self, directory: Directory) -> ClusterFile:
+    def _cluster_file(self, directory: Directory) -> ClusterFile:
         """Return the content of a cluster file with these addresses."""
         tls = self._settings.tls
         spec = self.roles.spec
@@ -265,38 +268,38 @@ class RunningCluster:
             self._settings.limits,
         )
 
-    def _tell_nodes(self) -> None:
+    def _distribute_addresses(self) -> None:
         """Tell every node where the others are."""
         for name in self.roles.processes:
             seen = self._settings.routes(name, self.directory)
-            self.members[name].place.write(self._file(seen))
+            self.members[name].place.write(self._cluster_file(seen))
 
-    def _tell_clients(self) -> None:
+    def _write_client_file(self) -> None:
         """Write the cluster file for clients."""
         path = self._settings.cluster_file
         if isinstance(path, DirectoryFile):
             path.write(self.directory)
         elif path is not None:
-            self._file(self.directory).write(path)
+            self._cluster_file(self.directory).write(path)
         self._told = Path(path).read_bytes() if path else b""
 
-    async def _open(self, member: Member) -> None:
+    async def _start_process(self, member: Member) -> None:
         """Start a process, and wait until its node answers.
 
         A node with many rows takes long to start.  So the wait has no time-out.
         """
         member.starts += 1
-        member.process = await member.place.start(self._arguments(member))
+        member.process = await member.place.start(self._node_arguments(member))
         if moved := member.place.address != self.directory.nodes[member.name]:
             self.directory.nodes[member.name] = member.place.address
-            self._tell_nodes()
-            self._tell_clients()
+            self._distribute_addresses()
+            self._write_client_file()
         if self._closing.is_set():  # `stop` did not see this process
             member.process.signal(signal.SIGKILL)
         # A replica closes its connections once if it is switching to another version right now.
         for may_switch in (True, False):
             try:
-                async with self._news(lambda: _still_starting(member)):
+                async with self._report_progress(lambda: _slow_start_message(member)):
                     member.client = await self.connect(member.name, math.inf, wait=False)
                 break
             except RequestFailed as fault:
@@ -306,12 +309,12 @@ class RunningCluster:
         member.process.ready()
         member.started = time.monotonic()
         member.returning = False
-        await self._set(member, "running")
-        self._supervise(self._follow(member))
+        await self._set_state(member, "running")
+        self._supervise(self._monitor_process(member))
         if moved and self._settings.data is None:
-            self._supervise(self._take_in(member, member.client))
+            self._supervise(self._readmit_replica(member, member.client))
 
-    async def _take_in(self, member: Member, client: RemoteNode | None) -> None:
+    async def _readmit_replica(self, member: Member, client: RemoteNode | None) -> None:
         """Let a replica that has moved vote again, as `bloomish members replace` does."""
         role = self.roles.of(node := self.roles.node_of(member.name))
         replicas = role.groups.get(node, role.nodes)
@@ -331,7 +334,7 @@ class RunningCluster:
                         await other.insert(log + ADD, [(member.name, disk)])
             await asyncio.sleep(ASK_AGAIN)
 
-    def _arguments(self, member: Member) -> list[str]:
+    def _node_arguments(self, member: Member) -> list[str]:
         """Return the arguments of `bloomish node`."""
         settings = self._settings
         options = {
@@ -349,7 +352,7 @@ class RunningCluster:
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _follow(self, member: Member) -> None:
+    async def _monitor_process(self, member: Member) -> None:
         """Wait until a node's process ends; then report its death or restart it."""
         client = member.client
         assert member.process is not None and client is not None
@@ -358,18 +361,18 @@ class RunningCluster:
         await client.close()
         member.client = None
         if self._closing.is_set() or status == 0:
-            await self._set(member, "stopped")
+            await self._set_state(member, "stopped")
             return
         member.reason = reason if status == 1 else _exit_text(status)
         self.deaths.append(f"{member.name}: {member.reason}")
         member.returning = self._settings.restart != "never"
-        await self._set(member, "dead")
+        await self._set_state(member, "dead")
         if member.returning:
-            await self._bring_back(member)
+            await self._restart_with_backoff(member)
         else:
             self._settings.report(f"{member.name} is gone: {member.reason}")
 
-    async def _bring_back(self, member: Member) -> None:
+    async def _restart_with_backoff(self, member: Member) -> None:
         """Restart a node that died, less and less often while it keeps dying."""
         if time.monotonic() - member.started > STABLE:
             member.wait = 0.0
@@ -393,14 +396,14 @@ class RunningCluster:
             raise StartFailed(f"{name} is {member.state}")
         member.state = "starting"
         try:
-            await self._open(member)
+            await self._start_process(member)
         except StartFailed:
             member.state = "dead"
             raise
 
     # -- waiting
 
-    async def _set(self, member: Member, state: State) -> None:
+    async def _set_state(self, member: Member, state: State) -> None:
         member.state = state
         async with self._changed:
             self._changed.notify_all()
@@ -494,14 +497,14 @@ class RunningCluster:
         of the same rows do not count.
         """
         loop = asyncio.get_running_loop()
-        rest = Rest(window)
+        rest = QuiescenceDetector(window)
         while True:
             before = loop.time()
             statuses = await self.status()
             nodes = {name: status for name, status in statuses.items() if "group" not in status}
             if (
                 all(member.state != "starting" for member in self.members.values())
-                and self._are_all(statuses)
+                and self._have_all_answered(statuses)
                 and rest.is_reached(nodes, before, loop.time())
             ):
                 return statuses
@@ -520,7 +523,7 @@ class RunningCluster:
         self._closing.set()
         members = self.members.values()
         await asyncio.gather(
-            *(_end(member.process, patience) for member in members if member.process)
+            *(_stop_process(member.process, patience) for member in members if member.process)
         )
         for member in members:
             member.place.close()
@@ -533,7 +536,7 @@ class RunningCluster:
                 destination(Path(path)).unlink()
 
 
-def require_of_a_run(cluster_file: Path) -> None:
+def require_generated_cluster_file(cluster_file: Path) -> None:
     """Raise BloomishError if a run would replace a cluster file that no run has written."""
 
     def is_of_a_run(path: Path) -> bool:
@@ -549,7 +552,7 @@ def _exit_text(status: int) -> str:
     return f"its process ended with status {status}"
 
 
-def _still_starting(member: Member) -> str:
+def _slow_start_message(member: Member) -> str:
     """Return the progress report of a slow start, with the last line that the process printed."""
     output = member.process.output if member.process is not None else ""
     return ": ".join([f"{member.name} is still starting", *output.splitlines()[-1:]])
@@ -564,7 +567,7 @@ async def _why_ended(process: NodeProcess) -> str:
     return process.output.removeprefix("bloomish: ") or _exit_text(status)
 
 
-async def _end(process: NodeProcess, patience: float) -> None:
+async def _stop_process(process: NodeProcess, patience: float) -> None:
     """Tell a process to stop; kill it after `patience` seconds."""
     process.signal(signal.SIGTERM)
     try:
@@ -574,7 +577,7 @@ async def _end(process: NodeProcess, patience: float) -> None:
         await process.exit_status()
 
 
-def _run_newest(statuses: Mapping[str, Status]) -> bool:
+def _all_run_newest_version(statuses: Mapping[str, Status]) -> bool:
     return all(
         log["version"] == log["newest"] or name not in log["members"]
         for name, status in statuses.items()

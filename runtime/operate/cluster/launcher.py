@@ -1,7 +1,7 @@
 """Launchers decide where nodes run, and start their processes there.
 
-`LocalProcesses` starts them on this machine, and `on_ray.py` on the machines of a Ray cluster. Rows
-flow directly between the nodes.
+`LocalProcesses` starts them on this machine, and `ray_launcher.py` on the machines of a Ray
+cluster. Rows flow directly between the nodes.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ class NodeProcess(Protocol):
         """The output of the process that has not been forwarded."""
 
 
-class Place(Protocol):
+class NodeSlot(Protocol):
     """Where a node runs.  The place holds the node's address while no process runs there."""
 
     @property
@@ -71,7 +71,7 @@ class Place(Protocol):
 class Launcher(Protocol):
     """Decides where nodes run."""
 
-    async def place(self, node: str, durable: bool) -> Place:
+    async def place(self, node: str, durable: bool) -> NodeSlot:
         """Find a place for a node. A durable node must find its data there when it restarts."""
 
 
@@ -87,7 +87,7 @@ class LocalProcess:
         self._output = output
         self._ready = False
         self._held = bytearray()
-        self._forwarding = asyncio.get_running_loop().create_task(self._forward())
+        self._forwarding = asyncio.get_running_loop().create_task(self._forward_output())
 
     @property
     def pid(self) -> int:
@@ -121,7 +121,7 @@ class LocalProcess:
         """The output of the process that has not been forwarded."""
         return self._held[-KEPT_OUTPUT:].decode(errors="replace").strip()
 
-    async def _forward(self) -> None:
+    async def _forward_output(self) -> None:
         assert self._process.stdout is not None
         while data := await self._process.stdout.read(1 << 16):
             if self._ready:
@@ -144,18 +144,18 @@ class LocalProcesses:
         self.output = output
         self.host = host
 
-    async def place(self, node: str, durable: bool = False) -> LocalPlace:
+    async def place(self, node: str, durable: bool = False) -> LocalNodeSlot:
         """Reserve a port for a node."""
-        return LocalPlace(self, node)
+        return LocalNodeSlot(self, node)
 
 
-class LocalPlace:
+class LocalNodeSlot:
     """A port and a cluster file on this machine."""
 
     def __init__(self, launcher: LocalProcesses, node: str) -> None:
         self._launcher = launcher
         self._node = node
-        self._port = _bound(launcher.host)
+        self._port = _bound_socket(launcher.host)
         self._temporary = tempfile.TemporaryDirectory(prefix="bloomish-run-")
         self.folder = Path(self._temporary.name)
         self._listener: socket.socket | None = self._listen()
@@ -176,7 +176,7 @@ class LocalPlace:
         return self.folder / "cluster.toml"
 
     def _listen(self) -> socket.socket:
-        listener = _bound(*self.address)
+        listener = _bound_socket(*self.address)
         listener.listen(BACKLOG)
         return listener
 
@@ -200,7 +200,7 @@ class LocalPlace:
                 stdout=asyncio.subprocess.PIPE,
                 stderr=asyncio.subprocess.STDOUT,
                 start_new_session=True,
-                env=_environment(),
+                env=_child_environment(),
             )
         return LocalProcess(process, self._launcher.output)
 
@@ -212,7 +212,7 @@ class LocalPlace:
         self._temporary.cleanup()
 
 
-def _bound(host: str, port: int = 0) -> socket.socket:
+def _bound_socket(host: str, port: int = 0) -> socket.socket:
     """Return a bound socket that shares its address with other sockets of this user."""
     bound = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET)
     bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -221,7 +221,7 @@ def _bound(host: str, port: int = 0) -> socket.socket:
     return bound
 
 
-def _environment() -> dict[str, str]:
+def _child_environment() -> dict[str, str]:
     """Return our environment, with the folder that `bloomish` was imported from on the path."""
     root = str(Path(version.__file__).resolve().parent.parent)
     path = os.environ.get("PYTHONPATH", "")

@@ -2,11 +2,11 @@
 
 | file | what it does |
 |---|---|
-| `folder.py` | keeps the files of a backup and their index, and prunes them |
-| `events.py` | finds the edits and upgrades among the entries |
+| `backup_folder.py` | keeps the files of a backup and their index, and prunes them |
+| `log_events.py` | finds the edits and upgrades among the entries |
 | `follower.py` | decides, without I/O, what to ask the replicas and when to take a full copy |
-| `following.py` | connects the follower to a running cluster |
-| `moments.py` | chooses the full copy and the entries that lead to a moment |
+| `follow_loop.py` | connects the follower to a running cluster |
+| `restore_points.py` | chooses the full copy and the entries that lead to a moment |
 | `salvage.py` | finds what a folder with missing, short or damaged files can restore |
-| `replay.py` | applies these entries to the copy, with the rules of the replicas |
+| `log_replay.py` | applies these entries to the copy, with the rules of the replicas |
 """

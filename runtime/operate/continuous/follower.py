@@ -20,17 +20,23 @@ from dataclasses import replace
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.node.clients.backup_followers import BackupReport, BackupRequest
 from bloomish.runtime.node.replica.log_tail import LogChunk
-from bloomish.runtime.operate.continuous.events import events_in
-from bloomish.runtime.operate.continuous.folder import Copy, Damaged, Event, Folder, Segment
-from bloomish.runtime.operate.continuous.moments import time_text
+from bloomish.runtime.operate.continuous.backup_folder import (
+    BackupDamaged,
+    BackupEvent,
+    BackupFolder,
+    FullCopy,
+    Segment,
+)
+from bloomish.runtime.operate.continuous.log_events import events_in
+from bloomish.runtime.operate.continuous.restore_points import time_text
 
-PATIENCE = 2.0
+MISSING_ENTRY_TIMEOUT = 2.0
 """For this many seconds the follower looks for an entry that the leader no longer has."""
 LATE = 60.0
 """`status` warns if a backup is this many seconds older than it should be."""
 
 
-class Follower:
+class BackupFollower:
     """Writes a continuous backup to a folder.
 
     `every` is the number of seconds between full copies.  Moments stay restorable for `keep`
@@ -38,7 +44,7 @@ class Follower:
     """
 
     def __init__(
-        self, folder: Folder, every: float, keep: float, warn: Callable[[str], None]
+        self, folder: BackupFolder, every: float, keep: float, warn: Callable[[str], None]
     ) -> None:
         self.folder = folder
         self._index = folder.index
@@ -58,37 +64,37 @@ class Follower:
         self._unsaved = 0
         """The first slot that the disk lacks."""
         self._is_damaged = False
-        self._note_saved()
+        self._mark_saved()
 
     def _resume(self) -> None:
         """Clean up, and go on after the last segment, in a new file."""
         index = self._index
         try:
             for copy in index.copies[-1:]:
-                self.folder.require_there(copy)
-                for segment in index.chain(copy):
-                    self.folder.require_there(segment)
-        except Damaged as damage:
+                self.folder.require_file(copy)
+                for segment in index.segment_chain(copy):
+                    self.folder.require_file(segment)
+        except BackupDamaged as damage:
             self._warn(f"{damage.problem}, so a new full copy is taken now")
             self._is_damaged = True
-        for name in self.folder.strangers():
+        for name in self.folder.unindexed_files():
             self._warn(f"the index does not list {self.folder.path / name}, so it is never pruned")
         # Deleting comes before writing, so that a shorter `keep` cures a full disk.
         self.folder.discard_leftovers()
         self.prune(time.time())
         if self.segment:
-            self._go_on_after(self.segment)
+            self._begin_segment_after(self.segment)
 
-    def roll(self) -> None:
+    def roll_segment(self) -> None:
         """Begin a new file for the next entries, so that older ones can be pruned separately."""
         if self.segment and self.segment.size:
-            self._go_on_after(self.segment)
+            self._begin_segment_after(self.segment)
 
-    def _go_on_after(self, old: Segment) -> None:
+    def _begin_segment_after(self, old: Segment) -> None:
         self.segment = self.folder.begin_segment(old.cluster, old.end, old.version, old.until)
         self.segment.since = old.since
 
-    def wish(self, wants_entries: bool) -> BackupRequest:
+    def next_request(self, wants_entries: bool) -> BackupRequest:
         """Return the request to send to a replica."""
         copies = self._index.copies
         segment = self.segment
@@ -103,10 +109,10 @@ class Follower:
         """Whether the folder lacks entries that the leader has reported."""
         return bool(self._goals)
 
-    def take(self, report: BackupReport, now: float) -> list[Event]:
+    def process_report(self, report: BackupReport, now: float) -> list[BackupEvent]:
         """Process the report of a replica.  Return the new events."""
         if report.leads:
-            self._take_from_leader(report, now)
+            self._process_leader_report(report, now)
         segment = self.segment
         events = []
         if self.leader is None or segment is None:
@@ -117,7 +123,7 @@ class Follower:
         if first <= segment.end < report.piece.end:
             new = [row for row in given_up if row[2] >= segment.end]
             piece = LogChunk(segment.end, entries[segment.end - first :], new)
-            events = self._note_events(piece, segment, report)
+            events = self._record_events(piece, segment, report)
             self.folder.append(segment, piece)
             self._lacking_since = None
         reached = [clock for slot, clock in self._goals if slot <= segment.end]
@@ -125,7 +131,7 @@ class Follower:
         self._goals = [goal for goal in self._goals if goal[0] > segment.end]
         return events
 
-    def _take_from_leader(self, report: BackupReport, now: float) -> None:
+    def _process_leader_report(self, report: BackupReport, now: float) -> None:
         if self._index.salt not in (None, report.salt):
             raise BloomishError(
                 f"{self.folder.path} has the backup of another cluster, and {report.cluster} was "
@@ -143,16 +149,16 @@ class Follower:
             self._goals = []
             return
         if segment is None or segment.cluster != report.cluster:
-            self._begin_anew(report)
+            self._begin_new_chain(report)
         elif report.first > segment.end:
             self._lacking_since = now if self._lacking_since is None else self._lacking_since
-            if now - self._lacking_since >= PATIENCE:
-                self._note_gap(segment, report)
-                self._begin_anew(report)
+            if now - self._lacking_since >= MISSING_ENTRY_TIMEOUT:
+                self._record_gap(segment, report)
+                self._begin_new_chain(report)
         self._goals = [goal for goal in self._goals if goal[0] < report.goal]
         self._goals.append((report.goal, report.clock))
 
-    def _note_gap(self, segment: Segment, report: BackupReport) -> None:
+    def _record_gap(self, segment: Segment, report: BackupReport) -> None:
         since = time_text(segment.time)
         self._warn(
             f"no replica has the changes after {since} any more, so the moments from then until "
@@ -161,9 +167,9 @@ class Follower:
         text = "without the changes up to the next full copy"
         if report.version != segment.version:
             text += f", among them an upgrade from version {segment.version} to {report.version}"
-        self._add(Event("gap", segment.end, 0, segment.time, text, ""), segment)
+        self._add_event(BackupEvent("gap", segment.end, 0, segment.time, text, ""), segment)
 
-    def _begin_anew(self, report: BackupReport) -> None:
+    def _begin_new_chain(self, report: BackupReport) -> None:
         slot = max(report.slot, report.first)
         self.segment = self.folder.begin_segment(report.cluster, slot, report.version, 0.0)
         self.segment.since = report.clock
@@ -171,7 +177,9 @@ class Follower:
         self._lacking_since = None
         self.save()
 
-    def _note_events(self, piece: LogChunk, segment: Segment, report: BackupReport) -> list[Event]:
+    def _record_events(
+        self, piece: LogChunk, segment: Segment, report: BackupReport
+    ) -> list[BackupEvent]:
         index = self._index
         new = []
         for event in events_in(piece, segment, report.epoch, report.setback):
@@ -182,17 +190,17 @@ class Follower:
                 for known_event in index.events
             ):
                 continue  # the log may have a command twice
-            new.append(self._add(event, segment))
+            new.append(self._add_event(event, segment))
         return new
 
-    def _add(self, event: Event, segment: Segment) -> Event:
+    def _add_event(self, event: BackupEvent, segment: Segment) -> BackupEvent:
         self._index.numbered += 1
         self._index.events.append(
             replace(event, cluster=segment.cluster, number=self._index.numbered)
         )
         return self._index.events[-1]
 
-    def wants_copy(self, now: float) -> bool:
+    def needs_full_copy(self, now: float) -> bool:
         """Return whether a full copy is due, or no copy leads to the newest entries.
 
         A new version also gets a full copy, because later versions may lack the functions of the
@@ -208,9 +216,9 @@ class Follower:
             return True
         if segment is None or copy.slot > segment.end:
             return False
-        return segment not in self._index.chain(copy) or copy.version != segment.version
+        return segment not in self._index.segment_chain(copy) or copy.version != segment.version
 
-    def add(self, copy: Copy) -> None:
+    def add(self, copy: FullCopy) -> None:
         """Record a new full copy, whose file is already synced."""
         self.folder.add(copy)
         self._is_damaged = False
@@ -220,12 +228,12 @@ class Follower:
         """Sync all received entries and copies to disk."""
         if self.leader is not None:
             self.folder.save()
-            self._note_saved()
+            self._mark_saved()
 
-    def _note_saved(self) -> None:
+    def _mark_saved(self) -> None:
         self._unsaved = self.segment.end if self.segment else 0
         if self._index.copies:
-            self._moment = self._index.reach(self._index.copies[-1])
+            self._moment = self._index.latest_restorable_time(self._index.copies[-1])
 
     def prune(self, now: float) -> None:
         """Remove the files that are needed only for moments more than `keep` seconds ago.

@@ -14,43 +14,53 @@ from dataclasses import replace
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.node.replica.log_tail import LogChunk, batch_of_entry
-from bloomish.runtime.operate.continuous.events import INSTANT, rounds_in
-from bloomish.runtime.operate.continuous.folder import COPY, Damaged, Folder, Index, Segment
-from bloomish.runtime.operate.continuous.moments import Moment, time_text
+from bloomish.runtime.operate.continuous.backup_folder import (
+    COPY,
+    BackupDamaged,
+    BackupFolder,
+    BackupIndex,
+    Segment,
+)
+from bloomish.runtime.operate.continuous.log_events import INSTANT, rounds_in
+from bloomish.runtime.operate.continuous.restore_points import RestorePoint, time_text
 
 Tell = Callable[[str], None]
 
 
-def whole_part(folder: Folder, progress: Tell) -> tuple[Index, list[Damaged]]:
+def intact_index(folder: BackupFolder, progress: Tell) -> tuple[BackupIndex, list[BackupDamaged]]:
     """Read all files.  Return an index of the parts that are whole, and the damage."""
     copies = []
     damages = []
     for copy in folder.index.copies:
         progress(f"checking {copy.file}")
         try:
-            folder.checked(copy)
+            folder.verified_path(copy)
             copies.append(copy)
-        except Damaged as damage:
+        except BackupDamaged as damage:
             damages.append(damage)
-    segments, more = _whole_segments(folder, folder.index.segments, progress)
+    segments, more = _intact_segments(folder, folder.index.segments, progress)
     return replace(folder.index, copies=copies, segments=segments), damages + more
 
 
-def restorable(
-    folder: Folder, until: float | None, before: int | None, file: str, warn: Tell
-) -> Moment:
-    """Return a moment as `Moment.chosen` does, from a full copy that is whole.
+def intact_restore_point(
+    folder: BackupFolder, until: float | None, before: int | None, file: str, warn: Tell
+) -> RestorePoint:
+    """Return a moment as `RestorePoint.choose` does, from a full copy that is whole.
 
     The newest moment is that of the last whole change.  `warn` is told what is left out.
     """
-    moment, damages = _from_whole_copy(folder, until, before, file)
+    moment, damages = _from_intact_copy(folder, until, before, file)
     if until is None and before is None:
         index = moment.folder.index
-        segments, more = _whole_segments(folder, index.chain(moment.copy), lambda text: None)
+        segments, more = _intact_segments(
+            folder, index.segment_chain(moment.copy), lambda text: None
+        )
         index = replace(index, segments=segments)
-        moment = Moment(Folder(folder.path, index), moment.copy)
+        moment = RestorePoint(BackupFolder(folder.path, index), moment.copy)
         damages = damages + more
-        if (last := index.reach(moment.copy)) < folder.index.reach(folder.index.copies[-1]):
+        if (
+            last := index.latest_restorable_time(moment.copy)
+        ) < folder.index.latest_restorable_time(folder.index.copies[-1]):
             for damage in damages:
                 if not damage.is_incomplete:
                     raise BloomishError(
@@ -63,64 +73,64 @@ def restorable(
     return moment
 
 
-def _from_whole_copy(
-    folder: Folder, until: float | None, before: int | None, file: str
-) -> tuple[Moment, list[Damaged]]:
+def _from_intact_copy(
+    folder: BackupFolder, until: float | None, before: int | None, file: str
+) -> tuple[RestorePoint, list[BackupDamaged]]:
     """Return the moment from the latest whole copy that fits, and the damage of later copies."""
-    damages: list[Damaged] = []
+    damages: list[BackupDamaged] = []
     while True:
         try:
-            moment = Moment.chosen(folder, until, before, file)
+            moment = RestorePoint.choose(folder, until, before, file)
         except BloomishError:
             if not damages:
                 raise
-            if unlisted := [name for name in folder.strangers() if name.endswith(COPY)]:
+            if unlisted := [name for name in folder.unindexed_files() if name.endswith(COPY)]:
                 cure = f", or name {folder.path / unlisted[-1]} as BACKUP: the index lacks it"
                 raise BloomishError(f"{damages[0]}{cure}") from None
             raise damages[0] from None
         try:
-            folder.checked(moment.copy)
+            folder.verified_path(moment.copy)
             return moment, damages
-        except Damaged as damage:
+        except BackupDamaged as damage:
             damages.append(damage)
         copies = [copy for copy in folder.index.copies if copy is not moment.copy]
-        folder = Folder(folder.path, replace(folder.index, copies=copies))
+        folder = BackupFolder(folder.path, replace(folder.index, copies=copies))
 
 
-def _whole_segments(
-    folder: Folder, segments: list[Segment], progress: Tell
-) -> tuple[list[Segment], list[Damaged]]:
+def _intact_segments(
+    folder: BackupFolder, segments: list[Segment], progress: Tell
+) -> tuple[list[Segment], list[BackupDamaged]]:
     """Return each segment up to its last whole piece, and the damage."""
     found = []
     damages = []
     for segment in segments:
         progress(f"checking {segment.file}")
-        whole, damage = _whole_segment(folder, segment)
+        whole, damage = _intact_segment(folder, segment)
         if damage:
             damages.append(damage)
         elif segment is folder.index.segments[-1] and (path := folder.path / segment.file).exists():
-            longer, _ = _whole_segment(folder, replace(segment, size=path.stat().st_size))
+            longer, _ = _intact_segment(folder, replace(segment, size=path.stat().st_size))
             whole = replace(longer, until=segment.until)
         found.append(whole)
     return found, damages
 
 
-def _whole_segment(folder: Folder, segment: Segment) -> tuple[Segment, Damaged | None]:
+def _intact_segment(folder: BackupFolder, segment: Segment) -> tuple[Segment, BackupDamaged | None]:
     whole = replace(segment, end=segment.first, size=0, until=0.0)
     last = None
     try:
         for last, size in folder.pieces_with_ends(segment):
             whole.end = last.end
             whole.size = size
-    except Damaged as damage:
+    except BackupDamaged as damage:
         # A call is stamped before it enters the log, so all calls that were acknowledged before
         # that stamp are in earlier slots.
-        whole.until = min(_last_stamp(last) - INSTANT, segment.until) if last else 0.0
+        whole.until = min(_last_timestamp(last) - INSTANT, segment.until) if last else 0.0
         return whole, damage
     return segment, None
 
 
-def _last_stamp(piece: LogChunk) -> float:
+def _last_timestamp(piece: LogChunk) -> float:
     rounds = (
         commands for entry in piece.entries for _, commands in rounds_in(batch_of_entry(entry))
     )

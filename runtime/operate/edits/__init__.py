@@ -3,8 +3,8 @@
 | file | what it does |
 |---|---|
 | `editor.py` | sends an edit to the log of a service, in parts if it is large |
-| `loading.py` | reads files, and loads their rows step by step |
-| `blame.py` | finds the lines of a file for which an edit was refused |
-| `draft.py` | the rows that `exec` is about to change |
-| `statements.py`, `rules.py` | turn SQL, and rules, into such rows |
+| `bulk_load.py` | reads files, and loads their rows step by step |
+| `refusal_blame.py` | finds the lines of a file for which an edit was refused |
+| `edit_draft.py` | the rows that `exec` is about to change |
+| `sql_statements.py`, `write_rules.py` | turn SQL, and rules, into such rows |
 """

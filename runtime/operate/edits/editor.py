@@ -40,7 +40,7 @@ SHOWN = 3
 """How many rows a message names."""
 
 
-def note_of(summary: str, text: str = "") -> Note:
+def audit_note(summary: str, text: str = "") -> Note:
     """Return the note that the nodes write to their logs about an edit from this process."""
     try:
         user = getpass.getuser()
@@ -58,7 +58,7 @@ class PackedChange(NamedTuple):
     new: Sequence[bytes]
 
     @staticmethod
-    def of(change: TableChange) -> PackedChange:
+    def from_change(change: TableChange) -> PackedChange:
         """Pack the rows of a change."""
         pack = make_packer()
         return PackedChange(change.table, [*map(pack, change.old)], [*map(pack, change.new)])
@@ -67,20 +67,24 @@ class PackedChange(NamedTuple):
     def size(self) -> int:
         return sum(map(len, self.old)) + sum(map(len, self.new))
 
-    def as_sent(self) -> TableChange:
+    def wire_form(self) -> TableChange:
         """Return the change as an edit carries it."""
         header = msgpack.Packer().pack_array_header
         old, new = (b"".join([header(len(rows)), *rows]) for rows in (self.old, self.new))
         return TableChange(self.table, old, new)
 
-    def parts(self) -> Iterator[PackedChange]:
+    def split_into_commands(self) -> Iterator[PackedChange]:
         """Yield the same rows in changes that fit into a command."""
         table, old, new = self
-        yield from (PackedChange(table, old[piece], ()) for piece, _ in pieces(map(len, old)))
-        yield from (PackedChange(table, (), new[piece]) for piece, _ in pieces(map(len, new)))
+        yield from (
+            PackedChange(table, old[piece], ()) for piece, _ in split_by_size(map(len, old))
+        )
+        yield from (
+            PackedChange(table, (), new[piece]) for piece, _ in split_by_size(map(len, new))
+        )
 
 
-def pieces(sizes: Iterable[int], size: int = LARGEST) -> Iterator[tuple[slice, int]]:
+def split_by_size(sizes: Iterable[int], size: int = LARGEST) -> Iterator[tuple[slice, int]]:
     """Split rows of these sizes into pieces of at most `size` bytes.  Yield each slice and size.
 
     A larger row is a piece of its own.
@@ -104,7 +108,7 @@ class Editor:
     patience: float
 
     @staticmethod
-    async def of(source: RowSource, patience: float) -> Editor:
+    async def for_node(source: RowSource, patience: float) -> Editor:
         """Return the editor of a running node.  Each edit may take `patience` seconds."""
         node = source.remote
         assert node is not None
@@ -154,15 +158,15 @@ class Editor:
 
     async def write(self, changes: Sequence[TableChange], note: Note) -> None:
         """Make all these changes, or none.  Raise the same errors as a call of the service."""
-        await self.write_packed([*map(PackedChange.of, changes)], note)
+        await self.write_packed([*map(PackedChange.from_change, changes)], note)
 
     async def write_packed(self, changes: Sequence[PackedChange], note: Note) -> None:
         """Do what `write` does, with rows that are packed already."""
         await self._send(WRITE, changes, note)
 
-    async def attempt(self, changes: Sequence[TableChange]) -> None:
+    async def dry_run(self, changes: Sequence[TableChange]) -> None:
         """Raise Refused if the changes would be refused now."""
-        await self._send(TRIAL, [*map(PackedChange.of, changes)], note_of(""))
+        await self._send(TRIAL, [*map(PackedChange.from_change, changes)], audit_note(""))
 
     async def catch_up(self) -> None:
         """Wait until the replica has applied every command that is in the log now."""
@@ -172,24 +176,24 @@ class Editor:
         parts = []
         if sum(change.size for change in changes) > LARGEST:
             for change in changes:
-                for part in change.parts():
-                    ahead = part.as_sent()
+                for part in change.split_into_commands():
+                    ahead = part.wire_form()
                     parts.append(await self._call(Edit(PART, self.version, note, [ahead], ())))
             changes = [PackedChange(change.table, (), ()) for change in changes]
-        sent = [change.as_sent() for change in changes]
+        sent = [change.wire_form() for change in changes]
         await self._call(Edit(kind, self.version, note, sent, parts))
 
     async def _call(self, edit: Edit) -> str:
         return await self.node.calls.edit(edit, self.patience)
 
-    def explained(self, refusal: Refused) -> str:
+    def explain_refusal(self, refusal: Refused) -> str:
         """Return why an edit was refused."""
         reason = refusal.reason
         rows = refusal.rows
         name = reason.removeprefix(CHANGED)
         if name not in self.service.collections:
             return f"{reason}\n  help: run the command again"
-        shown = self._listed(name, rows)
+        shown = self._format_rows(name, rows)
         if name != reason:
             return (
                 f"these rows have changed since they were read: {shown}\n"
@@ -199,7 +203,7 @@ class Editor:
             return f"another row has the same key: {shown}"
         return f"this would violate an invariant: {shown}"
 
-    def _listed(self, name: str, rows: Sequence[Any]) -> str:
+    def _format_rows(self, name: str, rows: Sequence[Any]) -> str:
         return ", ".join(row_text(name, row) for row in rows[:SHOWN]) + ", and more" * (
             len(rows) > SHOWN
         )

@@ -1,7 +1,7 @@
 """Writes what `kubectl apply` needs to run a cluster, and the Dockerfile of its image.
 
 Each role is a StatefulSet, because its pods keep their names and their volumes.
-`companions.py` has all other pods.
+`auxiliary_pods.py` has all other pods.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.keeper_program import expand_groups
 from bloomish.runtime.node.replica.log_lookup import log_prefixes
-from bloomish.runtime.operate.backup import Replicas
-from bloomish.runtime.operate.export.companions import (
+from bloomish.runtime.operate.backup import BackupReplicas
+from bloomish.runtime.operate.export.auxiliary_pods import (
     API,
     BACKUP,
     BACKUPS,
@@ -29,16 +29,16 @@ from bloomish.runtime.operate.export.companions import (
     FILES,
     NEWEST,
     TOKEN,
-    Companions,
+    AuxiliaryManifests,
 )
-from bloomish.runtime.operate.export.files import (
+from bloomish.runtime.operate.export.deployment_files import (
+    add_function_files,
     certificate_files,
-    function_files,
     program_files,
     web_secrets,
 )
-from bloomish.runtime.operate.export.template import fill
-from bloomish.runtime.operate.export.wheel import own_wheel
+from bloomish.runtime.operate.export.template import fill_template
+from bloomish.runtime.operate.export.wheel import build_wheel
 from bloomish.targets.roles import Roles, TargetRole, roles, service_roles
 
 PORT = 7000
@@ -128,7 +128,7 @@ def kubernetes_files(
     declared = expand_groups(written)
     program, modules = program_files(file.spec.text)
     running = [role for role in declared.roles if role.nodes]
-    services = {node: _service(role) for role in running for node in role.nodes}
+    services = {node: _service_name(role) for role in running for node in role.nodes}
     inside = replace(
         file,
         spec=replace(file.spec, text=program),
@@ -146,7 +146,7 @@ def kubernetes_files(
         maps.append(export.generate("configMap", f"program-{_digest(modules)}", modules))
     for role in running:
         waits = bool(log_prefixes(role.program) or (written.groups and role.durable))
-        export.add(_service(role), _manifest(role, file, image, maps, memory, waits))
+        export.add(_service_name(role), _role_manifest(role, file, image, maps, memory, waits))
     client = {"cluster.toml": replace(inside, tls=file.tls and ".").text()}
     if file.tls:
         certificates = certificate_files(file.tls, *services, "client")
@@ -155,30 +155,38 @@ def kubernetes_files(
             Path(path).name: content
             for path, content in certificate_files(file.tls, "client").items()
         }
-    export.generate("secret", CLIENT, _below("client", client))
-    companions = Companions(image, maps)
+    export.generate("secret", CLIENT, _prefix_paths("client", client))
+    companions = AuxiliaryManifests(image, maps)
     secrets = folder / "secrets"
     _add_api(export, companions, declared, api, secrets)
-    export.generate("secret", CONSOLE, _below("secrets", web_secrets(secrets, ["console"])), True)
-    export.add(CONSOLE, companions.console())
+    export.generate(
+        "secret", CONSOLE, _prefix_paths("secrets", web_secrets(secrets, ["console"])), True
+    )
+    export.add(CONSOLE, companions.console_manifest())
     if _can_be_backed_up(replace(file, nodes=inside.nodes)):
-        export.add(BACKUP, companions.backup())
-        export.files["jobs/restore.yaml"] = companions.restore(BACKUPS, memory)
+        export.add(BACKUP, companions.backup_manifest())
+        export.files["jobs/restore.yaml"] = companions.restore_manifest(BACKUPS, memory)
     elif written.groups and not any(role.program.service for role in written.roles):
-        export.add(BACKUP, companions.hourly_backup())
-        export.files["jobs/restore.yaml"] = companions.restore(NEWEST, memory)
+        export.add(BACKUP, companions.hourly_backup_manifest())
+        export.files["jobs/restore.yaml"] = companions.restore_manifest(NEWEST, memory)
     python = f"{sys.version_info.major}.{sys.version_info.minor}"
-    wheel, packed = own_wheel()
+    wheel, packed = build_wheel()
     return {
         "kustomization.yaml": export.text(),
-        "Dockerfile": fill("Dockerfile", {"image": image, "wheel": wheel, "python": python}),
+        "Dockerfile": fill_template(
+            "Dockerfile", {"image": image, "wheel": wheel, "python": python}
+        ),
         **export.files,
         wheel: packed,
     }
 
 
 def _add_api(
-    export: _Kustomization, companions: Companions, declared: Roles, api: ApiOptions, secrets: Path
+    export: _Kustomization,
+    companions: AuxiliaryManifests,
+    declared: Roles,
+    api: ApiOptions,
+    secrets: Path,
 ) -> None:
     """Add the HTTP API, if the cluster has a service."""
     options = [f"--role={role.name}" for role in service_roles(declared) if role.nodes]
@@ -193,31 +201,33 @@ def _add_api(
     authorize = api.authorize or (None if api.caller else TOKEN)
     for option, function in (("authorize", authorize), ("caller", api.caller)):
         if function:
-            options.append(f"--api-{option}={function_files(function, f'{FILES}/api', texts)}")
+            options.append(f"--api-{option}={add_function_files(function, f'{FILES}/api', texts)}")
     options += [f"--api-origin={origin}" for origin in api.origins]
     _check_config_map(texts)
     own_map = f"api-{_digest(texts)}" if texts else ""
     if own_map:
-        export.generate("configMap", own_map, _below("api", texts))
-    export.generate("secret", API, _below("secrets", web_secrets(secrets, ["api"], API)), True)
-    export.add(API, companions.api(options, own_map))
+        export.generate("configMap", own_map, _prefix_paths("api", texts))
+    export.generate(
+        "secret", API, _prefix_paths("secrets", web_secrets(secrets, ["api"], API)), True
+    )
+    export.add(API, companions.api_manifest(options, own_map))
 
 
 def _can_be_backed_up(file: ClusterFile) -> bool:
     try:
-        Replicas.of(file)
+        BackupReplicas.from_cluster_file(file)
     except BloomishError:  # no role keeps a log, or several do
         return False
     return True
 
 
-def _below(folder: str, files: Mapping[str, str]) -> dict[str, str]:
+def _prefix_paths(folder: str, files: Mapping[str, str]) -> dict[str, str]:
     return {f"{folder}/{name}": text for name, text in files.items()}
 
 
-def with_own_lines(new: str, old: str) -> str:
+def merge_dockerfile(new: str, old: str) -> str:
     """Update an `old` Dockerfile with the values of a `new` export, keeping the user's lines."""
-    template = fill("Dockerfile", {}, image="\0", wheel="bloomish-\0", python="\0")
+    template = fill_template("Dockerfile", {}, image="\0", wheel="bloomish-\0", python="\0")
     for pattern, line in zip(template.splitlines(), new.splitlines(), strict=True):
         exported = r"\S*".join(map(re.escape, pattern.split("\0")))
         old = re.sub(f"(?m)^{exported}$", line.replace("\\", r"\\"), old)
@@ -228,7 +238,7 @@ def _digest(data: object) -> str:
     return blake2b(json.dumps(data).encode(), digest_size=8).hexdigest()
 
 
-def _service(role: TargetRole) -> str:
+def _service_name(role: TargetRole) -> str:
     """Return the name prefix of a role's pods.  The pods are numbered from 0."""
     name = role.nodes[0].rpartition("-")[0]
     wanted = {f"{name}-{number}" for number in range(len(role.nodes))}
@@ -255,7 +265,7 @@ def _check_config_map(files: Mapping[str, str]) -> None:
         )
 
 
-def _manifest(
+def _role_manifest(
     role: TargetRole,
     file: ClusterFile,
     image: str,
@@ -274,7 +284,7 @@ def _manifest(
         conditions.add("majority")
     spare = max(1, (count - 1) // 2)
     values = {
-        "role": _service(role),
+        "role": _service_name(role),
         "groups": partition.roles[0] if partition else "none",
         "count": count,
         "spare": spare,
@@ -283,7 +293,7 @@ def _manifest(
     }
     items = "".join(f"\n{' ' * 14}- {json.dumps(item)}" for item in _key_folders(role))
     sources = "".join(f"\n{' ' * 14}- configMap: {{name: {name}}}" for name in maps)
-    return fill("role.yaml", values, conditions, items=items, sources=sources)
+    return fill_template("role.yaml", values, conditions, items=items, sources=sources)
 
 
 def _key_folders(role: TargetRole) -> Iterator[dict[str, str]]:

@@ -20,14 +20,14 @@ FIRST_PORT = 7000
 HOST = re.compile(r"\w[\w.-]*|[0-9a-fA-F:]*:[0-9a-fA-F]*:[0-9a-fA-F]+", re.ASCII)
 
 
-def _replicas(declared: Roles) -> list[list[str]]:
+def _log_replicas(declared: Roles) -> list[list[str]]:
     """Return the replicas of each role that keeps a log, the leader first."""
     return [
         sorted(role.nodes) for role in declared.roles if role.nodes and log_prefixes(role.program)
     ]
 
 
-def placed(declared: Roles, machines: Sequence[str]) -> dict[str, HostPort]:
+def assign_addresses(declared: Roles, machines: Sequence[str]) -> dict[str, HostPort]:
     """Return an address for each node.
 
     The replicas of a log get different machines.  Leaders, and nodes in general, are spread out.
@@ -38,7 +38,7 @@ def placed(declared: Roles, machines: Sequence[str]) -> dict[str, HostPort]:
                 f"{machine!r} is no host name or address, or is named twice",
                 cure="write `--machines db1.example,db2.example,db3.example`",
             )
-    logs = _replicas(declared)
+    logs = _log_replicas(declared)
     for replicas in logs:
         if len(replicas) > len(machines):
             raise BloomishError(
@@ -56,12 +56,12 @@ def placed(declared: Roles, machines: Sequence[str]) -> dict[str, HostPort]:
     return {node: found[node] for node in declared.nodes}
 
 
-def crowded(declared: Roles, nodes: Mapping[str, HostPort]) -> Iterator[str]:
+def colocation_warnings(declared: Roles, nodes: Mapping[str, HostPort]) -> Iterator[str]:
     """Yield a warning for replicas or leaders that share a machine, except on loopback."""
     machines = {host for host, _ in nodes.values()}
     if all(map(_is_loopback, machines)):
         return
-    logs = _replicas(declared)
+    logs = _log_replicas(declared)
     for machine in sorted(machines):
         for replicas in logs:
             if len(there := [replica for replica in replicas if nodes[replica][0] == machine]) > 1:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.operate.export.template import fill
+from bloomish.runtime.operate.export.template import fill_template
 
 HTTP_PORT = 7080
 
@@ -34,5 +34,5 @@ def systemd_units(cluster: Path, file: ClusterFile) -> dict[str, str]:
         }
         nodes_on[host] += 1
         condition = "tls" if file.tls else "insecure"
-        units[f"bloomish-{node}.service"] = fill("node.service", values, {condition})
+        units[f"bloomish-{node}.service"] = fill_template("node.service", values, {condition})
     return units

@@ -13,7 +13,7 @@ CONDITION = re.compile(r"  # if (\w+)$")
 PLAIN = re.compile(r"[\w./:@+-]+")
 
 
-def fill(
+def fill_template(
     template: str, values: Mapping[str, object], conditions: Container[str] = (), **quoted: str
 ) -> str:
     """Return the text of a template, in which `$name` stands for a value.

@@ -23,7 +23,7 @@ LEFT_OUT = ("__pycache__", "engine")
 """Folders that a git clone has, and that do not belong in an installed package."""
 
 
-def own_wheel() -> tuple[str, bytes]:
+def build_wheel() -> tuple[str, bytes]:
     """Return the name and the content of the wheel.  The same code gives the same bytes."""
     files = _package_files()
     has_engine = any(name.endswith(".so") for name in files)
@@ -36,10 +36,10 @@ def own_wheel() -> tuple[str, bytes]:
         "WHEEL": ["Wheel-Version: 1.0", "Root-Is-Purelib: false", f"Tag: {tag}"],
         "entry_points.txt": ["[console_scripts]", "bloomish = bloomish.cli.main:main"],
     }
-    files |= {f"{name}.dist-info/{file}": _text(lines) for file, lines in texts.items()}
+    files |= {f"{name}.dist-info/{file}": _join_lines(lines) for file, lines in texts.items()}
     record = f"{name}.dist-info/RECORD"
     listed = [f"{path},sha256={_digest(content)},{len(content)}" for path, content in files.items()]
-    files[record] = _text([*listed, f"{record},,"])
+    files[record] = _join_lines([*listed, f"{record},,"])
     packed = io.BytesIO()
     with zipfile.ZipFile(packed, "w") as wheel:
         for path, content in files.items():
@@ -70,7 +70,7 @@ def requirements() -> list[str]:
     return [requirement for requirement in listed if "extra ==" not in requirement]
 
 
-def _text(lines: list[str]) -> bytes:
+def _join_lines(lines: list[str]) -> bytes:
     return "".join(f"{line}\n" for line in lines).encode()
 
 

@@ -30,7 +30,7 @@ from urllib.parse import parse_qsl, urlsplit
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.input.stream_records import LONGEST
-from bloomish.runtime.operate.pipes.files import json_objects
+from bloomish.runtime.operate.pipes.file_pipes import json_objects
 from bloomish.runtime.operate.pipes.interface import (
     Chunk,
     Cursor,
@@ -85,7 +85,7 @@ TOPIC_ID = "topic_id"
 log = logging.getLogger("bloomish.kafka")
 
 
-class _Topic:
+class _TopicConfig:
     """What `kafka://HOST:PORT[,HOST:PORT]/TOPIC[?NAME=VALUE&...]` says."""
 
     def __init__(self, url: str) -> None:
@@ -117,7 +117,7 @@ class _Topic:
         return Consumer(defaults | self.settings | own | {"isolation.level": "read_committed"})
 
     @contextmanager
-    def errors(self) -> Iterator[None]:
+    def translate_errors(self) -> Iterator[None]:
         """Turn the errors of Kafka into `Unreachable`, or into another `BloomishError`."""
         try:
             yield
@@ -159,7 +159,7 @@ class KafkaSource(Source):
     place_name = "offset"
 
     def __init__(self, url: str, is_whole: bool = False) -> None:
-        self._topic = topic = _Topic(url)
+        self._topic = topic = _TopicConfig(url)
         self._is_whole = is_whole
         self.name = topic.name
         self._admin: Any = None
@@ -174,7 +174,7 @@ class KafkaSource(Source):
         """Since when each partition waits for an open transaction."""
         self._at_end = set[int]()
         self._unread = deque[Any]()
-        with self._topic.errors():
+        with self._topic.translate_errors():
             self._admin = AdminClient(self._topic.settings)
             described = self._topic.ask(self._admin).result()
             self._id = str(described.topic_id)
@@ -218,7 +218,7 @@ class KafkaSource(Source):
         (answer,) = self._admin.list_offsets(wanted, request_timeout=PATIENCE).values()
         return int(answer.result().offset)
 
-    def _look_for_partitions(self) -> None:
+    def _refresh_partitions(self) -> None:
         """Ask for the partitions now and then.  After a change, the source is opened again."""
         if self._asked is not None and self._asked.done():
             asked = self._asked
@@ -236,15 +236,15 @@ class KafkaSource(Source):
     def read(self) -> Sequence[Chunk]:
         values = defaultdict[int, list[Any]](list)
         places = defaultdict[int, list[int]](list)
-        with self._topic.errors():
-            self._look_for_partitions()
+        with self._topic.translate_errors():
+            self._refresh_partitions()
             self._unread += () if self._unread else self._consumer.consume(RECORDS, WAIT)
             size = 0
             while self._unread and size < LONGEST:
                 message = self._unread.popleft()
                 number = message.partition()
                 if (error := message.error()) is not None:
-                    self._handle(error, number, message.offset())
+                    self._handle_error(error, number, message.offset())
                     continue
                 offset = message.offset()
                 values[number].append(message.value())
@@ -274,7 +274,7 @@ class KafkaSource(Source):
             f"which was read up to the offset {self._positions[partition].offset}"
         )
 
-    def _handle(self, error: Any, partition: int, offset: int) -> None:
+    def _handle_error(self, error: Any, partition: int, offset: int) -> None:
         if error.code() == KafkaError._PARTITION_EOF:
             position = self._positions[partition]
             if offset < (position.after_record or 0):  # `auto.offset.reset` has gone back
@@ -345,13 +345,13 @@ class KafkaSink(Sink):
     """Writes each result as a JSON object.  Its key columns, if any, are the record's key."""
 
     def __init__(self, url: str) -> None:
-        self._topic = _Topic(url)
+        self._topic = _TopicConfig(url)
 
     def open(self, output: str, columns: Sequence[ir.Column]) -> Sequence[Cursor]:
         topic = self._topic
         self._columns = columns
         self._cursor_topic = f"{topic.name}.{output}.cursors"
-        with topic.errors():
+        with topic.translate_errors():
             admin = AdminClient(topic.settings)
             self._topic_id = str(topic.ask(admin).result().topic_id).encode()
             self._create_cursor_topic(admin)
@@ -401,7 +401,7 @@ class KafkaSink(Sink):
     def write(self, results: Results, cursors: Sequence[Cursor]) -> None:
         producer = self._producer
         keys = [column.name for column in self._columns if column.key]
-        with self._topic.errors():
+        with self._topic.translate_errors():
             producer.begin_transaction()
             for record in json_objects(self._columns, results):
                 key = json.dumps({name: record[name] for name in keys}) if keys else None

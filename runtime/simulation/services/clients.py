@@ -214,7 +214,7 @@ class Clients:
             for table_facts in facts
             if table_facts.collection == VERSION
         )
-        sent = tuple(PackedChange.of(change).as_sent() for change in changes)
+        sent = tuple(PackedChange.from_change(change).wire_form() for change in changes)
         edit = Edit(WRITE, version, Note("", "", "", ""), sent, ())
         id = f"edit {next(self._numbers)}"
         call = self._machine.call_of(EDIT, DatedEdit(0, edit), id, 0.0)

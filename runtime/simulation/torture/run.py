@@ -22,7 +22,7 @@ from pathlib import Path
 from bloomish.files import replace_file
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.operate.cluster.launcher import StartFailed
-from bloomish.runtime.operate.replacing import begins_with, require_replaceable
+from bloomish.runtime.operate.overwrite_guard import file_prefix_test, require_replaceable
 from bloomish.runtime.simulation.linearizability.history import (
     History,
     HistoryEvent,
@@ -179,7 +179,7 @@ async def run_torture(
         _file(kept, settings, seed, section.model, "jsonl") for section in settings.sections
     ]
     for path in histories:
-        require_replaceable(path, "history", begins_with(b'{"type": "history"'))
+        require_replaceable(path, "history", file_prefix_test(b'{"type": "history"'))
     if any(path.exists() for path in histories):  # any other log is kept, and gets more lines
         log.unlink(missing_ok=True)
     try:

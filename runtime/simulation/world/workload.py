@@ -347,7 +347,7 @@ def inserts_from_feeds(
     feeds: Sequence[str], horizon: int, cluster: SimulatedCluster
 ) -> list[Insert]:
     """Spread the rows of `--feed` options over their nodes, and evenly over time to `horizon`."""
-    from bloomish.runtime.operate.feeds import parse_feed  # late: `check` needs no client
+    from bloomish.runtime.operate.file_input import parse_feed  # late: `check` needs no client
 
     if cluster.declared is None:
         raise BloomishError("--feed needs a cluster or a single node")

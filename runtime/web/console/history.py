@@ -12,7 +12,7 @@ from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import CallCounts, Status, Statuses, TrafficStatus
 from bloomish.runtime.node.status.latencies import BOUNDS
 from bloomish.runtime.node.status.traffic_counters import LEASE
-from bloomish.runtime.operate.cluster.statuses import state_of
+from bloomish.runtime.operate.cluster.status_polling import node_state_label
 
 KEPT = 600.0
 """Charts show this many seconds of the past."""
@@ -159,7 +159,7 @@ def _changes(before: Status | str, now: Status | str) -> Iterator[str]:
             yield f"runs version {', '.join(versions_in(now))}"
         elif before["incarnation"] != now["incarnation"]:
             yield "has restarted"
-    if (was := state_of(before)) != (state := state_of(now)):
+    if (was := node_state_label(before)) != (state := node_state_label(now)):
         yield "leads no more" if (was, state) == ("leads", "up") else _BECAME[state]
 
 

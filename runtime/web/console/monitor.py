@@ -9,7 +9,7 @@ from typing import Any
 
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_status import Statuses
-from bloomish.runtime.operate.cluster.statuses import Notice, statuses_of
+from bloomish.runtime.operate.cluster.status_polling import Notice, fetch_statuses
 from bloomish.runtime.web.console.history import History
 from bloomish.runtime.web.console.overview import overview
 
@@ -34,7 +34,7 @@ class Monitor:
             if self._looked is None or time.monotonic() - self._ended > PAUSE:
                 file = self.file()
                 began = time.time()
-                statuses = await statuses_of(file, traffic=True, notice=self._notice)
+                statuses = await fetch_statuses(file, traffic=True, notice=self._notice)
                 self._history.add(began, statuses)
                 self._looked = (file, statuses)
                 self._ended = time.monotonic()

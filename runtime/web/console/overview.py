@@ -20,11 +20,11 @@ from bloomish.runtime.node.status.health import (
     log_states_by_replica,
     lost_groups,
 )
-from bloomish.runtime.operate.cluster.statuses import (
+from bloomish.runtime.operate.cluster.status_polling import (
     escrow_rights,
-    led_services,
-    state_of,
-    upgrades,
+    leader_service_statuses,
+    node_state_label,
+    pending_upgrades,
 )
 from bloomish.runtime.web.console.history import Interval, traffic_in, versions_in
 
@@ -38,7 +38,7 @@ def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
     """Return the findings, nodes, groups, escrow rights and frontiers, and the tasks and timers."""
     found = [*assess_health(statuses).findings, *_failed_calls(recent)]
     found.sort(key=lambda finding: bool(finding.node))  # what concerns a whole group comes first
-    services = led_services(statuses)
+    services = leader_service_statuses(statuses)
     hosted = hosted_nodes(statuses)
     places = dict(file.nodes)
     statuses = dict(statuses)
@@ -49,10 +49,10 @@ def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
     return {
         "problems": [_finding(finding) for finding in found if not finding.is_warning],
         "warnings": [_finding(finding) for finding in found if finding.is_warning],
-        "upgrades": list(upgrades(statuses)),
+        "upgrades": list(pending_upgrades(statuses)),
         "nodes": [
             {"name": name, "role": role_name(name), "address": host_port_text(places[name])}
-            | {"state": state_of(status)}
+            | {"state": node_state_label(status)}
             | ({} if isinstance(status, str) else _node(name, status, recent))
             for name, status in statuses.items()
         ],
@@ -132,7 +132,7 @@ def _node(name: str, status: Status, recent: Interval) -> Json:
 def _groups(statuses: Statuses) -> Iterator[Json]:
     """Yield each log with its members, and with its locks as its leader knows them."""
     logs = log_states_by_replica(statuses)
-    services = led_services(statuses)
+    services = leader_service_statuses(statuses)
     for (role, path), states in logs.items():
         members = latest_members(states)
         leader = next((name for name, log in states.items() if log["leads"]), None)

@@ -24,7 +24,7 @@ from bloomish.runtime.inspect.why.explanation_tree import render_lines
 from bloomish.runtime.inspect.why.live_state import state_of
 from bloomish.runtime.inspect.why.question import answer_question, parse_question
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.operate.cluster.statuses import Notice
+from bloomish.runtime.operate.cluster.status_polling import Notice
 from bloomish.targets.load import load
 
 ROWS = 50

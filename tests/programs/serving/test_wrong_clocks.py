@@ -32,7 +32,7 @@ from bloomish.runtime.node.status.clocks import (
     clock_skew_warnings,
     clock_status,
 )
-from bloomish.runtime.operate.restoring import restored
+from bloomish.runtime.operate.restored_state import restored_replica_tables
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.runs import SimulationSettings, run_seed
 from bloomish.runtime.simulation.random.testing import _cluster
@@ -149,7 +149,7 @@ def test_status_reports_the_time_and_names_the_command_that_cures_it(tmp_path, m
 
     file, (port,), clock = tmp_path / "cluster.toml", free_ports(1), time.time
     file.write_text(f'program = "{__name__}"\n[nodes]\nholds-0 = "127.0.0.1:{port}"\n')
-    monkeypatch.setattr("bloomish.runtime.operate.cluster.statuses.PATIENCE", 60)
+    monkeypatch.setattr("bloomish.runtime.operate.cluster.status_polling.STATUS_TIMEOUT", 60)
     monkeypatch.setattr("bloomish.runtime.node.status.clocks.NOTICED", 600)
     with ExitStack() as stack:
         with monkeypatch.context() as patch:
@@ -198,7 +198,9 @@ def test_the_time_of_an_inserted_log_is_reported_and_a_restore_sets_it_back():
     ((is_problem, _, cure),) = agreed_time_warnings({"server-0": status})
     assert is_problem and "restore" in cure
     tables = {name: run.rows("server-0", name) for name in node.disk}
-    ((_, new),) = restored(program, "v", "server-0", tables, {"server-0": "d"}, "i", EPOCH)
+    ((_, new),) = restored_replica_tables(
+        program, "v", "server-0", tables, {"server-0": "d"}, "i", EPOCH
+    )
     assert "agreed_clock" in node.disk and new["agreed_clock"] == [(EPOCH,)]
 
 

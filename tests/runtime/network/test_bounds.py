@@ -32,7 +32,7 @@ from bloomish.runtime.network.node_directory import Directory, HostPort, host_po
 from bloomish.runtime.node.clients import requests as clients
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.replica.peer_requests import why_unreachable
-from bloomish.runtime.operate.cluster import statuses
+from bloomish.runtime.operate.cluster import status_polling
 from tests.runtime.network.test_links import listen, node
 from tests.runtime.network.test_stream import Wire
 from tests.runtime.node.support import Peer, async_test, until
@@ -106,7 +106,7 @@ async def test_too_many_clients_are_refused_and_peers_are_not(
         async with connect(address) as first, connect(address):
             with pytest.raises(NodeUnavailable, match="has 2 clients, and accepts no more"):
                 await connect(address, wait=False)
-            async with statuses.as_operator(address, wait=False) as operator:
+            async with status_polling.as_operator(address, wait=False) as operator:
                 assert (await operator.status())["clients"] == 3
             replica = ConnectionContext("sender-0", Directory("c", {"receiver-0": place}))
             assert await why_unreachable(replica, "receiver-0") == ""  # as for a snapshot

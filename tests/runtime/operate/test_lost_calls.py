@@ -49,7 +49,7 @@ def quantities(text):
 def test_the_calls_of_a_removed_replica_are_reported_until_they_are_forgotten(
     tmp_path, monkeypatch, capsys
 ):
-    monkeypatch.setattr("bloomish.runtime.operate.cluster.statuses.PATIENCE", 60)
+    monkeypatch.setattr("bloomish.runtime.operate.cluster.status_polling.STATUS_TIMEOUT", 60)
     (program := tmp_path / "lost_till.py").write_text(PROGRAM)
     store = tmp_path / "till-2" / "till-2.sqlite"
     with site_of(tmp_path, str(program), *NAMES) as site:

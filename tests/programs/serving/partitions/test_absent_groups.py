@@ -40,7 +40,7 @@ def test_commands_for_one_group_do_not_contact_a_silent_group(tmp_path, monkeypa
     monkeypatch.setenv("BLOOMISH_CLUSTER", "cluster.toml")
     # A client that waited for the silent node would exceed the time limit of this test.
     monkeypatch.setattr("bloomish.runtime.client.dialer.ONE_OF_MANY", 3600)
-    monkeypatch.setattr("bloomish.runtime.operate.cluster.statuses.PATIENCE", 3600)
+    monkeypatch.setattr("bloomish.runtime.operate.cluster.status_polling.STATUS_TIMEOUT", 3600)
     monkeypatch.setattr("random.shuffle", list.sort)
     (shop,) = keys_in(1, 2)
     ports = free_ports(2)

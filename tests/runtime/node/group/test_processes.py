@@ -12,9 +12,9 @@ import pytest
 
 from bloomish import RequestFailed, connect, launch
 from bloomish.cli.main import run
-from bloomish.runtime.operate import beginning
+from bloomish.runtime.operate import bootstrap
 from bloomish.runtime.operate.cluster.launcher import StartFailed
-from bloomish.runtime.operate.cluster.statuses import statuses_of
+from bloomish.runtime.operate.cluster.status_polling import fetch_statuses
 from bloomish.runtime.web.console.history import History
 from bloomish.runtime.web.console.overview import overview
 from tests.runtime.node.group.bank import (
@@ -107,7 +107,7 @@ def test_a_bank_goes_on_without_a_disk_of_each_group_and_is_restored(tmp_path):
 def test_a_backup_is_sent_to_nodes_that_wait(tmp_path, capsys, monkeypatch, unordered):
     names = (*(f"{shard}-{n}" for shard in SHARDS for n in range(3)), "teller-0")
     program = with_durable_receipts()
-    backup, request = tmp_path / "backup", beginning.request_if_supported
+    backup, request = tmp_path / "backup", bootstrap.request_if_supported
 
     async def ask(*words):
         async with connect("teller-0", cluster=tmp_path / "cluster.toml", timeout=120) as teller:
@@ -130,7 +130,7 @@ def test_a_backup_is_sent_to_nodes_that_wait(tmp_path, capsys, monkeypatch, unor
         assert not [*tmp_path.rglob(".*restored*")]
 
         pods.lose("teller-0")
-        monkeypatch.setattr(beginning, "request_if_supported", all_but_one_start)
+        monkeypatch.setattr(bootstrap, "request_if_supported", all_but_one_start)
         status, said = pods.run("restore", backup, "--send")
         assert status == 0 and said.startswith("restored as the new cluster"), said
         asyncio.run(ask("transfer", 0, 1, 60))
@@ -188,7 +188,7 @@ def test_a_deposed_primary_says_nothing_and_clients_find_the_new_one(tmp_path):
                     with suppress(RequestFailed):  # a request may end with its connection
                         assert await answer == right
                 assert await asker.ask("get", 1) == (long,)
-            statuses = await statuses_of(cluster.file, traffic=True, patience=30)
+            statuses = await fetch_statuses(cluster.file, traffic=True, patience=30)
             listed = {
                 one["name"] for one in overview(cluster.file, statuses, History().recent())["nodes"]
             }

@@ -18,7 +18,7 @@ from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.replica.log_bootstrap import NEW_LOG
 from bloomish.runtime.node.status.health import NoAnswer, assess_health
 from bloomish.runtime.node.status.http_endpoints import HttpServer
-from bloomish.runtime.operate.cluster.statuses import SLOW, _with_context
+from bloomish.runtime.operate.cluster.status_polling import SLOW, _add_peer_reports
 from tests.runtime.node.status.test_health import status
 from tests.runtime.node.status.test_watching import get
 from tests.runtime.node.support import async_test, in_virtual_time
@@ -37,9 +37,11 @@ def member(name, leads=False, is_primary=False):
 def test_an_empty_member_does_not_call_running_members_missing():
     waits = NoAnswer(f"{NEW_LOG}; missing: {SECOND}, {THIRD}", SLOW)
     running = {FIRST: waits, SECOND: member(SECOND, leads=True), THIRD: member(THIRD)}
-    told = _with_context(FIRST, running)
+    told = _add_peer_reports(FIRST, running)
     assert "empty disk" in told and "missing" not in told and "memory" not in told.cure
-    told = _with_context(FIRST, {FIRST: waits, SECOND: "down", "shard-1-0": member("shard-1-0")})
+    told = _add_peer_reports(
+        FIRST, {FIRST: waits, SECOND: "down", "shard-1-0": member("shard-1-0")}
+    )
     assert told == waits and told.cure.startswith("start those that are down")
 
 

@@ -18,8 +18,8 @@ from bloomish.cli.node import WAY_BACK
 from bloomish.ir.errors import HELP
 from bloomish.runtime.node.status.health import assess_health
 from bloomish.runtime.node.status.rolling_restart import RolloutGate
-from bloomish.runtime.operate import beginning
-from bloomish.runtime.operate.export.companions import TOKEN
+from bloomish.runtime.operate import bootstrap
+from bloomish.runtime.operate.export.auxiliary_pods import TOKEN
 from tests.runtime.node.status.test_health import A, B, C, D, status
 
 GUESTS = """
@@ -127,9 +127,9 @@ def test_lost_disks_begin_no_empty_cluster_and_take_a_restore(pods, monkeypatch)
         if order != "start" or node.address == A:
             return await request(node, verb, order, *more)
 
-    request = beginning.request_if_supported
-    monkeypatch.setattr(beginning, "request_if_supported", only_one_starts)
-    monkeypatch.setattr(beginning, "PIECE", 10_000)
+    request = bootstrap.request_if_supported
+    monkeypatch.setattr(bootstrap, "request_if_supported", only_one_starts)
+    monkeypatch.setattr(bootstrap, "PIECE", 10_000)
     assert pods.run("restore", backup, "--send")[0] == 0
     pods.says("\nhealthy")
     for name in (A, B, C):
@@ -192,7 +192,7 @@ def test_a_group_that_has_lost_its_disks_is_not_founded_beside_the_others(pods, 
     async def states(*_, of_all):
         return {"bank0-0": "begun", "bank0-1": "waiting", "bank1-0": "waiting"}
 
-    monkeypatch.setattr(beginning, "_states", states)
+    monkeypatch.setattr(bootstrap, "_wait_for_states", states)
     status, said = pods.run("found")
     assert status == 2 and "bank0 has data, and bank1 has none" in said
 

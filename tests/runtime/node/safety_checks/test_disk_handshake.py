@@ -16,9 +16,9 @@ from bloomish.runtime.network.transport import open_listener
 from bloomish.runtime.node.safety_checks import disk_handshake
 from bloomish.runtime.node.startup import NodeOptions, run_until_stopped
 from bloomish.runtime.node.status.health import assess_health
-from bloomish.runtime.operate.cluster.statuses import statuses_of
-from bloomish.runtime.operate.members import RunningLog, accept_loss, add_member
-from bloomish.runtime.operate.preview import preview
+from bloomish.runtime.operate.cluster.status_polling import fetch_statuses
+from bloomish.runtime.operate.membership_changes import RunningLog, accept_disk_loss, add_member
+from bloomish.runtime.operate.upgrade_preview import preview_upgrade
 from bloomish.runtime.store.store import Store
 from tests.runtime.node.support import async_test, until
 
@@ -124,7 +124,7 @@ class Nodes(AsyncExitStack):
     async def findings(self, file=None):
         """Return the findings about disks and rosters.  A busy machine may cause others."""
         while True:
-            statuses = await statuses_of(file or self.file)
+            statuses = await fetch_statuses(file or self.file)
             if all(isinstance(statuses[name], dict) for name in self._running):
                 found = assess_health(statuses).findings
                 return [one for one in found if "lost its" in one.text or "runs with" in one.text]
@@ -140,7 +140,7 @@ class Nodes(AsyncExitStack):
         """Start the cluster, and store a key whose message the client then forgets."""
 
         async def acknowledged():
-            status = (await statuses_of(self.file))[CLIENT]
+            status = (await fetch_statuses(self.file))[CLIENT]
             return isinstance(status, dict) and not status["unacknowledged"]
 
         await self.start(SHARD, CLIENT)
@@ -154,7 +154,7 @@ async def test_a_guarded_node_takes_no_rows_until_the_loss_is_accepted(tmp_path)
     async with Nodes(tmp_path) as nodes:
         await nodes.use()
         assert await nodes.findings() == []
-        assert not await accept_loss(nodes.file, SHARD, print)
+        assert not await accept_disk_loss(nodes.file, SHARD, print)
         await nodes.lose(SHARD)
         await nodes.start(SHARD)
         await nodes.insert(CLIENT, "want", 2)
@@ -222,7 +222,7 @@ async def test_any_other_node_with_a_store_goes_on_with_a_warning(tmp_path):
         await nodes.until_keys(2)
         (warning,) = await nodes.findings()
         assert warning.is_warning and CURE in warning.cure
-        assert await accept_loss(nodes.file, SHARD, print)
+        assert await accept_disk_loss(nodes.file, SHARD, print)
         assert await nodes.findings() == []
 
 
@@ -301,4 +301,6 @@ async def test_check_against_takes_the_coordination_from_the_cluster_file(tmp_pa
         file = ClusterFile(replace(plain, coordinate=True), addresses, "names")
         file.write(tmp_path / "names.toml")
         await nodes.start(*addresses, file=file)
-        assert (await asyncio.to_thread(preview, plain, str(tmp_path / "names.toml"))).is_safe
+        assert (
+            await asyncio.to_thread(preview_upgrade, plain, str(tmp_path / "names.toml"))
+        ).is_safe

@@ -18,9 +18,9 @@ from bloomish.runtime.evaluate.evaluator import SkippedMatchFailures
 from bloomish.runtime.node.replica.log_state import LogState
 from bloomish.runtime.node.status.health import NoAnswer, assess_health, credible_statuses
 from bloomish.runtime.node.status.service_status import service_status
-from bloomish.runtime.operate.cluster import time_limits
-from bloomish.runtime.operate.cluster.statuses import state_of
-from bloomish.runtime.operate.members import _Progress
+from bloomish.runtime.operate.cluster import idle_timeout
+from bloomish.runtime.operate.cluster.status_polling import node_state_label
+from bloomish.runtime.operate.membership_changes import _ProgressReporter
 from tests.runtime.node.replicas import free_port
 
 A, B, C, D = (f"replica-{number}" for number in range(4))
@@ -96,33 +96,33 @@ def test_a_leader_that_is_cut_off_is_not_believed() -> None:
         three[A]["logs"][0]["quorum"] = not has_noticed
         three[B]["logs"][0] |= {"leads": True, "slot": 21}
         shown = credible_statuses(three)
-        assert [name for name, one in shown.items() if state_of(one) == "leads"] == [B]
+        assert [name for name, one in shown.items() if node_state_label(one) == "leads"] == [B]
         assert shown[A]["logs"][0]["behind"] == 20
         assert not any("cure the problem of" in one.cure for one in assess_health(three).findings)
 
 
 def test_the_command_s_own_slowness_does_not_count_against_a_node(monkeypatch) -> None:
     async def slowly(steps: int) -> None:
-        async with time_limits.time_for_answer(0.1):
+        async with idle_timeout.idle_timeout(0.1):
             for _ in range(steps):
                 time.sleep(0.11)
                 await asyncio.sleep(0)
 
     asyncio.run(slowly(4))
-    monkeypatch.setattr(time_limits, "OWN_DELAY", 0.1)
-    with pytest.raises(time_limits.Overloaded):
+    monkeypatch.setattr(idle_timeout, "OWN_DELAY", 0.1)
+    with pytest.raises(idle_timeout.Overloaded):
         asyncio.run(slowly(100))
 
 
 def test_checking_and_loading_a_snapshot_count_as_progress() -> None:
     async def main(address: tuple[str, int]) -> None:
         advanced = asyncio.Event()
-        progress = _Progress(address, advanced.set)
+        progress = _ProgressReporter(address, advanced.set)
         for done, advances in ((5, True), (5, False), (9, True), (9, True)):
-            progress.note({"done": done, "total": 9})
+            progress.record_snapshot({"done": done, "total": 9})
             assert advanced.is_set() == advances
             advanced.clear()
-        watching = asyncio.create_task(progress.watch())
+        watching = asyncio.create_task(progress.report_while_loading())
         await asyncio.wait_for(advanced.wait(), 60)
         watching.cancel()
 

@@ -8,7 +8,7 @@ from collections import Counter
 import pytest
 
 from bloomish.cli.main import run
-from bloomish.runtime.operate import feeds
+from bloomish.runtime.operate import file_input
 
 PROGRAM = """
 from bloomish import *
@@ -61,7 +61,7 @@ def fed(tmp_path, capsys):
 @pytest.mark.slow
 @pytest.mark.parametrize("batch", [7, 256])
 def test_lateness_follows_from_the_earlier_rows_of_the_same_file(fed, batch, monkeypatch):
-    monkeypatch.setattr(feeds, "BATCH", batch)
+    monkeypatch.setattr(file_input, "BATCH", batch)
     chance = random.Random(0)
     files = [
         [(1000 * pace + n, pace * n + chance.randrange(60)) for n in range(size)]

@@ -114,7 +114,7 @@ class Writer:
 async def test_acknowledged_writes_survive_the_loss_of_machines(
     machines: Any, tmp_path: Path
 ) -> None:
-    from bloomish.runtime.operate.cluster.on_ray import RayMachines
+    from bloomish.runtime.operate.cluster.ray_launcher import RayMachines
 
     async with launch(
         "bloomish.programs.kvs", data=tmp_path, restart="on-failure", launcher=RayMachines()
@@ -144,7 +144,7 @@ async def test_acknowledged_writes_survive_the_loss_of_machines(
 
 @patiently
 async def test_the_groups_of_a_bank_survive_the_loss_of_two_machines(machines: Any) -> None:
-    from bloomish.runtime.operate.cluster.on_ray import RayMachines
+    from bloomish.runtime.operate.cluster.ray_launcher import RayMachines
 
     choices, accounts = random.Random(0), range(8)
     balances = dict.fromkeys(accounts, 100)

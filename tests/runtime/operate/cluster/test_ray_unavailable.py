@@ -10,7 +10,7 @@ import pytest
 
 from tests.runtime.node.support import async_test
 
-MODULE = "bloomish.runtime.operate.cluster.on_ray"
+MODULE = "bloomish.runtime.operate.cluster.ray_launcher"
 
 
 class RayActorError(Exception):
@@ -82,8 +82,8 @@ def on_ray(monkeypatch):
     spec.loader.exec_module(module)
     module.RETRY = 0
     module.LocalProcesses = lambda host: None
-    module.LocalPlace = lambda *_: SimpleNamespace(address=("127.0.0.1", 1), start=start)
-    return module.RayPlace("server-0", True, module._Role()), handles, started
+    module.LocalNodeSlot = lambda *_: SimpleNamespace(address=("127.0.0.1", 1), start=start)
+    return module.RayNodeSlot("server-0", True, module._RolePlacement()), handles, started
 
 
 @async_test

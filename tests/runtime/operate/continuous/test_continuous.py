@@ -18,9 +18,14 @@ from bloomish.programs.serving.records import CALL, SET_BACK
 from bloomish.runtime.evaluate.changes import added_rows, join_changes, pack_changes
 from bloomish.runtime.node.replica import log_tail
 from bloomish.runtime.node.replica.log_tail import LogChunk
-from bloomish.runtime.operate.continuous import follower, following
-from bloomish.runtime.operate.continuous.folder import INDEX, Copy, Event, Folder
-from bloomish.runtime.operate.continuous.moments import Moment, time_text
+from bloomish.runtime.operate.continuous import follow_loop, follower
+from bloomish.runtime.operate.continuous.backup_folder import (
+    INDEX,
+    BackupEvent,
+    BackupFolder,
+    FullCopy,
+)
+from bloomish.runtime.operate.continuous.restore_points import RestorePoint, time_text
 from tests.operations import cashbook
 from tests.operations.cashbook import Following, refusal, restored, until, version, words
 from tests.runtime.node.replicas import free_port
@@ -33,9 +38,9 @@ slow = pytest.mark.slow
 @pytest.fixture(autouse=True)
 def brisk(monkeypatch, caplog):
     caplog.set_level("CRITICAL", "bloomish")
-    monkeypatch.setattr(following, "PERIOD", 0.1)
-    monkeypatch.setattr(following, "RETRY", 0.1)
-    monkeypatch.setattr(follower, "PATIENCE", 0.5)
+    monkeypatch.setattr(follow_loop, "PERIOD", 0.1)
+    monkeypatch.setattr(follow_loop, "RETRY", 0.1)
+    monkeypatch.setattr(follower, "MISSING_ENTRY_TIMEOUT", 0.5)
     monkeypatch.setattr(cashbook, "TROUBLES", set())
 
 
@@ -65,8 +70,8 @@ def entry(*rounds):
 @pytest.fixture
 def made(tmp_path):
     """Make a copy at the time 10, after one round of slot 5, and entries up to the time 20."""
-    with Folder.writing(tmp_path / "made") as folder:
-        folder.index.copies.append(Copy("000000.backup", 0, 0, "c", 10.0, 9.0, "v", 5, 1))
+    with BackupFolder.lock(tmp_path / "made") as folder:
+        folder.index.copies.append(FullCopy("000000.backup", 0, 0, "c", 10.0, 9.0, "v", 5, 1))
         segment = folder.begin_segment("c", 4, "v", 20.0)
         folder.append(segment, LogChunk(4, [entry(8.0), entry(9.0, 11.0, 13.0)], []))
         folder.append(segment, LogChunk(6, [entry(12.0, 15.0), entry(17.0)], [(30, 2, 7)]))
@@ -75,7 +80,9 @@ def made(tmp_path):
 
 
 def rounds(folder, **choice):
-    return [(one.slot, one.batch[0]) for one in Moment.chosen(folder, **choice).entries(9.0, 0.0)]
+    return [
+        (one.slot, one.batch[0]) for one in RestorePoint.choose(folder, **choice).entries(9.0, 0.0)
+    ]
 
 
 def test_a_moment_ends_before_the_first_round_with_a_later_agreed_time(made):
@@ -83,8 +90,12 @@ def test_a_moment_ends_before_the_first_round_with_a_later_agreed_time(made):
     assert rounds(made, until=12.5) == [(5, 2)]
     assert rounds(made, until=13.0) == [(5, 3), (6, 1)]
     assert rounds(made, until=19.0) == rounds(made) == [(5, 3), (6, 2), (7, 1)]
-    assert [one.given_up for one in Moment.chosen(made).entries(9.0, 0.0)] == [[], [], [(30, 2)]]
-    made.index.events.append(Event("edit", 6, 1, 15.0, "", "", "c", 1))
+    assert [one.given_up for one in RestorePoint.choose(made).entries(9.0, 0.0)] == [
+        [],
+        [],
+        [(30, 2)],
+    ]
+    made.index.events.append(BackupEvent("edit", 6, 1, 15.0, "", "", "c", 1))
     assert rounds(made, before=1) == [(5, 3), (6, 1)]
 
 
@@ -97,8 +108,8 @@ def test_a_moment_that_the_folder_lacks_is_refused(made):
         with pytest.raises(BloomishError, match=why):
             rounds(made, **choice)
     made.begin_segment("c", 9, "v", 40.0)
-    made.index.copies.append(Copy("000009.backup", 0, 0, "c", 30.0, 29.0, "v", 9, 0))
-    made.index.events.append(Event("upgrade", 9, 0, 35.0, "", "w", "c", 1))
+    made.index.copies.append(FullCopy("000009.backup", 0, 0, "c", 30.0, 29.0, "v", 9, 0))
+    made.index.events.append(BackupEvent("upgrade", 9, 0, 35.0, "", "w", "c", 1))
     with pytest.raises(BloomishError, match=r"lacks the changes between .*:20.000Z and .*:30.000Z"):
         rounds(made, until=25.0)
 
@@ -106,7 +117,7 @@ def test_a_moment_that_the_folder_lacks_is_refused(made):
 def test_a_moment_after_a_reset_of_the_time_has_what_happened_while_it_was_ahead(made):
     segment, segment.until = made.index.segments[0], 30.0
     made.append(segment, LogChunk(8, [entry(900.0), entry((901.0, 879.0), 903.0, 906.0)], []))
-    made.index.events.append(Event("reset-time", 9, 0, 22.0, "", "", "c", 1))
+    made.index.events.append(BackupEvent("reset-time", 9, 0, 22.0, "", "", "c", 1))
     assert rounds(made, until=21.0)[-1] == (7, 1)
     assert rounds(made, until=25.0)[-2:] == [(8, 1), (9, 2)]
 
@@ -120,10 +131,10 @@ def test_every_damaged_or_missing_byte_is_named(made):
             for damaged in (flipped, whole[:place]):
                 file.write_bytes(damaged)
                 with pytest.raises(BloomishError, match=f"{file.name} is damaged|later release"):
-                    rounds(Folder.read(made.path))
+                    rounds(BackupFolder.read(made.path))
         file.unlink()
         with pytest.raises(BloomishError, match=f"{file.name} is missing"):
-            rounds(Folder.read(made.path))
+            rounds(BackupFolder.read(made.path))
         file.write_bytes(whole)
     path.write_bytes(path.read_bytes()[:-1])
     assert rounds(made, until=12.5) == [(5, 2)]  # the damage comes after that moment
@@ -131,11 +142,11 @@ def test_every_damaged_or_missing_byte_is_named(made):
 
 def test_a_folder_has_one_writer_and_needs_its_index(made, tmp_path):
     with pytest.raises(BloomishError, match="another `bloomish backup --follow` writes"):
-        Folder.writing(made.path).__enter__()
+        BackupFolder.lock(made.path).__enter__()
     other = shutil.copytree(made.path, tmp_path / "other")
     (other / INDEX).unlink()
     with pytest.raises(BloomishError, match="index.json is missing"):
-        Folder.writing(other).__enter__()
+        BackupFolder.lock(other).__enter__()
     assert (other / "000001.changes").exists()
 
 

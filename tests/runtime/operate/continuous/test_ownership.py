@@ -16,17 +16,17 @@ from bloomish import BloomishError
 from bloomish.cli.main import run
 from bloomish.runtime.node.clients.backup_followers import BackupReport
 from bloomish.runtime.node.replica.log_tail import LogChunk
-from bloomish.runtime.operate.continuous.folder import (
+from bloomish.runtime.operate.continuous.backup_folder import (
     COPY,
     INDEX,
-    Copy,
-    Folder,
-    Index,
+    BackupFolder,
+    BackupIndex,
+    FullCopy,
     checksum_of,
 )
-from bloomish.runtime.operate.continuous.follower import Follower
-from bloomish.runtime.operate.continuous.moments import spans
-from bloomish.runtime.operate.continuous.salvage import restorable, whole_part
+from bloomish.runtime.operate.continuous.follower import BackupFollower
+from bloomish.runtime.operate.continuous.restore_points import restorable_spans
+from bloomish.runtime.operate.continuous.salvage import intact_index, intact_restore_point
 from tests.operations.cashbook import Following, restored, version, words
 from tests.runtime.operate.continuous.test_continuous import brisk, entry, listing, pay
 from tests.runtime.operate.edits.sites import site_of
@@ -46,7 +46,7 @@ def report(slot, salt="salt", cluster="c"):
 
 
 def take_copy(follower, slot):
-    follower.roll()
+    follower.roll_segment()
     path = follower.folder.new_file(COPY)
     (draft := path.with_name(f".{path.name}.x1")).mkdir()
     (draft / "store").write_bytes(b"rows" * slot)
@@ -54,15 +54,15 @@ def take_copy(follower, slot):
     draft.rmdir()
     cluster = follower.leader.cluster
     file = path.name, 4 * slot, checksum_of(path)
-    follower.add(Copy(*file, cluster, slot - 0.25, slot - 1.0, "v", slot, 0))
+    follower.add(FullCopy(*file, cluster, slot - 0.25, slot - 1.0, "v", slot, 0))
 
 
 def follow(path, slots, keep=1e12, after_step=lambda: None, **of_cluster):
     """Follow some slots, with a full copy before every third one."""
-    with Folder.writing(path) as folder:
-        follower = Follower(folder, 3.0, keep, lambda text: None)
+    with BackupFolder.lock(path) as folder:
+        follower = BackupFollower(folder, 3.0, keep, lambda text: None)
         for slot in slots:
-            follower.take(report(slot, **of_cluster), slot)
+            follower.process_report(report(slot, **of_cluster), slot)
             follower.save()
             if slot % 3 == 1:
                 take_copy(follower, slot + 1)
@@ -92,7 +92,7 @@ def test_a_kill_at_any_step_leaves_no_own_file_behind_and_costs_no_other(tmp_pat
         with monkeypatch.context() as patch:
             patch.setattr(os, "fsync", lambda descriptor: None)
             follow(path, [20])
-        own = {INDEX, *(one.file for one in Folder.read(path).index.listed())}
+        own = {INDEX, *(one.file for one in BackupFolder.read(path).index.all_files())}
         assert {*contents(path)} == {*own, *FOREIGN, ".000006.backup.mine"}
         assert all((path / name).read_text() == name for name in FOREIGN)
         if next(left, None) is not None:
@@ -102,22 +102,22 @@ def test_a_kill_at_any_step_leaves_no_own_file_behind_and_costs_no_other(tmp_pat
 
 def test_a_folder_is_unchanged_until_its_own_cluster_leads(tmp_path):
     follow(tmp_path, range(1, 9))
-    with Folder.writing(tmp_path) as folder:
+    with BackupFolder.lock(tmp_path) as folder:
         folder.new_file(COPY).touch()
     before = contents(tmp_path)
-    with Folder.writing(tmp_path) as folder:
-        follower = Follower(folder, 1.0, 1.0, pytest.fail)
-        follower.take(report(9, "other")._replace(leads=False), 9)
+    with BackupFolder.lock(tmp_path) as folder:
+        follower = BackupFollower(folder, 1.0, 1.0, pytest.fail)
+        follower.process_report(report(9, "other")._replace(leads=False), 9)
         follower.save()
         follower.prune(time.time())
-        assert follower.wish(True).wanted == 9 and not follower.wants_copy(time.time())
+        assert follower.next_request(True).wanted == 9 and not follower.needs_full_copy(time.time())
         with pytest.raises(BloomishError, match="backup of another cluster"):
-            follower.take(report(9, "other"), 9)
+            follower.process_report(report(9, "other"), 9)
     assert contents(tmp_path) == before
 
 
 def test_an_index_has_only_the_fields_of_the_last_release(tmp_path):
-    with Folder.writing(tmp_path) as folder:
+    with BackupFolder.lock(tmp_path) as folder:
         folder.new_file(COPY)
     whole = json.loads((tmp_path / INDEX).read_text())
     assert whole["format"] == 1 and whole["disposable"]["content"] == ["000001.backup"]
@@ -126,7 +126,7 @@ def test_an_index_has_only_the_fields_of_the_last_release(tmp_path):
 
 def test_old_copies_stay_while_the_newest_is_missing(tmp_path):
     follow(tmp_path, range(1, 9))
-    *old, newest = Folder.read(tmp_path).index.copies
+    *old, newest = BackupFolder.read(tmp_path).index.copies
     (tmp_path / newest.file).unlink()
     follow(tmp_path, [9], keep=1)
     assert all((tmp_path / one.file).exists() for one in old)
@@ -145,8 +145,8 @@ def test_a_shorter_keep_cures_a_full_disk(tmp_path, monkeypatch):
     with pytest.raises(OSError, match="No space"):
         follow(tmp_path, [9])
     follow(tmp_path, [9], keep=1)
-    index = Folder.read(tmp_path).index
-    assert len(index.copies) == 1 and index.reach(index.copies[0]) == 9.5
+    index = BackupFolder.read(tmp_path).index
+    assert len(index.copies) == 1 and index.latest_restorable_time(index.copies[0]) == 9.5
 
 
 @pytest.mark.slow
@@ -163,7 +163,7 @@ def test_a_full_disk_is_named_with_its_cure(tmp_path, monkeypatch):
 
 def slots_of(folder, until=None):
     """Return the slot before which a restore ends."""
-    moment = restorable(folder, until, None, "", lambda text: None)
+    moment = intact_restore_point(folder, until, None, "", lambda text: None)
     slots = [one.slot for one in moment.entries(moment.copy.agreed, 0.0)]
     assert slots == [*range(moment.copy.slot, moment.copy.slot + len(slots))]
     return moment.copy.slot + len(slots)
@@ -181,9 +181,9 @@ def test_files_from_different_moments_restore_what_is_offered(tmp_path, monkeypa
             for place, name in enumerate(order):
                 if name in (state := early if place < cut else late):
                     (copy / name).write_bytes(state[name])
-            folder = Folder.read(copy)
+            folder = BackupFolder.read(copy)
             assert slots_of(folder) >= states.index(early) + 2
-            for first, last in spans(whole_part(folder, lambda text: None)[0]):
+            for first, last in restorable_spans(intact_index(folder, lambda text: None)[0]):
                 for until in (first, (first + last) / 2, last):
                     assert slots_of(folder, until) == int(until) + 1
 
@@ -192,18 +192,18 @@ def test_entries_beyond_an_older_index_are_restored(tmp_path):
     indexes = []
     follow(tmp_path, range(1, 4), after_step=lambda: indexes.append(contents(tmp_path)[INDEX]))
     (tmp_path / INDEX).write_bytes(indexes[-2])
-    assert slots_of(Folder.read(tmp_path)) == 4
+    assert slots_of(BackupFolder.read(tmp_path)) == 4
 
 
 def test_wrong_bytes_are_refused_with_the_last_whole_moment(tmp_path):
     follow(tmp_path, range(1, 4))
-    path = tmp_path / Folder.read(tmp_path).index.segments[-1].file
+    path = tmp_path / BackupFolder.read(tmp_path).index.segments[-1].file
     path.write_bytes(path.read_bytes()[:-1] + b"?")
     with pytest.raises(
         BloomishError, match=r"is damaged after.*\n.*--until 1970-01-01T00:00:01.99"
     ):
-        slots_of(Folder.read(tmp_path))
-    assert slots_of(Folder.read(tmp_path), 1.998) == 2
+        slots_of(BackupFolder.read(tmp_path))
+    assert slots_of(BackupFolder.read(tmp_path), 1.998) == 2
 
 
 def test_the_list_shows_where_a_new_history_begins(tmp_path, capsys):
@@ -212,7 +212,7 @@ def test_the_list_shows_where_a_new_history_begins(tmp_path, capsys):
     status, said = listing(tmp_path, capsys)
     assert status == 0 and said.count("any moment") == 2
     assert re.search("a restore begins a new history, as the cluster d\n.*full copy", said)
-    assert spans(Index()) == []
+    assert restorable_spans(BackupIndex()) == []
 
 
 @pytest.mark.slow

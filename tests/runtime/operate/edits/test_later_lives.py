@@ -4,7 +4,7 @@ from itertools import islice
 
 import pytest
 
-from bloomish.runtime.operate.edits import loading
+from bloomish.runtime.operate.edits import bulk_load
 from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.operate.edits.test_feeds import until
 
@@ -74,7 +74,7 @@ def check(site, life):
 
 @pytest.mark.slow
 def test_a_service_behaves_alike_after_an_upgrade_and_after_a_restore(tmp_path, monkeypatch):
-    monkeypatch.setattr(loading, "STEP", 200)
+    monkeypatch.setattr(bulk_load, "STEP", 200)
     (tmp_path / "first.py").write_text(BOOKS)
     (tmp_path / "second.py").write_text(BOOKS.replace("(n != 0)", "either(n < 0, n > 0)"))
     with site_of(tmp_path, str(tmp_path / "first.py"), NODE) as site:

@@ -12,7 +12,7 @@ from decimal import Decimal
 
 import pytest
 
-from bloomish.runtime.operate.edits import editor, loading
+from bloomish.runtime.operate.edits import bulk_load, editor
 from tests.runtime.operate.edits.sites import site_of
 
 pytestmark = pytest.mark.slow
@@ -34,7 +34,7 @@ def site(running):
 
 @pytest.fixture
 def small_steps(monkeypatch):
-    monkeypatch.setattr(loading, "STEP", 100)
+    monkeypatch.setattr(bulk_load, "STEP", 100)
     monkeypatch.setattr(editor, "LARGEST", 200)
 
 
@@ -125,7 +125,7 @@ def test_a_refused_load_goes_on_after_the_repair_and_may_keep_changed_rows(site,
 @pytest.mark.parametrize("rows", [b"\xc1", b"\x91\x91\x01", b"\x91\x80", b"\x01", ()])
 def test_an_edit_with_malformed_rows_fails_alone(site, monkeypatch, rows):
     with monkeypatch.context() as patch:
-        patch.setattr(editor.PackedChange, "as_sent", lambda one: (one.table, b"\x90", rows))
+        patch.setattr(editor.PackedChange, "wire_form", lambda one: (one.table, b"\x90", rows))
         status, said = site.load(authors=lines("author,name", AUTHORS))
     assert status == 1 and said.endswith("loaded 0 of 40 rows\n") and not site.rows("authors")
     assert site.load(authors=lines("author,name", AUTHORS))[0] == 0

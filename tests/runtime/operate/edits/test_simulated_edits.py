@@ -107,7 +107,7 @@ def test_an_older_copy_of_a_disk_logs_no_free_call_after_an_edit(is_noticed):
     run.world.run(1)
     leader, old = run.world.all[A], run.world.all[B]
     copy, ((version,),) = deepcopy(old.disk), leader.evaluator.contents("serving.version")
-    change = PackedChange.of(TableChange("notes", (), [("loaded",)])).as_sent()
+    change = PackedChange.from_change(TableChange("notes", (), [("loaded",)])).wire_form()
     edit = Edit(WRITE, version, Note("", "", "", ""), (change,), ())
 
     def row(word):

@@ -5,8 +5,8 @@ from array import array
 from datetime import date
 
 from bloomish.runtime.network.framing import pack
-from bloomish.runtime.operate.edits import spilled
-from bloomish.runtime.operate.edits.spilled import SpilledRows, repeated
+from bloomish.runtime.operate.edits import spilled_rows
+from bloomish.runtime.operate.edits.spilled_rows import SpilledRows, find_duplicates
 
 
 def test_rows_come_back_from_the_file_as_an_edit_carries_them():
@@ -17,7 +17,7 @@ def test_rows_come_back_from_the_file_as_an_edit_carries_them():
     assert len(kept) == 100 and [kept[number] for number in range(100)] == rows
     for numbers in (range(100), range(11, 13), range(90, 100), range(5, 5), [99, 0, 50], []):
         wanted = [pack(rows[one]) for one in numbers]
-        assert kept.packed(numbers) == wanted and [*kept.sizes(numbers)] == [*map(len, wanted)]
+        assert kept.packed_rows(numbers) == wanted and [*kept.sizes(numbers)] == [*map(len, wanted)]
 
 
 def test_a_row_takes_a_few_bytes_of_memory_however_long_it_is():
@@ -33,6 +33,10 @@ def test_a_row_takes_a_few_bytes_of_memory_however_long_it_is():
 
 
 def test_repeated_numbers_are_found_in_parts(monkeypatch):
-    monkeypatch.setattr(spilled, "AT_ONCE", 10)
-    assert repeated([array("q", range(-50, 50)), array("q", [70, -7, 49, 70, 71])]) == {-7, 49, 70}
-    assert repeated([array("q")]) == set()
+    monkeypatch.setattr(spilled_rows, "AT_ONCE", 10)
+    assert find_duplicates([array("q", range(-50, 50)), array("q", [70, -7, 49, 70, 71])]) == {
+        -7,
+        49,
+        70,
+    }
+    assert find_duplicates([array("q")]) == set()

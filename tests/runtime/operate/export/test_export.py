@@ -19,8 +19,8 @@ from bloomish import BloomishError
 from bloomish.cli.main import bloomish, run
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.tls import Credentials
-from bloomish.runtime.operate.export.companions import TOKEN
-from bloomish.runtime.operate.export.files import program_files
+from bloomish.runtime.operate.export.auxiliary_pods import TOKEN
+from bloomish.runtime.operate.export.deployment_files import program_files
 from bloomish.runtime.web.api.serving import READY
 from tests.pages import ROOT
 from tests.runtime.node.replica.test_log_bootstrap import GUESTS

@@ -10,8 +10,8 @@ import pytest
 
 from bloomish import BloomishError, ir
 from bloomish.pipes import Cursor, Results, Unreachable
-from bloomish.runtime.operate.pipes.databases import SqliteSink
-from bloomish.runtime.operate.pipes.files import FileSink, FileSource
+from bloomish.runtime.operate.pipes.database_sinks import SqliteSink
+from bloomish.runtime.operate.pipes.file_pipes import FileSink, FileSource
 from bloomish.runtime.operate.pipes.interface import Incomplete
 
 TYPES = {"n": "int", 'a "b"; --': "str", "price": "Decimal", "time": "datetime"}

@@ -19,9 +19,13 @@ from bloomish.runtime.input.source_partitions import Partition
 from bloomish.runtime.input.stream_records import RecordReader
 from bloomish.runtime.network.framing import pack, unpack_value
 from bloomish.runtime.node.pipes.source_requests import PackedRows
-from bloomish.runtime.operate.pipes import admission
-from bloomish.runtime.operate.pipes.admission import Admission, Batch, Reading
+from bloomish.runtime.operate.pipes import record_admission
 from bloomish.runtime.operate.pipes.interface import Chunk
+from bloomish.runtime.operate.pipes.record_admission import (
+    RecordAdmission,
+    SourceBatch,
+    SourceOptions,
+)
 
 USUAL = {
     "int": ["0", "7", "-33", "70000", str(2**63 - 1), str(-(2**63))],
@@ -93,15 +97,15 @@ class Case:
 
     def admitted(self, most):
         """Return all that a node gets.  In the middle, the source starts with more lateness."""
-        state, batch, sizes = Partition(""), Batch(), Random(most)
+        state, batch, sizes = Partition(""), SourceBatch(), Random(most)
         for start, end, lateness in ((0, 300, 0), (300, 600, 5))[self.now % 2 :]:
-            reading = Reading(lateness, max_jump=50, id_column=self.id)
-            admit = Admission(self.source, self.input, self.time, reading).admit
+            reading = SourceOptions(lateness, max_jump=50, id_column=self.id)
+            admit = RecordAdmission(self.source, self.input, self.time, reading).admit
             while records := self.records[start : min(end, start + sizes.randint(1, most))]:
                 start += len(records)
                 state = admit(state, Chunk(records, start, header=self.header), batch)
         rows = unpack_value(batch.all_rows())
-        earliest = None if self.time is None else batch.earliest(self.time)
+        earliest = None if self.time is None else batch.earliest_time(self.time)
         assert len(rows) == batch.size
         found = Counter(map(repr, rows)), earliest, state, batch.aside, batch.counts
         return found, sum(one.rows for one in batch.packed)
@@ -113,14 +117,14 @@ def one_by_one(self, records):
 
 def compare(seeds, monkeypatch):
     kinds, native = Counter(), 0
-    monkeypatch.setattr(admission, "HALVED", 1)
+    monkeypatch.setattr(record_admission, "HALVED", 1)
     for seed in seeds:
         case = Case(seed)
         with monkeypatch.context() as patch:
             patch.setattr(stream_records, "ENGINE", False)
             by_column = [case.admitted(most)[0] for most in (1, 40)]
             patch.setattr(RecordReader, "rows", one_by_one)
-            patch.setattr(Admission, "_if_all_pass", lambda *_: None)
+            patch.setattr(RecordAdmission, "_state_if_all_on_time", lambda *_: None)
             plain, _ = case.admitted(1)
         assert by_column == [plain, plain], f"seed {seed}"
         for most in (1, 9, 500):
@@ -150,8 +154,8 @@ def test_a_greater_lateness_does_not_take_a_mark_back():
         Partition(""),
     )
     for lateness, records in ((0, ["[9]", "[10]"]), (5, ["[8]", "[11]"])):
-        admit = Admission(source, input, 0, Reading(lateness)).admit
-        state = admit(state, Chunk(records, lateness), Batch())
+        admit = RecordAdmission(source, input, 0, SourceOptions(lateness)).admit
+        state = admit(state, Chunk(records, lateness), SourceBatch())
     assert (state.late, state.mark) == (1, 10)
 
 

@@ -20,10 +20,10 @@ from bloomish.pipes import Chunk, Source
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
 from bloomish.runtime.input.json_values import json_value
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.operate.pipes.admission import Reading
-from bloomish.runtime.operate.pipes.files import FileSink
-from bloomish.runtime.operate.pipes.reading import Feeding, Stop, run_sources
-from bloomish.runtime.operate.pipes.writing import run_sink
+from bloomish.runtime.operate.pipes.file_pipes import FileSink
+from bloomish.runtime.operate.pipes.record_admission import SourceOptions
+from bloomish.runtime.operate.pipes.sink_runner import run_sink
+from bloomish.runtime.operate.pipes.source_runner import SourceBinding, StopConditions, run_sources
 from bloomish.runtime.simulation.coordinated.load import judged, verdicts_of
 from bloomish.targets.spec import TargetSpec
 from tests.analysis.streams.generator import generated
@@ -134,8 +134,12 @@ def trial(seed, folder):
     outputs = {n: role for role, all in batch.declared.items() for n in all if all[n].sink}
 
     async def run(file):
-        feedings = [Feeding(*place, topic) for place, topic in topics.items()]
-        options = Reading(LATENESS, math.inf), Stop(when_read=True, ends_input=True), print
+        feedings = [SourceBinding(*place, topic) for place, topic in topics.items()]
+        options = (
+            SourceOptions(LATENESS, math.inf),
+            StopConditions(when_read=True, ends_input=True),
+            print,
+        )
         sources = asyncio.create_task(again_and_again(run_sources, file, feedings, *options))
 
         async def sink(name):

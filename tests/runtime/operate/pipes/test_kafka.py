@@ -13,7 +13,7 @@ import pytest
 
 from bloomish import BloomishError, ir
 from bloomish.pipes import Cursor, Results, Unreachable
-from bloomish.runtime.operate.pipes.databases import PostgresqlSink
+from bloomish.runtime.operate.pipes.database_sinks import PostgresqlSink
 from bloomish.runtime.operate.pipes.interface import Incomplete
 from tests.runtime.operate.pipes.pipeline import (
     GUIDE,
@@ -89,7 +89,7 @@ def test_only_committed_records_are_read_and_markers_are_passed(broker):
 def test_an_input_ends_only_behind_an_open_transaction(end, broker, caplog):
     from confluent_kafka import Producer
 
-    from bloomish.runtime.operate.pipes.places import source_at
+    from bloomish.runtime.operate.pipes.endpoint_lookup import resolve_source
 
     def read():
         (chunk,) = source.read()
@@ -108,7 +108,7 @@ def test_an_input_ends_only_behind_an_open_transaction(end, broker, caplog):
     producer.produce(end, "b")
     producer.flush(PATIENCE)
     broker.produce(end, "c")
-    with closing(source_at(url, is_whole=True)) as source:
+    with closing(resolve_source(url, is_whole=True)) as source:
         source.open({})
         wait_until(is_waiting)
         getattr(producer, f"{end}_transaction")(PATIENCE)
@@ -256,7 +256,7 @@ def test_a_new_sink_fences_the_old_one_and_aborts_its_results(broker):
         old._producer.flush(PATIENCE)
         assert new.open("out", COLUMNS) == [Cursor("node-0", "life", 1)]
         new.write(*batch(2, "new"))
-        with pytest.raises(BloomishError, match="a newer sink"), old._topic.errors():
+        with pytest.raises(BloomishError, match="a newer sink"), old._topic.translate_errors():
             old._producer.commit_transaction(PATIENCE)
         assert old.open("out", COLUMNS) == [Cursor("node-0", "life", 2)]
         with pytest.raises(BloomishError, match="a newer sink"):  # it was idle when it was fenced

@@ -14,7 +14,7 @@ import pytest
 from bloomish import connect
 from bloomish.cli.main import run
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.operate.pipes.reading import QUEUED
+from bloomish.runtime.operate.pipes.source_runner import QUEUED
 from bloomish.runtime.web.console.monitor import Monitor
 from tests.analysis.streams import test_quiescence
 from tests.pages import ROOT

@@ -12,7 +12,7 @@ import psutil
 import pytest
 
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.operate.cluster.statuses import statuses_of
+from bloomish.runtime.operate.cluster.status_polling import fetch_statuses
 from tests.pages import FILE_NAME, ROOT, blocks
 from tests.runtime.web.api.served import served
 from tests.runtime.web.api.typescript import client_of, tsc
@@ -42,7 +42,7 @@ def static(folder):
 
 def replica_of(api, file):
     """Return the process that runs the queries of the API."""
-    statuses = asyncio.run(statuses_of(ClusterFile.read(file)))
+    statuses = asyncio.run(fetch_statuses(ClusterFile.read(file)))
     name = max(statuses, key=lambda name: statuses[name]["clients"])
     children = psutil.Process(api.process.pid).children()
     return next(one for one in children if name in one.cmdline())

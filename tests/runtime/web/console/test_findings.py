@@ -13,7 +13,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.status import clocks
 from bloomish.runtime.node.status.health import NoAnswer, assess_health
 from bloomish.runtime.node.status.latencies import BOUNDS, Histogram
-from bloomish.runtime.operate.cluster import statuses
+from bloomish.runtime.operate.cluster import status_polling
 from bloomish.runtime.web.console.history import History, quantile
 from bloomish.runtime.web.console.overview import _failed_calls, _finding
 from tests.operations.test_commands import Site
@@ -156,12 +156,12 @@ async def test_a_slow_status_is_no_wrong_clock(tmp_path, capsys, monkeypatch):
     async with site.stack:
         await site.start(B)
         await site.says("healthy")
-        monkeypatch.setattr(statuses, "time", stalled)
-        monkeypatch.setattr(statuses, "PATIENCE", 60)
-        answers = await statuses.statuses_of(ClusterFile.read(site.file))
+        monkeypatch.setattr(status_polling, "time", stalled)
+        monkeypatch.setattr(status_polling, "STATUS_TIMEOUT", 60)
+        answers = await status_polling.fetch_statuses(ClusterFile.read(site.file))
     assert answers[B]["clock"]["ahead_of_client"] == 0
 
 
 def test_a_node_that_may_run_is_not_shown_as_down():
     answers = NoAnswer("no answer", "wait"), NoAnswer("nothing listens")
-    assert [*map(statuses.state_of, answers)] == ["unknown", "down"]
+    assert [*map(status_polling.node_state_label, answers)] == ["unknown", "down"]

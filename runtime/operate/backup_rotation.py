@@ -1,0 +1,110 @@
+"""Puts a new backup in place, and keeps any earlier file that it does not supersede.
+
+A store has *marks*: random names that no other cluster has, and that a restore keeps.  They are the
+identities, the salt and the founders' disks of each log, or else the name of the store's own disk.
+A new backup supersedes an old one if it has a mark of each store in the old one.
+
+A zip file has the marks of its stores in its comment, so they are read without unpacking it.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import sqlite3
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import closing, suppress
+from itertools import count
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from zipfile import BadZipFile, ZipFile
+
+from bloomish.files import destination
+from bloomish.ir.errors import BloomishError
+from bloomish.programs.log.interface import ADOPTED, CONFIGURATION, DISK, IDENTITY, SALT
+from bloomish.runtime.node.replica.log_bootstrap import DISKS
+from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
+from bloomish.runtime.operate.backup_files import ZIP, archive_member_name
+from bloomish.runtime.operate.overwrite_guard import file_prefix_test
+from bloomish.runtime.store.copies import sync_file
+from bloomish.runtime.store.database import META
+from bloomish.runtime.store.disk import sync_folder
+from bloomish.runtime.store.tables import quoted
+
+Marks = frozenset[str]
+UNSALTED = ""
+"""The mark of a log that is older than identities.  After a restore, it may have no other mark in
+common with its original."""
+_DAMAGE = (BadZipFile, EOFError, sqlite3.Error, AttributeError, KeyError, TypeError, ValueError)
+
+
+def cluster_marks(store: Path) -> Marks:
+    """Return the marks of a closed store that is one file.  Raise sqlite3.Error."""
+    with closing(sqlite3.connect(f"{store.absolute().as_uri()}?immutable=1", uri=True)) as db:
+        notes = dict(
+            db.execute(f"SELECT * FROM {quoted(META)} WHERE name IN (?, ?)", (NOTE, DISKS))
+        )
+        disks = [json.loads(notes.get(NOTE, "{}")).get("disk")]
+        disks += json.loads(notes.get(DISKS, "{}")).values()
+        return frozenset((*filter(None, disks), *_marks_of_logs(db)))
+
+
+def _marks_of_logs(db: sqlite3.Connection) -> Iterator[str]:
+    tables = {name for (name,) in db.execute("SELECT name FROM sqlite_master")}
+
+    def values(table: str) -> list[str]:
+        rows = db.execute(f"SELECT * FROM {quoted(table)}") if table in tables else ()
+        return [str(row[0]) for row in rows]
+
+    for table in tables:
+        if not table.endswith(DISK):
+            continue
+        log = table.removesuffix(DISK)
+        if log + CONFIGURATION in tables:
+            yield from filter(None, values(log + IDENTITY) + values(log + ADOPTED))
+            yield from values(log + SALT) or values(log + IDENTITY) or [UNSALTED]
+
+
+def replace_backup(draft: Path, marks: Iterable[Marks], target: Path) -> Path | None:
+    """Move a finished backup, whose stores have these marks, to `target` or where that links to.
+
+    Raise BloomishError if that is the backup of another cluster.  If the new backup does not
+    supersede the file for any other reason, give that file a new name, and return the name.
+    """
+    distinct = {*marks}
+    kept = None
+    place = destination(target)
+    if file_prefix_test(ZIP)(draft):
+        with ZipFile(draft, "a") as archive:
+            archive.comment = json.dumps(sorted(map(sorted, distinct))).encode()
+    sync_file(draft)
+    if target.exists() and target.stat().st_size:
+        ours, theirs = Marks().union(*distinct), _marks_in_backup(target, draft.parent)
+        if theirs and all(
+            their_marks and ours and ours.isdisjoint(their_marks) for their_marks in theirs
+        ):
+            raise BloomishError(
+                f"{target} is the backup of another cluster, so it is not replaced",
+                cure="check the cluster file and the nodes' `--data`.  If they are right, name "
+                "another file",
+            )
+        if not (theirs and all((their_marks & ours) - {UNSALTED} for their_marks in theirs)):
+            names = (place.with_name(f"{place.name}.kept-{number}") for number in count(1))
+            kept = place.rename(next(path for path in names if not os.path.lexists(path)))
+            sync_folder(place.absolute().parent)
+    draft.replace(place)
+    sync_folder(place.absolute().parent)
+    return kept
+
+
+def _marks_in_backup(backup: Path, scratch: Path) -> Sequence[Marks]:
+    """Return the marks of each store in a backup, or nothing if the file is damaged."""
+    with suppress(*_DAMAGE):
+        if not file_prefix_test(ZIP)(backup):
+            return [cluster_marks(backup)]
+        with ZipFile(backup) as archive, TemporaryDirectory(dir=scratch) as folder:
+            if archive.comment:
+                return [*map(Marks, json.loads(archive.comment))]
+            # An earlier release has written it.  All groups of a service have the same salt.
+            return [cluster_marks(Path(archive.extract(archive_member_name(0), folder)))]
+    return []

@@ -1,0 +1,280 @@
+"""Runs a follower against a cluster, until it is told to stop."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+from rich.filesize import decimal
+
+from bloomish.ir.errors import HELP, BloomishError, Message
+from bloomish.ir.service import SERVING
+from bloomish.programs.serving.records import OK, Result
+from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
+from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
+from bloomish.runtime.evaluate.selection import Comparison, Selection
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.clients.backup_followers import BackupReport
+from bloomish.runtime.node.replica.log_tail import LogChunk
+from bloomish.runtime.operate.backup import BackupReplicas, take_backup
+from bloomish.runtime.operate.continuous.backup_folder import (
+    COPY,
+    FULL_DISK,
+    BackupEvent,
+    BackupFolder,
+    FullCopy,
+    checksum_of,
+)
+from bloomish.runtime.operate.continuous.follower import BackupFollower
+from bloomish.runtime.operate.continuous.restore_points import time_text
+from bloomish.runtime.store.errors import StoreError
+
+PERIOD = 0.5
+"""Seconds between two rounds of requests."""
+GLANCE = 0.05
+"""Seconds that a round waits for one replica."""
+ANSWER = 10.0
+"""Seconds that a replica may take to answer."""
+SILENCE = 10.0
+"""After this many seconds without a leader, the follower reports that."""
+RETRY = 1.0
+"""Seconds from a failed full copy to the next attempt.  The wait doubles each time."""
+LONGEST_RETRY = 300.0
+"""The longest wait between two attempts at a full copy, in seconds."""
+
+Tell = Callable[[str], None]
+
+
+async def run_continuous_backup(
+    cluster_file: str,
+    path: Path,
+    every: float,
+    keep: float,
+    stop: asyncio.Event,
+    say: Tell,
+    warn: Tell,
+) -> None:
+    """Write the state of a cluster to a folder, and then its changes, until `stop` is set."""
+    file = ClusterFile.read(cluster_file)
+    replicas = BackupReplicas.from_cluster_file(file)
+    if replicas.left_out:
+        warn(f"not included: the own tables of {', '.join(replicas.left_out)}")
+    try:
+        with BackupFolder.lock(path) as folder:
+            follower = BackupFollower(folder, every, keep, warn)
+            await _FollowLoop(cluster_file, file, replicas, follower, say, warn).run(stop)
+    except OSError as fault:
+        if fault.errno in FULL_DISK:
+            raise BloomishError(_full_disk_message(path)) from fault
+        raise
+
+
+def _full_disk_message(folder: Path) -> str:
+    return (
+        f"the disk of {folder} is full\n"
+        "  help: free some space, or start the backup again with a shorter --keep"
+    )
+
+
+class _FollowLoop:
+    def __init__(
+        self,
+        cluster_file: str,
+        file: ClusterFile,
+        replicas: BackupReplicas,
+        follower: BackupFollower,
+        say: Tell,
+        warn: Tell,
+    ) -> None:
+        self._cluster_file = cluster_file
+        self._file = file
+        self._replicas = replicas
+        self._follower = follower
+        self._say = say
+        self._warn = warn
+        self._file_text = Path(cluster_file).read_bytes()
+        self._nodes: dict[str, RemoteNode] = {}
+        self._asking: dict[str, asyncio.Task[None]] = {}
+        self._copying: asyncio.Task[None] | None = None
+        self._leader = ""
+        """The last replica that has led."""
+        self._heard = time.monotonic()
+        """When that replica said that it leads."""
+        self._is_silent = False
+        self._why_silent = "no replica leads"
+        self._retry = RETRY
+        self._has_more = False
+        """Whether a replica has more entries than fitted into its report."""
+
+    async def run(self, stop: asyncio.Event) -> None:
+        try:
+            while not stop.is_set():
+                began = time.monotonic()
+                await self._poll_replicas()
+                self._copy_if_due()
+                self._follower.prune(time.time())
+                self._warn_if_silent()
+                with suppress(TimeoutError):
+                    left = 0.0 if self._has_more else began + PERIOD - time.monotonic()
+                    await asyncio.wait_for(stop.wait(), max(left, GLANCE))
+            await self._final_poll()
+        finally:
+            tasks = [*self._asking.values(), *filter(None, [self._copying])]
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+            await asyncio.gather(*(node.close() for node in self._nodes.values()))
+
+    # -- entries
+
+    async def _poll_replicas(self, patience: float = GLANCE) -> None:
+        """Ask each replica for its report and for new entries.
+
+        The busy leader is asked for entries only as a last resort.
+        """
+        self._has_more = False
+        leader = self._leader
+        if leader:
+            await self._ask_replica(leader, False, patience)
+            await asyncio.sleep(GLANCE)  # the other replicas learn what the leader has proposed
+        for name in self._replicas.names:
+            if name != leader:
+                await self._ask_replica(name, True, patience)
+        if leader and self._follower.is_behind:
+            await self._ask_replica(leader, True, patience)
+        self._follower.save()
+
+    async def _final_poll(self) -> None:
+        """Fetch what was acknowledged before the follower was told to stop."""
+        await self._poll_replicas(PERIOD)
+        while self._has_more:
+            await self._poll_replicas(PERIOD)
+
+    async def _ask_replica(self, name: str, wants_entries: bool, patience: float) -> None:
+        """Ask a replica, unless a request to it is pending.  A late answer is still used."""
+        task = self._asking.get(name)
+        if task is None or task.done():
+            if task is not None:
+                task.result()
+            task = self._asking[name] = asyncio.create_task(self._fetch_report(name, wants_entries))
+            await asyncio.wait([task], timeout=patience)
+
+    async def _fetch_report(self, name: str, wants_entries: bool) -> None:
+        try:
+            async with asyncio.timeout(ANSWER):
+                if name not in self._nodes:
+                    file = self._file
+                    opening = connect(name, cluster=file.directory, tls=file.tls, wait=False)
+                    self._nodes[name] = await opening
+                wish = self._follower.next_request(wants_entries)
+                answer = await request_if_supported(self._nodes[name], "follow_log", *wish)
+        except (RequestFailed, TimeoutError, OSError) as fault:
+            why = "it runs an earlier release" if isinstance(fault, UnknownRequest) else fault
+            self._why_silent = f"{name}: {Message.of(why).what or 'no answer'}"
+            if node := self._nodes.pop(name, None):
+                await node.close()
+            return
+        if answer is not None:
+            report = BackupReport(*answer)
+            await self._process_report(
+                name, report._replace(piece=report.piece and LogChunk(*report.piece))
+            )
+
+    async def _process_report(self, name: str, report: BackupReport) -> None:
+        if report.leads:
+            self._leader = name
+            self._heard = time.monotonic()
+            self._why_silent = "no replica leads"
+        if report.piece and report.piece.entries:
+            self._has_more |= report.piece.end < report.slot
+        for event in self._follower.process_report(report, time.monotonic()):
+            if event.kind == "edit" and await self._is_refused(self._nodes[name], event):
+                with suppress(ValueError):
+                    self._follower.folder.index.events.remove(event)
+
+    async def _is_refused(self, node: RemoteNode, edit: BackupEvent) -> bool:
+        """Return whether an edit is known to have changed nothing."""
+        with suppress(RequestFailed, TimeoutError):
+            async with asyncio.timeout(ANSWER):
+                answer = Selection(f"{SERVING}.answers", (Comparison(0, "==", edit.id),))
+                (rows,) = await node.selected([answer])
+                return any(row[1][Result._fields.index("outcome")] != OK for row in rows)  # type: ignore[index]
+        return False
+
+    def _warn_if_silent(self) -> None:
+        was_silent, self._is_silent = self._is_silent, time.monotonic() - self._heard > SILENCE
+        if self._is_silent and not was_silent:
+            self._warn(f"no leader answers; {self._why_silent}{HELP}see `bloomish status`")
+        elif was_silent and not self._is_silent:
+            self._say(f"{self._leader} answers, and the backup goes on")
+
+    # -- full copies
+
+    def _copy_if_due(self) -> None:
+        if self._copying is not None and not self._copying.done():
+            return
+        if self._copying is not None:
+            self._copying.result()
+        if self._has_new_file():
+            self._copying = asyncio.create_task(self._reload())
+        elif time.monotonic() - self._heard < SILENCE and self._follower.needs_full_copy(
+            time.time()
+        ):
+            self._copying = asyncio.create_task(self._take_full_copy())
+
+    def _has_new_file(self) -> bool:
+        """Return whether the cluster file has changed since the last call."""
+        before = self._file_text
+        with suppress(OSError):
+            self._file_text = Path(self._cluster_file).read_bytes()
+        return self._file_text != before
+
+    async def _reload(self) -> None:
+        """Read the cluster file and the program again."""
+        try:
+            self._file = ClusterFile.read(self._cluster_file)
+            self._replicas = await asyncio.to_thread(BackupReplicas.from_cluster_file, self._file)
+        except (BloomishError, OSError) as fault:
+            await self._back_off(f"cannot read {self._cluster_file} again: {fault}")
+        if self._leader not in self._replicas.names:
+            self._leader = ""
+
+    async def _take_full_copy(self) -> None:
+        follower = self._follower
+        follower.roll_segment()
+        path = follower.folder.new_file(COPY)
+        try:
+            taken = await take_backup(self._file, self._replicas, path, self._warn)
+            if follower.leader is None or taken.cluster != follower.leader.cluster:
+                # The cluster file has changed.  The new cluster must first show its salt.
+                await asyncio.gather(*(self._nodes.pop(name).close() for name in [*self._nodes]))
+                raise BloomishError(f"the cluster file now leads to the cluster {taken.cluster}")
+            size = path.stat().st_size
+            checksum = await asyncio.to_thread(checksum_of, path)
+        except (BloomishError, StoreError, RequestFailed, TimeoutError, OSError) as fault:
+            follower.folder.discard([path.name])
+            why = (
+                _full_disk_message(path.parent)
+                if getattr(fault, "errno", 0) in FULL_DISK
+                else fault
+            )
+            await self._back_off(f"a full copy has failed, and is tried again: {why}")
+            await self._reload()
+            return
+        follower.add(
+            FullCopy(path.name, size, checksum, taken.cluster, taken.time, *taken.position)
+        )
+        self._retry = RETRY
+        self._say(
+            f"{time_text(taken.time)} {path}: {taken.rows:,} rows from {taken.sources}, "
+            f"{decimal(size)}"
+        )
+        await asyncio.sleep(RETRY)
+
+    async def _back_off(self, why: str) -> None:
+        self._warn(why)
+        pause, self._retry = self._retry, min(2 * self._retry, LONGEST_RETRY)
+        await asyncio.sleep(pause)

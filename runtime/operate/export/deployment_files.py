@@ -1,0 +1,119 @@
+"""Collects the files that nodes and auxiliary pods need on another machine."""
+
+from __future__ import annotations
+
+import ast
+import sys
+import sysconfig
+from collections.abc import Sequence
+from pathlib import Path
+from secrets import token_hex
+from tempfile import TemporaryDirectory
+
+from bloomish.analysis.services.plan import shipped_plans
+from bloomish.ir.errors import BloomishError
+from bloomish.readers.text_decoding import read_text
+from bloomish.runtime.network.certificates import add_certificates
+from bloomish.runtime.network.tls import Credentials
+from bloomish.targets.load import load
+
+
+def program_files(target: str) -> tuple[str, dict[str, str]]:
+    """Return a target's name on another machine, and the files to copy there, by name.
+
+    The files are the program, the modules beside it that it has imported, and the plans of its
+    services.  An installed module keeps its name and needs no files.
+    """
+    path, colon, name = target.rpartition(":") if ":" in target else (target, "", "")
+    program = Path(path)
+    if not program.is_file():
+        return target, {}
+    folder = program.resolve().parent
+    found = {program.resolve()}
+    for imported, module in list(sys.modules.items()):
+        file = Path(getattr(module, "__file__", None) or program).resolve()
+        if file.is_relative_to(folder) and not _is_installed(imported, file, folder):
+            found.add(file)
+    if inner := sorted(file for file in found if file.parent != folder):
+        raise BloomishError(
+            f"{program.name} imports {inner[0]}, and only files beside it are copied",
+            cure="install your package everywhere, and name the program as a module of it",
+        )
+    texts = {file.name: file.read_text("utf-8") for file in sorted(found)}
+    for file, text in shipped_plans(load(target).programs).items():
+        if file.resolve().parent == folder:
+            texts[file.name] = text
+    return f"{program.name}{colon}{name}", texts
+
+
+def _is_installed(module: str, file: Path, project: Path) -> bool:
+    """Return whether a module belongs to Python's environment, which may be inside the project."""
+    if "site-packages" in file.parts:
+        return True
+    places = (
+        Path(sysconfig.get_path(path_name)).resolve()
+        for path_name in ("stdlib", "purelib", "scripts")
+    )
+    is_ours = module.partition(".")[0] in ("bloomish", "__main__", "__mp_main__")
+    return file.parent != project and (is_ours or any(map(file.is_relative_to, places)))
+
+
+def add_function_files(function: str, folder: str, texts: dict[str, str]) -> str:
+    """Add a function's files to `texts`.  Return its name on a machine that has them in `folder`.
+
+    The files are found without running them, because they may need secrets that only that machine
+    has.
+    """
+    where, _, name = function.rpartition(":")
+    if not (where and name.isidentifier()) or (where.endswith(".py") and not Path(where).is_file()):
+        raise BloomishError(
+            f"{function}: there is no such function",
+            cure="write path/to/file.py:function or package.module:function",
+        )
+    if not where.endswith(".py"):
+        return function
+    files = [Path(where)]
+    for file in files:
+        text = read_text(file)
+        if texts.setdefault(file.name, text) != text:
+            raise BloomishError(f"two different files are called {file.name}", cure="rename one")
+        beside = (file.with_name(f"{module}.py") for module in _imported_modules(text, file))
+        files += [path for path in beside if path.is_file() and path not in files]
+    return f"{folder}/{files[0].name}:{name}"
+
+
+def _imported_modules(text: str, file: Path) -> list[str]:
+    try:
+        nodes = list(ast.walk(ast.parse(text)))
+    except SyntaxError as fault:
+        raise BloomishError(f"{file}:{fault.lineno}: {fault.msg}") from None
+    names = {alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names}
+    names |= {node.module for node in nodes if isinstance(node, ast.ImportFrom) and node.module}
+    return sorted(names)
+
+
+def web_secrets(folder: Path, tokens: Sequence[str], host: str = "") -> dict[str, str]:
+    """Return tokens, and the certificate of an API at `host`.
+
+    Secrets that the folder already has are kept.
+    """
+    made = {f"{name}.token": token_hex(24) for name in tokens}
+    kept = {name: read_text(folder / name) for name in made if (folder / name).is_file()}
+    if not host:
+        return made | kept
+    names = {"api.pem": f"{host}.pem", "api.key": f"{host}.key", "api-ca.pem": "ca.pem"}
+    if any((folder / name).exists() for name in names):
+        return made | kept | {name: read_text(folder / name) for name in names}
+    with TemporaryDirectory() as own:  # this authority's key is deleted afterwards
+        add_certificates(Path(own), [host])
+        return made | kept | {name: read_text(Path(own, file)) for name, file in names.items()}
+
+
+def certificate_files(folder: str, *names: str) -> dict[str, str]:
+    """Return the certificates and keys of these nodes, but not the key of the authority."""
+    files = {}
+    for name in names:
+        credentials = Credentials.of(folder, name)
+        for path in map(Path, (credentials.authority, credentials.certificate, credentials.key)):
+            files[f"certificates/{path.name}"] = path.read_text("utf-8")
+    return files

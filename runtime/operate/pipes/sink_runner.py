@@ -1,0 +1,261 @@
+"""Runs a sink: takes the numbered results of the nodes, and stores them with their cursors.
+
+The sink asks each node for what follows its cursor.  That request also acknowledges all results up
+to the cursor.  So a result leaves the node only after the sink has stored it, and a result that the
+sink has stored is never asked for again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import Counter
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError, pluralize
+from bloomish.ir.sink_collections import outbox_path
+from bloomish.runtime.client.client import NodeUnavailable, RemoteNode
+from bloomish.runtime.input.cell_parsing import NumberParser, cell_parser
+from bloomish.runtime.input.time_parsing import TimeParser
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.operate.cluster.quiescence import QuiescenceDetector
+from bloomish.runtime.operate.pipes.dropped_row_notices import DROPPED, DropWatch
+from bloomish.runtime.operate.pipes.file_pipes import FileSink
+from bloomish.runtime.operate.pipes.interface import Cursor, Incomplete, Results, Sink, Unreachable
+from bloomish.runtime.operate.pipes.node_connections import (
+    RETRY,
+    NodeConnections,
+    Say,
+    WaitReporter,
+    WorkerThread,
+)
+
+NAP = 0.25
+"""Seconds for which a sink sleeps, so that more results share a commit."""
+FEW = 1_000
+"""A sink sleeps only if no node has had this many results."""
+QUIET = 0.5
+"""Seconds without news after which a cluster is at rest."""
+LISTED = "`bloomish rejected` prints the latest ones"
+
+
+async def run_sink(
+    file: ClusterFile,
+    output: str,
+    sink: Sink,
+    since: str,
+    until_quiet: bool,
+    say: Say,
+    counts: Counter[str],
+) -> None:
+    """Run the sink of `[WHO:]OUTPUT`.  Count the results that it stores and skips.
+
+    `since` is `COLUMN=VALUE`: the time from which to follow a cluster that the sink does not know.
+    """
+    notes = WaitReporter(say)
+    nodes = NodeConnections(file, notes)
+    writer = _SinkRunner(output.rpartition(":")[2], sink, nodes, notes, counts)
+    dropped = Counter[str]()
+    drops = DropWatch(nodes, notes, dropped)
+    try:
+        await writer.prepare(output.rpartition(":")[0], since)
+        async with drops.running() as earlier:
+            if earlier:
+                say(f"NOTE: the nodes have dropped {pluralize(earlier, 'row')} earlier; {LISTED}")
+            await writer.run(until_quiet)
+            await drops.look()
+    finally:
+        await nodes.close()
+        writer.close()
+    if rows := dropped[DROPPED]:
+        what = f"results may be missing: the nodes have dropped {pluralize(rows, 'row')}"
+        raise Incomplete(what, cure=LISTED)
+
+
+class _SinkRunner:
+    def __init__(
+        self,
+        output: str,
+        sink: Sink,
+        nodes: NodeConnections,
+        notes: WaitReporter,
+        counts: Counter[str],
+    ) -> None:
+        self._output = output
+        self._sink = sink
+        self._nodes = nodes
+        self._notes = notes
+        self._in_thread = WorkerThread()
+        self._is_open = False
+        self._cursors: dict[str, Cursor] = {}
+        self._counts = counts
+
+    async def prepare(self, who: str, since: str) -> None:
+        """Find the nodes, and compare them with the cursors.  Raise BloomishError."""
+        output = self._output
+        nodes = self._nodes
+
+        def has_sink(node: RemoteNode) -> bool:
+            return f"{outbox_path(output)}.waiting" in node.collections
+
+        self._names = await nodes.nodes_having(who, f"the output {output}", has_sink)
+        if not self._names:
+            raise BloomishError(
+                f"{who or 'the cluster'} has no output {output!r} for a sink",
+                cure=f"declare it as `{output} = output(..., sink=True)`",
+            )
+        first = await nodes.retry_until_up(lambda: nodes.get(self._names[0]))
+        self._columns = first.collections[output].columns
+        _parse_start_filter(since, self._columns)
+        await self._open()
+        why = await nodes.retry_until_up(self._cursor_mismatch)
+        if why and isinstance(self._sink, FileSink) and self._sink.was_missing:
+            self._cursors = {}  # the file was removed for a new start, but its cursors were not
+            why = await nodes.retry_until_up(self._cursor_mismatch)
+        if why:
+            if not since or any(cursor.since == since for cursor in self._cursors.values()):
+                raise self._mismatch_error(why)
+        elif self._cursors:
+            if since and any(cursor.since != since for cursor in self._cursors.values()):
+                self._notes.say("NOTE: --from is ignored, because the sink knows this cluster")
+            return
+        await self._write(Results(), await nodes.retry_until_up(lambda: self._first_cursors(since)))
+
+    async def _open(self) -> None:
+        if self._is_open:
+            self._is_open = False
+            await self._in_thread(self._sink.close)
+        cursors = await self._in_thread(self._sink.open, self._output, self._columns)
+        self._cursors = {cursor[0]: Cursor(*cursor) for cursor in cursors}
+        self._is_open = True
+
+    def close(self) -> None:
+        self._in_thread.end(self._sink.close if self._is_open else tuple)
+
+    async def _cursor_mismatch(self) -> str:
+        """Return why the sink cannot go on with its cursors, or ""."""
+        if others := sorted(self._cursors.keys() - {*self._names}):
+            return f"it has results of {others[0]}, which it is not asked to follow now"
+        for name in self._names:
+            cursor = self._cursor(name)
+            if await self._fetch_results(cursor) is None:
+                return _history_mismatch_text(cursor)
+        return ""
+
+    def _cursor(self, name: str) -> Cursor:
+        """Return a node's cursor.  A file may know only the nodes that have had a result."""
+        since = next((cursor.since for cursor in self._cursors.values()), "")
+        return self._cursors.get(name) or Cursor(name, "", 0, since)
+
+    def _mismatch_error(self, why: str) -> Incomplete:
+        return Incomplete(
+            f"the sink of {self._output} does not fit this cluster: {why}",
+            cure="run only one sink for an output. After a restore or a replay, name the first "
+            "time whose results the sink lacks, as in `--from minute=120`. That must not be the "
+            "`--from` with which the sink has begun before",
+        )
+
+    async def _first_cursors(self, since: str) -> dict[str, Cursor]:
+        found = {}
+        for name in self._names:
+            number, identity = await self._nodes.ask(name, "acknowledged", self._output)
+            found[name] = Cursor(name, identity, number, since)
+        return found
+
+    async def _fetch_results(self, cursor: Cursor) -> Any:
+        asked = self._output, cursor.number, cursor.identity
+        return await self._nodes.ask(cursor.node, "results", *asked)
+
+    async def _write(self, results: Results, cursors: dict[str, Cursor]) -> None:
+        await self._in_thread(self._sink.write, results, [*cursors.values()])
+        self._cursors = cursors
+
+    async def run(self, until_quiet: bool) -> None:
+        rest = QuiescenceDetector(QUIET)
+        is_in_doubt = False
+        while True:
+            try:
+                if is_in_doubt:
+                    await self._open()
+                    is_in_doubt = False
+                moved = [await self._move_next_results(name) for name in self._names]
+            except Unreachable as fault:
+                self._notes.waits("sink", fault)
+                is_in_doubt = True
+                await asyncio.sleep(RETRY)
+                continue
+            self._notes.clear_waiting("sink")
+            if until_quiet and not any(moved) and await self._is_done(rest):
+                return
+            if max(moved) < FEW:
+                await asyncio.sleep(NAP)
+
+    async def _move_next_results(self, name: str) -> int:
+        """Store the next results of a node.  Return how many it had."""
+        cursor = self._cursor(name)
+        try:
+            found = await self._fetch_results(cursor)
+        except NodeUnavailable as fault:
+            self._notes.waits(name, fault)
+            return 0
+        self._notes.clear_waiting(name)
+        if found is None:
+            raise self._mismatch_error(_history_mismatch_text(cursor))
+        identity, rows = found
+        if not rows:
+            return 0
+        numbers: Sequence[int] = range(cursor.number + 1, cursor.number + len(rows) + 1)
+        moved = cursor._replace(identity=identity, number=numbers[-1])
+        if is_wanted := _parse_start_filter(cursor.since, self._columns):
+            numbers = [number for number, row in zip(numbers, rows, strict=True) if is_wanted(row)]
+            rows = [*filter(is_wanted, rows)]
+        await self._write(Results(name, identity, numbers, rows), self._cursors | {name: moved})
+        self._counts.update(stored=len(rows), skipped=moved.number - cursor.number - len(rows))
+        return moved.number - cursor.number
+
+    async def _is_done(self, rest: QuiescenceDetector) -> bool:
+        """Return whether the cluster is at rest, and has no result left for this sink."""
+        with suppress(NodeUnavailable):
+            asked = time.monotonic()
+            statuses = {name: await self._nodes.ask(name, "status") for name in self._nodes.names}
+            own = (sink for name in self._names for sink in statuses[name]["sinks"])
+            is_empty = not any(sink["lag"] for sink in own if sink["output"] == self._output)
+            if not (rest.is_reached(statuses, asked, time.monotonic()) and is_empty):
+                return False
+            for name in statuses:
+                if statuses[name].get("suspended"):
+                    raise Incomplete(
+                        f"results may be missing: a rule of {name} fails on the stored rows, so "
+                        f"{statuses[name]['suspended'][0]} is suspended",
+                        cure="that node's log names the rule. Change it, and start the node again",
+                    )
+            return True
+        return False
+
+
+def _history_mismatch_text(cursor: Cursor) -> str:
+    if not cursor.number:
+        return f"it has no result of {cursor.node}, but another sink has taken some"
+    return (
+        f"{cursor.node} does not know its result number {cursor.number:,} with the identity "
+        f"{cursor.identity}. The node was restored or replaced, or another sink has gone further"
+    )
+
+
+def _parse_start_filter(since: str, columns: Sequence[ir.Column]) -> Callable[[Any], bool] | None:
+    """Return the test that `COLUMN=VALUE` stands for: whether a row has at least that value."""
+    if not since:
+        return None
+    name, _, text = since.partition("=")
+    names = [column.name for column in columns]
+    try:
+        if name not in names or not text:
+            raise ValueError(f"it is not COLUMN=VALUE\n  help: the columns are {', '.join(names)}")
+        place = names.index(name)
+        least = cell_parser(columns[place], NumberParser(), TimeParser())(text)
+    except ValueError as fault:
+        raise BloomishError(f"--from {since}: {fault}") from None
+    return lambda row: row[place] is not None and row[place] >= least

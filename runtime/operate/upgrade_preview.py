@@ -1,0 +1,468 @@
+"""Says what an upgrade would do, before any replica has the new version.
+
+The old version comes from its source, from a backup or from a running cluster.  A backup and a
+cluster have rows, so the migration is tried on a copy of these rows.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+import time
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import closing, suppress
+from dataclasses import dataclass, field, replace
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from zipfile import BadZipFile, ZipFile
+
+from bloomish import ir
+from bloomish.analysis.load import load_target
+from bloomish.ir.errors import BloomishError, pluralize
+from bloomish.ir.migrations import declared_names, new_migrations, retired_names
+from bloomish.ir.operation_signatures import changed_signatures, unrecognised_retries
+from bloomish.ir.rollback_hidden_data import hidden_parts
+from bloomish.ir.service import DUE, SERVING, Written, part_name, source_services
+from bloomish.ir.version_diff import (
+    changed_calls,
+    changed_classes,
+    changed_tables,
+    client_incompatibilities,
+)
+from bloomish.ir.walk import atoms_of, walk
+from bloomish.runtime.client.client import RequestFailed, connect
+from bloomish.runtime.client.store_download import fetch_store
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
+from bloomish.runtime.evaluate.evaluators import make_evaluator
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.node_directory import role_name
+from bloomish.runtime.node.group.standalone_store import is_member_store, write_standalone_store
+from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
+from bloomish.runtime.node.reload_environment import is_reloading
+from bloomish.runtime.node.replica.program_versions import OURS, Version, find_by_digest, version_of
+from bloomish.runtime.node.step.durable_delivery import TABLES
+from bloomish.runtime.operate.backup import ANSWER
+from bloomish.runtime.operate.backup_files import (
+    NODES,
+    SQLITE,
+    ZIP,
+    copy_store,
+    suppress_marker_warning,
+)
+from bloomish.runtime.operate.task_key_analysis import rekeyed_tasks
+from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.history import misread_rows, missing_migrations
+from bloomish.runtime.store.migrations import Tables, migrated
+from bloomish.runtime.store.shapes import UpgradeRefused, first_lines
+from bloomish.runtime.store.store import Store
+from bloomish.runtime.store.upgrade import (
+    check_upgrade,
+    saved_note,
+    saved_program,
+    unfit_rows,
+    upgraded,
+)
+from bloomish.runtime.store.way_back import is_rollback, obstacles
+from bloomish.targets.external_lookup import find_external
+from bloomish.targets.roles import roles
+from bloomish.targets.spec import TargetSpec
+
+OWN = (f"{SERVING}.", *(table.name for table in TABLES))
+"""The name prefixes of bloomish's own tables."""
+ACCEPTABLE = ("clients", "tasks", "violations")
+"""The kinds of findings that do not rule out an upgrade, if they are accepted."""
+
+
+@dataclass
+class UpgradePreview:
+    """What an upgrade would do.  For a partitioned service, this covers all groups."""
+
+    tables: list[str] = field(default_factory=list)
+    calls: list[str] = field(default_factory=list)
+    classes: list[str] = field(default_factory=list)
+    migrations: list[str] = field(default_factory=list)
+    missing_migrations: list[str] = field(default_factory=list)
+    """The migrations that the rows have been through, and that the new version lacks."""
+    refused: list[str] = field(default_factory=list)
+    functions: list[str] = field(default_factory=list)
+    """The functions that were changed in place."""
+    clients: list[str] = field(default_factory=list)
+    """Why old clients would break."""
+    tasks: list[str] = field(default_factory=list)
+    """The tasks whose due work would get another key, now or at the switch."""
+    accepted: list[str] = field(default_factory=list)
+    """Findings that the user has accepted."""
+    notes: list[str] = field(default_factory=list)
+    rows: Counter[str] = field(default_factory=Counter)
+    """For each table that changes: its number of rows after the upgrade."""
+    violations: Counter[str] = field(default_factory=Counter)
+    is_rollback: bool = False
+    """Whether the new version has run before, and a rollback to it is allowed."""
+    hidden: list[str] = field(default_factory=list)
+    """The tables and columns that are hidden after the upgrade."""
+    closed_way_back: list[str] = field(default_factory=list)
+    """Why the old version could not run again afterwards."""
+    has_tried: bool = False
+    """Whether there were rows to try the upgrade on."""
+
+    @property
+    def is_safe(self) -> bool:
+        """Whether the upgrade would succeed, and harm nobody."""
+        harm = (
+            self.refused,
+            self.missing_migrations,
+            self.functions,
+            self.clients,
+            self.tasks,
+            self.violations,
+        )
+        return not any(harm)
+
+    def findings(self) -> list[str]:
+        """Return the names of the findings that can be accepted, such as `clients:pay`."""
+        names = (
+            f"{kind}:{_finding_subject(line)}"
+            for kind in ACCEPTABLE
+            for line in getattr(self, kind)
+        )
+        return [*dict.fromkeys(names)]
+
+    def accept(self, finding: str) -> None:
+        """Accept a finding, so that it no longer makes the upgrade unsafe.  It need not exist."""
+        kind, _, subject = finding.partition(":")
+        if kind not in ACCEPTABLE or not subject:
+            raise BloomishError(
+                f"--accept {finding}: this is not the name of a finding",
+                cure=f"write one of {', '.join(ACCEPTABLE)}, a colon and a name: `clients:pay`",
+            )
+        lines = getattr(self, kind)
+        for line in [line for line in lines if _finding_subject(line) == subject]:
+            self.accepted.append(f"{kind}: {line}")
+            if isinstance(lines, Counter):
+                del lines[line]
+            else:
+                lines.remove(line)
+
+
+def _finding_subject(line: str) -> str:
+    return line.removeprefix("the answer of ").partition(" ")[0]
+
+
+def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
+    """Compare a target with an old source, a backup or the cluster in a cluster file."""
+    found = UpgradePreview()
+    path = Path(old)
+    if path.suffix == ".toml" and path.is_file() and not target.coordinate:
+        target = replace(ClusterFile.read(path).spec, text=target.text)
+    new = _load_versions(target)
+    with TemporaryDirectory() as folder, suppress_marker_warning():
+        stores = _copy_stores(path, Path(folder))
+        if stores is None:
+            for role, version in _load_versions(replace(target, text=old)).items():
+                _compare_programs(found, version.program, _successor_version(role, new, old), None)
+        for copy in stores or ():
+            store = write_standalone_store(copy, Path(folder)) if is_member_store(copy) else copy
+            program = saved_program(store)
+            if program is None:
+                raise BloomishError(f"{old} is damaged, or too old to name its program")
+            node = saved_note(store, "node")
+            version = _successor_version(role_name(node), new, old)
+            values = version.values.with_lattices(program.lattices)
+            try:
+                with closing(Store(store, node, program, values, TABLES)) as opened:
+                    if _compare_programs(
+                        found, program, version, {} if opened.is_new else opened.lazy_rows()
+                    ):
+                        _try_upgrade(found, program, version, opened.tables() or {})
+            except StoreError as fault:
+                raise BloomishError(str(fault).replace(str(store), old)) from fault
+    return found
+
+
+def _load_versions(spec: TargetSpec) -> dict[str, Version]:
+    declared = roles(load_target(spec))
+    return {
+        role.name: version_of(add_pipe_rules(role.program, declared), role.externals)
+        for role in declared.roles
+    }
+
+
+def _successor_version(role: str, new: Mapping[str, Version], old: str) -> Version:
+    if role not in new and len(new) > 1:
+        raise BloomishError(
+            f"{old} has the role {role}, and the new version has {', '.join(new)}",
+            cure="keep the names of roles, and the number of groups",
+        )
+    return new.get(role) or next(iter(new.values()))
+
+
+def _copy_stores(path: Path, folder: Path) -> list[Path] | None:
+    """Return copies of the stores of a backup or a cluster; None if `path` is source code."""
+    if not path.is_file():
+        return None
+    if path.suffix == ".toml":
+        return asyncio.run(_fetch_role_stores(ClusterFile.read(path), folder))
+    with path.open("rb") as content:
+        start = content.read(len(SQLITE))
+    if start.startswith(ZIP):
+        try:
+            with ZipFile(path) as archive:
+                return [
+                    Path(archive.extract(name, folder))
+                    for name in archive.namelist()
+                    if name != NODES
+                ]
+        except (BadZipFile, EOFError) as fault:
+            raise BloomishError(f"{path} is damaged: {fault}") from fault
+    return [copy_store(path, folder)] if start == SQLITE else None
+
+
+async def _fetch_role_stores(file: ClusterFile, folder: Path) -> list[Path]:
+    """Copy the store of one node of each role: a follower if possible."""
+    copies = []
+    opened = partial(connect, cluster=file.directory, tls=file.tls, wait=False)
+    for role in dict.fromkeys(map(role_name, file.nodes)):
+        statuses = {}
+        for name in file.nodes:
+            if role_name(name) != role:
+                continue
+            with suppress(RequestFailed, TimeoutError):
+                async with asyncio.timeout(ANSWER), opened(name) as node:
+                    statuses[name] = await node.status()
+        ready = [name for name, status in statuses.items() if not status["why_not_ready"]]
+        if not ready:
+            raise BloomishError(f"no node of {role} is ready", cure="see `bloomish status`")
+        name = min(
+            ready, key=lambda candidate: any(log["leads"] for log in statuses[candidate]["logs"])
+        )
+        if statuses[name]["store_bytes"]:
+            copies.append(folder / f"{name}.sqlite")
+            async with opened(name) as node:
+                await fetch_store(node, copies[-1])
+    return copies
+
+
+def _extend_unique(lines: list[str], more: Iterable[str]) -> None:
+    lines[:] = dict.fromkeys((*lines, *more))
+
+
+def _compare_programs(
+    found: UpgradePreview, old: ir.Program, version: Version, tables: Tables | None
+) -> bool:
+    """Record what comparing the two programs shows.  Return whether a node would start."""
+    new = version.program
+    is_source = tables is None
+    goes_back = is_rollback(old, new, tables or {})
+    found.is_rollback |= goes_back
+    _extend_unique(found.closed_way_back, () if goes_back else _rollback_obstacles(old, new))
+    _extend_unique(found.tables, changed_tables(old, new))
+    _extend_unique(found.calls, changed_calls(old, new))
+    _extend_unique(found.classes, changed_classes(old, new))
+    _extend_unique(found.migrations, (migration.name for migration in new_migrations(old, new)))
+    _extend_unique(found.clients, client_incompatibilities(old, new))
+    _extend_unique(found.tasks, rekeyed_tasks(old, new))
+    _extend_unique(found.functions, _changed_functions(old, version, is_source, goes_back))
+    for name, change in changed_signatures(old, new, goes_back):
+        clients = (
+            "releases before 0.7.0"
+            if change.surviving_parameters != change.before
+            else "release 0.5.0"
+        )
+        note = f"for a while, {name} fails for clients of {clients} that give it a key"
+        _extend_unique(found.notes, [note] * change.has_recoverable_ids)
+    if is_source:  # Without rows, assume that callers have given idempotency keys.
+        _extend_unique(found.refused, unrecognised_retries(old, new))
+        _extend_unique(found.missing_migrations, missing_migrations(old, new, {}))
+        for name in sorted(retired_names(new) - declared_names(old)):
+            note = f"a node refuses this version unless its rows have been through `{name}`"
+            _extend_unique(found.notes, [note])
+    try:
+        check_upgrade(old, new, Path(), tables)
+    except UpgradeRefused as refusal:
+        _extend_unique(found.refused, refusal.problems)
+        if is_source and not any(obstacles(new, old)):
+            note = "if this version has run before, it is a rollback; only the rows can tell that"
+            _extend_unique(found.notes, [note])
+        return False
+    return True
+
+
+def _rollback_obstacles(old: ir.Program, new: ir.Program) -> Iterable[str]:
+    """Return the reasons why a rollback from `new` to `old` would be refused."""
+    if source_services(old, new):
+        return obstacles(old, new)
+    try:
+        check_upgrade(new, old, Path())
+    except UpgradeRefused as refusal:
+        return first_lines(refusal.problems)
+    return ()
+
+
+def _changed_functions(
+    old: ir.Program, new: Version, is_source: bool, goes_back: bool
+) -> Iterator[str]:
+    """Yield the names of the old version's functions that the new one changes or lacks."""
+    present = [*new.externals.functions.values(), *new.externals.lattices.values()]
+    # The old source is loaded, too.  So if no new rule calls a function, look it up by name in the
+    # new source.
+    files = {
+        collection.span.file for collection in new.program.collections if "." not in collection.name
+    }
+    modules = [
+        name for name, module in sys.modules.items() if getattr(module, "__file__", "") in files
+    ]
+    declared: list[ir.FunctionDecl | ir.LatticeDecl] = [*old.functions, *old.lattices]
+    for declaration in declared:
+        if not declaration.digest or declaration.path.startswith(OURS):
+            continue
+        module, _, name = declaration.path.partition(":")
+        is_shared = (
+            not is_source or getattr(sys.modules.get(module), "__file__", "") != old.span.file
+        )
+        candidates = list(present)
+        for home in [*modules, *[module] * is_shared]:
+            with suppress(AttributeError, ImportError):
+                candidates.append(find_external(replace(declaration, path=f"{home}:{name}")))
+        # For a rollback or a reload, a function may be missing from the source, because the
+        # replicas keep its code.
+        is_kept = goes_back and len(candidates) == len(present)
+        is_kept |= is_reloading() and isinstance(declaration, ir.FunctionDecl)
+        if not is_kept and find_by_digest(declaration, declaration.digest, candidates) is None:
+            yield name
+
+
+def _try_upgrade(
+    found: UpgradePreview, old: ir.Program, new: Version, tables: Mapping[str, list[Row]]
+) -> None:
+    """Upgrade the rows of one store in memory."""
+    found.has_tried = True
+    _extend_unique(found.missing_migrations, missing_migrations(old, new.program, tables))
+    _extend_unique(found.refused, misread_rows(old, new.program, tables))
+    _extend_unique(found.refused, unfit_rows(old, new.program, tables))
+    try:
+        between, moved = migrated(old, new.program, tables, new.externals)
+        rows = upgraded(between, new.program, moved, new.values, Path())
+        after = {
+            name: list(table_rows) for name, table_rows in rows.items() if not name.startswith(OWN)
+        }
+        violations = _count_violations(old, new, after)
+        _extend_unique(found.tasks, _tasks_with_changed_rows(old, new, tables, after))
+    except UpgradeRefused as refusal:
+        _extend_unique(found.refused, refusal.problems)
+    except TickFailed as failure:
+        _extend_unique(found.refused, [f"a rule fails on the rows: {failure}"])
+    else:
+        changed = (name for name in after if rows[name] is not tables.get(name))
+        _extend_unique(found.hidden, map(str, hidden_parts(rows).values()))
+        found.rows.update({name: len(after[name]) for name in changed})
+        found.violations.update({name: count for name, count in violations.items() if count})
+
+
+def _count_violations(
+    old: ir.Program, new: Version, tables: Mapping[str, list[Row]]
+) -> dict[str, int]:
+    """Count the violations of each invariant that the upgrade may affect.
+
+    After a migration, these are all invariants.  Otherwise they are those whose definition changed.
+    """
+    if (services := source_services(old, new.program)) is None:
+        return {}
+    before, after = services
+
+    def meaning(service: Written, name: str) -> set[object]:
+        rules = [*service.transitive_view_rules([name])]
+        read = [service.collections[atom.collection] for rule in rules for atom in atoms_of(rule)]
+        consts = {collection.name for collection in read if collection.kind == "const"}
+        facts = (
+            table_facts for table_facts in service.program.facts if table_facts.collection in consts
+        )
+        return {
+            *((rule.head, rule.args, rule.body) for rule in rules),
+            *(
+                (
+                    collection.name,
+                    collection.columns,
+                    *(column.was for column in collection.columns),
+                )
+                for collection in read
+            ),
+            *((table_facts.collection, row) for table_facts in facts for row in table_facts.rows),
+        }
+
+    has_migrated = bool(new_migrations(old, new.program))
+    names = [
+        invariant
+        for invariant in after.invariants
+        if has_migrated or meaning(before, invariant) != meaning(after, invariant)
+    ]
+    evaluator = _evaluate_views(after, names, new, tables)
+    return {name: evaluator.count(name) for name in names}
+
+
+def _tasks_with_changed_rows(
+    old: ir.Program, new: Version, before: Mapping[str, list[Row]], after: Mapping[str, list[Row]]
+) -> Iterator[str]:
+    """Yield the tasks whose due rows would change.  The key of a task's work depends on its row."""
+    if (services := source_services(old, new.program)) is None:
+        return
+    for name, task in services[0].operations.items():
+        if task.function and name in services[1].operations:
+            due = part_name(name, DUE)
+            called = (
+                expr for rule in services[0].transitive_view_rules([due]) for expr in walk(rule)
+            )
+            if any(
+                isinstance(arg, ir.Call) and arg.function not in new.externals.functions
+                for arg in called
+            ):
+                yield f"{name} may get other keys, because a function of its `due` rules is gone"
+                continue
+            earlier, later = (
+                {*map(repr, _evaluate_views(service, [due], new, tables).contents(due))}
+                for service, tables in zip(services, (before, after), strict=True)
+            )
+            if count := min(len(earlier - later), len(later - earlier)):
+                yield (
+                    f"{name} has {pluralize(count, 'due row')} that would change, and get a new key"
+                )
+
+
+def _evaluate_views(
+    service: Written, names: Sequence[str], new: Version, tables: Mapping[str, list[Row]]
+) -> Evaluator:
+    """Return an evaluator that has computed some views of a service from these rows."""
+    rules = tuple(service.transitive_view_rules(names))
+    used = {*names, *(atom.collection for rule in rules for atom in atoms_of(rule))}
+    collections = (
+        replace(
+            collection,
+            durable=collection.kind == "table",
+            kind="scratch" if collection.name in names else collection.kind,
+        )
+        for collection in service.program.collections
+        if collection.name in used
+    )
+    facts = (
+        table_facts
+        for table_facts in service.program.facts
+        if table_facts.collection in used - tables.keys()
+    )
+    functions = (
+        function
+        for function in service.program.functions
+        if function.name in new.externals.functions
+    )
+    views = replace(
+        service.program,
+        collections=tuple(collections),
+        rules=rules,
+        facts=tuple(facts),
+        functions=tuple(functions),
+        service=None,
+    )
+    evaluator = make_evaluator(views, new.externals)
+    evaluator.load({name: rows for name, rows in tables.items() if name in used})
+    evaluator.tick(time.time())
+    return evaluator
