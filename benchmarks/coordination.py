@@ -121,7 +121,7 @@ async def _cut_in_two(variant: Variant) -> list[Row]:
     """Find out which devices get answers during the cut, and after it."""
     async with (
         ProxyNetwork((*REPLICAS, *SHOPPERS)) as network,
-        launch(variant.target, coordinate=True, routes=network.seen) as cluster,
+        launch(variant.target, coordinate=True, routes=network.directory_for) as cluster,
         Shop(cluster) as shop,
     ):
         await _answered(shop, [await shop.shop(SHOPPERS)], PATIENCE)

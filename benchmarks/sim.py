@@ -46,7 +46,7 @@ def _world(seconds: int) -> Iterator[Row]:
 
 def _states(quick: bool) -> Iterator[Row]:
     from bloomish.runtime.simulation.explore.explorer import explore
-    from bloomish.runtime.simulation.explore.space import ExplorationLimits
+    from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
     from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
     from bloomish.runtime.simulation.world.workload import overlapping_inserts
 
@@ -62,12 +62,12 @@ def _states(quick: bool) -> Iterator[Row]:
 def _ldfi() -> Iterator[Row]:
     from bloomish.readers.dedalus import read_dedalus
     from bloomish.runtime.simulation.ldfi.faults import FaultBounds
-    from bloomish.runtime.simulation.ldfi.search import Attack
+    from bloomish.runtime.simulation.ldfi.search import FaultSearch
 
     program = read_dedalus([DEDALUS / "bully_election.ded"]).program
     bounds = FaultBounds(("a", "b", "c"), 10, 9, 1)
     started = time.process_time()
-    verdict = Attack(program, bounds).search()
+    verdict = FaultSearch(program, bounds).search()
     spent = time.process_time() - started
     note = "certified" if verdict.counterexample is None else "counterexample"
     yield at_most("ldfi: bully election, 3 nodes, EOT 10", "s", spent, 10, note=note)

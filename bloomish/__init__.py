@@ -260,14 +260,14 @@ if TYPE_CHECKING:
     from bloomish.runtime.node.join import join
     from bloomish.runtime.operate.cluster.cluster import launch
     from bloomish.runtime.operate.cluster.launcher import StartFailed
-    from bloomish.runtime.simulation.explore.checking import check
+    from bloomish.runtime.simulation.explore.verdict_testing import check
     from bloomish.runtime.simulation.random.testing import simulate
     from bloomish.runtime.web.api.entry import asgi
 
 _TOOLS = {
     "asgi": "bloomish.runtime.web.api.entry",
     **dict.fromkeys(["ChangesMissed", "TimedOut"], "bloomish.runtime.client.errors"),
-    "check": "bloomish.runtime.simulation.explore.checking",
+    "check": "bloomish.runtime.simulation.explore.verdict_testing",
     "connect": "bloomish.runtime.client.client",
     "coordinate": "bloomish.analysis.coordinate",
     "join": "bloomish.runtime.node.join",

@@ -60,7 +60,7 @@ EXCEPTIONS = {
     ("bloomish/notation/printer_names.py", "bloomish"),
     ("bloomish/notation/program.py", "bloomish"),
     # A start refuses the plans that `coordinate` refuses after a few runs.
-    ("runtime/node/plan_validation.py", "bloomish.runtime.simulation.explore.refusing"),
+    ("runtime/node/plan_validation.py", "bloomish.runtime.simulation.explore.plan_refutation"),
     # The members of a replicated node run this program, which no file of the user names.
     ("runtime/node/group/keeper_program.py", "bloomish.programs.protocols.keeper"),
     # Old names of modules.

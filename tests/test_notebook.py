@@ -11,7 +11,7 @@ import pytest
 
 from bloomish import Cluster, check, coordinate
 from tests.pages import ROOT
-from tests.runtime.simulation.explore.test_harms import Names
+from tests.runtime.simulation.explore.test_anomaly_search import Names
 
 NOTEBOOK = ROOT / "docs" / "tutorial" / "notebook.ipynb"
 RUNNER = """

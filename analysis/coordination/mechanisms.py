@@ -125,7 +125,7 @@ MECHANISMS = (
         _with_watermarks,
         mechanism_costs.watermark_cost,
         proof="streams.batch_form",
-        judge="windows",
+        judge="window_checks",
         is_once=True,
     ),
     MechanismRecord(
@@ -134,7 +134,7 @@ MECHANISMS = (
         _with_watermarks,
         mechanism_costs.time_order_cost,
         proof="streams.batch_form",
-        judge="sorted_run",
+        judge="time_ordered_run",
     ),
     MechanismRecord(
         "rewrite",
@@ -144,7 +144,7 @@ MECHANISMS = (
         _with_rewrites,
         mechanism_costs.rewrite_cost,
         proof="fixes.fix_verification",
-        judge="shadow",
+        judge="shadow_node",
         is_once=True,
     ),
     MechanismRecord(
@@ -153,7 +153,7 @@ MECHANISMS = (
         mechanism_selection.with_deliveries,
         mechanism_costs.delivery_cost,
         proof="verdicts.message_loss",
-        judge="ledger",
+        judge="delivery_ledger",
     ),
     MechanismRecord(
         "seal",
@@ -161,7 +161,7 @@ MECHANISMS = (
         mechanism_selection.with_seals,
         SealPlan.price,
         proof="proofs.protocol_promises",
-        judge="sealed",
+        judge="sealed_results",
         option="seal",
     ),
     MechanismRecord(
@@ -170,7 +170,7 @@ MECHANISMS = (
         mechanism_selection.with_orders,
         mechanism_costs.queue_cost,
         proof="proofs.protocol_promises",
-        judge="meant",
+        judge="intent_checks",
         option="fifo",
     ),
     MechanismRecord(
@@ -179,7 +179,7 @@ MECHANISMS = (
         mechanism_selection.with_orders,
         mechanism_costs.log_cost,
         proof="proofs.replica_agreement_steps",
-        judge="replicas",
+        judge="replica_equality",
         option="paxos",
     ),
     MechanismRecord(
@@ -188,7 +188,7 @@ MECHANISMS = (
         mechanism_selection.with_orders,
         mechanism_costs.output_dedup_cost,
         proof="proofs.protocol_promises",
-        judge="meant",
+        judge="intent_checks",
     ),
     MechanismRecord(
         "atomic commit",
@@ -196,7 +196,7 @@ MECHANISMS = (
         mechanism_selection.with_commits,
         mechanism_costs.commit_cost,
         proof="proofs.protocol_promises",
-        judge="ledger",
+        judge="delivery_ledger",
         option="2pc",
     ),
     MechanismRecord(
@@ -205,7 +205,7 @@ MECHANISMS = (
         mechanism_selection.with_stated_commits,
         mechanism_costs.commit_cost,
         proof="proofs.protocol_promises",
-        judge="ledger",
+        judge="delivery_ledger",
         is_once=True,
     ),
     MechanismRecord(
@@ -214,7 +214,7 @@ MECHANISMS = (
         with_guarantees,
         mechanism_costs.delivery_cost,
         proof="verdicts.verdict_evidence",
-        judge="meant",
+        judge="intent_checks",
         is_once=True,
     ),
     MechanismRecord(
@@ -223,7 +223,7 @@ MECHANISMS = (
         _with_rounds,
         mechanism_costs.rounds_cost,
         proof="streams.batch_form",
-        judge="batch",
+        judge="batch_oracle",
         is_once=True,
     ),
     MechanismRecord(
@@ -232,7 +232,7 @@ MECHANISMS = (
         _with_quiescence,
         mechanism_costs.quiescence_cost,
         proof="streams.batch_form",
-        judge="batch",
+        judge="batch_oracle",
         is_once=True,
     ),
 )

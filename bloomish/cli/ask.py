@@ -15,7 +15,7 @@ from bloomish.analysis.report.service_report import with_verdicts
 from bloomish.cli.options import TARGET, SecondsType
 from bloomish.cli.printing import print_lines
 from bloomish.ir.text import aligned_table_lines
-from bloomish.runtime.simulation.explain.targets import parts_of
+from bloomish.runtime.simulation.explain.target_parts import split_target
 from bloomish.targets.load import load
 
 
@@ -57,11 +57,11 @@ def ask(target: str, query: str | None, seconds: float) -> int:
 def _load_catalog(target: str) -> Catalog:
     """Return the relations that a question can use.  A service has classes instead of verdicts."""
     loaded = load(target)
-    if (parts := parts_of(loaded)) is None:
+    if (parts := split_target(loaded)) is None:
         return Catalog(*analyse(loaded))
     inference = infer_modes(AnalysisGraph(checking.load_for_analysis(loaded).data))
-    report = parts.empty if parts.others is None else analyse(parts.others)[1]
-    return Catalog(inference, with_verdicts(report, parts.explained()))
+    report = parts.empty_report if parts.others is None else analyse(parts.others)[1]
+    return Catalog(inference, with_verdicts(report, parts.reports()))
 
 
 def _answer_table_lines(answers: Answers) -> list[str]:

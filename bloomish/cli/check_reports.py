@@ -12,8 +12,8 @@ from bloomish.analysis.services.explanation import Explained
 from bloomish.analysis.target_loading import Checkable, load_for_analysis
 from bloomish.cli.check_options import CheckOptions
 from bloomish.cli.printing import json_text
-from bloomish.runtime.simulation.explain.targets import Parts, parts_of
-from bloomish.runtime.simulation.explore.checking import quick_check
+from bloomish.runtime.simulation.explain.target_parts import TargetParts, split_target
+from bloomish.runtime.simulation.explore.verdict_testing import quick_check
 
 
 def render_check_report(program: Checkable, asked: CheckOptions) -> tuple[str, int]:
@@ -23,12 +23,12 @@ def render_check_report(program: Checkable, asked: CheckOptions) -> tuple[str, i
 
         drawing, report = render_diagram(program, asked.form, asked.replicas, asked.explore)
         return drawing, exit_status(report, asked.strict)
-    if (parts := parts_of(program)) is None:
+    if (parts := split_target(program)) is None:
         report = _check_programs(program, asked)
         services = []
     else:
         services = _explain_services(parts, asked)
-        report = _check_programs(parts.others, asked) if parts.others else parts.empty
+        report = _check_programs(parts.others, asked) if parts.others else parts.empty_report
     status = exit_status(service_report.with_verdicts(report, services), asked.strict)
     return _format_report(report, services, asked), status
 
@@ -52,14 +52,14 @@ def _check_programs(program: Checkable, asked: CheckOptions) -> Report:
     return report
 
 
-def _explain_services(parts: Parts, asked: CheckOptions) -> list[Explained]:
+def _explain_services(parts: TargetParts, asked: CheckOptions) -> list[Explained]:
     services = []
     for explainer in parts.explainers(asked.thorough):
         found = explainer.classes()
         if asked.wants_full_report:
-            found = explainer.whole()
+            found = explainer.full_report()
         elif asked.why and (chosen := service_report.select_operations(found, asked.why)):
-            found = explainer.whole({explanation.operation.name for explanation in chosen})
+            found = explainer.full_report({explanation.operation.name for explanation in chosen})
         services.append(found)
     return services
 

@@ -20,9 +20,9 @@ from bloomish.cli.progress import showing_progress
 from bloomish.cli.show import as_source_text
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.ir.json import to_json
-from bloomish.runtime.simulation.explain.targets import Parts, parts_of
-from bloomish.runtime.simulation.explore.checking import with_races
-from bloomish.runtime.simulation.explore.refusing import tested
+from bloomish.runtime.simulation.explain.target_parts import TargetParts, split_target
+from bloomish.runtime.simulation.explore.plan_refutation import test_coordinated_plan
+from bloomish.runtime.simulation.explore.verdict_testing import add_races
 from bloomish.targets.load import Target, load
 
 ALONE = "nothing is inserted into a cluster that has a service; give it a cluster of its own"
@@ -78,7 +78,7 @@ def coordinate(
     says why.
     """
     loaded = load(target)
-    if (parts := parts_of(loaded)) is not None:
+    if (parts := split_target(loaded)) is not None:
         if mechanism or shards != 1:
             raise BloomishError(
                 "--with and --shards are for a Program; a service always has one log",
@@ -92,11 +92,11 @@ def coordinate(
         )
     with showing_progress():
         coordinated = insert(loaded, mechanism or "", nodes=replicas, shards=shards)
-        coordinated = tested(coordinated, loaded)
+        coordinated = test_coordinated_plan(coordinated, loaded)
     only_plan = plan or form == "json"
     if only_plan or output is not None or coordinated.status:  # the plan is printed
         original = target_for_cluster(loaded.spec, as_deployment(loaded, replicas))
-        coordinated = replace(coordinated, before=with_races(coordinated.before, original))
+        coordinated = replace(coordinated, before=add_races(coordinated.before, original))
     if form == "json":
         print_json(as_data(coordinated))
     elif plan or output is not None:
@@ -120,7 +120,7 @@ def coordinate(
 
 
 def _coordinate_services(
-    parts: Parts, target: Target, plan: bool, save_plan: bool, output: Path | None, form: str
+    parts: TargetParts, target: Target, plan: bool, save_plan: bool, output: Path | None, form: str
 ) -> int:
     """Save or print the plan of a target with services, or print the program that it becomes."""
     from bloomish.cli.service_plans import print_plan, save_plans

@@ -12,17 +12,24 @@ from bloomish.cli.check_options import CheckOptions
 from bloomish.cli.check_reports import exit_status
 from bloomish.cli.printing import print_json, print_lines, write_page
 from bloomish.ir.text import row_text
-from bloomish.runtime.simulation.explore.backing import FLAGGED, Backed, backed
-from bloomish.runtime.simulation.explore.checking import check_with_races
-from bloomish.runtime.simulation.explore.witness import Witness
-from bloomish.runtime.simulation.explore.witness_page import race_page, witness_page
+from bloomish.runtime.simulation.explore.counterexample_page import (
+    render_counterexample_page,
+    render_race_page,
+)
+from bloomish.runtime.simulation.explore.counterexamples import RaceCounterexample
+from bloomish.runtime.simulation.explore.verdict_evidence import (
+    FLAGGED,
+    PointEvidence,
+    gather_evidence,
+)
+from bloomish.runtime.simulation.explore.verdict_testing import check_with_races
 from bloomish.targets.load import Target
 
 
 def check_with_witness(loaded: Target, asked: CheckOptions, states: int, page: Path | None) -> int:
     """Print the report and its executions.  Return 1 if a verdict is refuted or flagged."""
     report, races = check_with_races(loaded, asked.replicas, asked.explain)
-    found = backed(report, races, loaded, states)
+    found = gather_evidence(report, races, loaded, states)
     if asked.form == "json":
         print_json([_search_result_data(evidence) for evidence in found])
     else:
@@ -35,9 +42,11 @@ def check_with_witness(loaded: Target, asked: CheckOptions, states: int, page: P
             for evidence in found
             if evidence.point
         ]
-        write_page(page, witness_page(report.name, points))
+        write_page(page, render_counterexample_page(report.name, points))
     return (
-        1 if any(evidence.contradicts for evidence in found) else exit_status(report, asked.strict)
+        1
+        if any(evidence.refutes_verdict for evidence in found)
+        else exit_status(report, asked.strict)
     )
 
 
@@ -50,11 +59,11 @@ def check_with_page(loaded: Target, asked: CheckOptions, page: Path) -> int:
     unproved = {
         verdict.collection: verdict.proof for verdict in flagged if not verdict.counterexample
     }
-    write_page(page, race_page(report.name, drawn, unproved))
+    write_page(page, render_race_page(report.name, drawn, unproved))
     return exit_status(report, asked.strict)
 
 
-def _print_search_result(evidence: Backed) -> None:
+def _print_search_result(evidence: PointEvidence) -> None:
     names = ", ".join(evidence.collections)
     searched = evidence.searched
     explored = f"{searched.states:,} states explored ({searched.bounds})"
@@ -68,16 +77,16 @@ def _print_search_result(evidence: Backed) -> None:
         click.echo(f"{names}: {evidence.text}; {ways}")
         click.echo(f"    {explored}")
         return
-    if not evidence.point and not evidence.contradicts:
+    if not evidence.point and not evidence.refutes_verdict:
         click.echo(f"{names}: {evidence.text}; but nodes rejected rows that made a tick fail")
-    elif evidence.contradicts:
+    elif evidence.refutes_verdict:
         click.echo(f"REFUTED: {names} ({evidence.text}) ends differently under two schedules")
     else:
         click.echo(f"{evidence.point}  witness: the same messages end differently in {names}")
     print_lines(_schedule_lines(searched.witness), "    ")
 
 
-def _schedule_lines(found: Witness) -> list[str]:
+def _schedule_lines(found: RaceCounterexample) -> list[str]:
     lines = []
     for name, schedule in (("first", found.first), ("second", found.second)):
         lines.append(f"{name}:")
@@ -93,7 +102,7 @@ def _schedule_lines(found: Witness) -> list[str]:
     return lines
 
 
-def _search_result_data(evidence: Backed) -> dict[str, object]:
+def _search_result_data(evidence: PointEvidence) -> dict[str, object]:
     searched = evidence.searched
     data: dict[str, object] = {
         "point": evidence.point,
@@ -101,7 +110,7 @@ def _search_result_data(evidence: Backed) -> dict[str, object]:
         "states": searched.states,
         "bounds": searched.bounds,
         "complete": searched.complete,
-        "refuted": evidence.contradicts,
+        "refuted": evidence.refutes_verdict,
         "witness": None,
     }
     if searched.witness is not None:

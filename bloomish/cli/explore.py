@@ -24,11 +24,15 @@ from bloomish.cli.printing import print_json, print_lines, worst_status
 from bloomish.cli.progress import showing_progress
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.simulation.coverage import Coverage
-from bloomish.runtime.simulation.coverage_report import busy_lines, coverage_data, coverage_lines
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.coverage_report import (
+    busy_rule_lines,
+    coverage_data,
+    coverage_lines,
+)
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.explore.summary import summary_of_schedules
-from bloomish.runtime.simulation.services.every_order import summary_of_orders
-from bloomish.runtime.simulation.world.agreement import with_converged
+from bloomish.runtime.simulation.services.call_permutations import summary_of_orders
+from bloomish.runtime.simulation.world.convergence import with_converged
 from bloomish.runtime.simulation.world.simulated_cluster import (
     SimulatedCluster,
     cluster_of_target,
@@ -192,7 +196,7 @@ def explore(
 
 def _trusted_by_analysis(target: Target, cluster: SimulatedCluster) -> frozenset[tuple[str, str]]:
     from bloomish.analysis.checking import analyse
-    from bloomish.runtime.simulation.explore.trust import trusted_collections
+    from bloomish.runtime.simulation.explore.trusted_verdicts import trusted_collections
 
     _, report = analyse(target)
     return trusted_collections(cluster, report.modes, len(report.roles) == 1)
@@ -226,7 +230,7 @@ def _print_report(report: dict[str, Any], tried: Coverage) -> None:
     print_lines(report["inserts"], "  inserted: ")
     if report["busy_rules"]:
         click.echo("  some schedules never come to rest")
-    print_lines(busy_lines(report["busy_rules"]))
+    print_lines(busy_rule_lines(report["busy_rules"]))
     print_lines(report["bounded"], "  limit reached: ")
     if report["converged"]:
         held = ", ".join(report["converged"])

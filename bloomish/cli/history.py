@@ -17,10 +17,12 @@ from bloomish.runtime.simulation.linearizability.models import (
     MODELS,
     InvalidOperation,
     find_model,
-    fitting_model,
+    infer_model,
 )
 from bloomish.runtime.simulation.linearizability.report import as_data, report_lines, summary_line
-from bloomish.runtime.simulation.linearizability.sequential import sequentially_consistent
+from bloomish.runtime.simulation.linearizability.sequential_consistency import (
+    sequentially_consistent,
+)
 
 PROPERTIES = {"linearizable": "linearizable", "sequential": "sequentially consistent"}
 STATUS = {"yes": 0, "no": 1, "unknown": 3}
@@ -84,7 +86,7 @@ def history(
     no operation was answered.
     """
     recorded = read_history(file)
-    kind = model or recorded.header.model or fitting_model(recorded.operations)
+    kind = model or recorded.header.model or infer_model(recorded.operations)
     if kind not in MODELS:
         raise BloomishError(f"{recorded.name}:1: no model {kind!r}; there are {', '.join(MODELS)}")
     first = recorded.header.initial if initial is None else _parse_initial_value(initial)

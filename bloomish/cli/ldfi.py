@@ -27,21 +27,21 @@ from bloomish.cli.progress import ProgressLine
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.dedalus import read_dedalus
 from bloomish.runtime.simulation.ldfi import sweep_report
-from bloomish.runtime.simulation.ldfi.exhaustive import exhaust
+from bloomish.runtime.simulation.ldfi.exhaustive import try_all_fault_sets
+from bloomish.runtime.simulation.ldfi.fault_sweep import sweep_faults
 from bloomish.runtime.simulation.ldfi.faults import CrashMode, FaultBounds
-from bloomish.runtime.simulation.ldfi.global_program import NotFollowed, global_program
+from bloomish.runtime.simulation.ldfi.global_program import LineageUnsupported, global_program
 from bloomish.runtime.simulation.ldfi.report import (
     CERTIFIED,
     COUNTEREXAMPLE,
     as_json,
     as_text,
     lineage_dot,
-    word,
+    verdict_word,
 )
-from bloomish.runtime.simulation.ldfi.search import Attack, AttackResult
-from bloomish.runtime.simulation.ldfi.specification import judged_by
-from bloomish.runtime.simulation.ldfi.sweep import sweep
-from bloomish.runtime.simulation.ldfi.trace_records import records
+from bloomish.runtime.simulation.ldfi.search import FaultSearch, FaultSearchResult
+from bloomish.runtime.simulation.ldfi.specification import specification_collections
+from bloomish.runtime.simulation.ldfi.trace_records import trace_records
 from bloomish.runtime.simulation.world.dedalus_node import check_nodes, mentioned_nodes
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
 from bloomish.runtime.simulation.world.workload import (
@@ -170,8 +170,8 @@ def ldfi(
             )
         return _try_all_faults(cluster, inserts, bounds, limit, notes, form)
     with ProgressLine() as progress:
-        attack = Attack(program, bounds, limit, progress)
-        verdict = exhaust(attack) if exhaustive else attack.search()
+        attack = FaultSearch(program, bounds, limit, progress)
+        verdict = try_all_fault_sets(attack) if exhaustive else attack.search()
     warnings = [*notes, *_bound_mismatch_warnings(program, bounds)]
     if form == "json":
         print_json(as_json(verdict, warnings))
@@ -180,7 +180,7 @@ def ldfi(
             print_warning(warning)
         print_lines(as_text(verdict, _replay_command()))
     _write_requested_files(verdict, trace, lineage, " ".join((str(target), *more)))
-    return STATUS.get(word(verdict), STOPPED)
+    return STATUS.get(verdict_word(verdict), STOPPED)
 
 
 def _replay_command() -> str:
@@ -206,7 +206,7 @@ def _lineage_program(
     Return None if lineage cannot be followed.  That is so for programs with lattices or functions,
     and for the properties `invariant` and `eventually`.
     """
-    if not judged_by(cluster):
+    if not specification_collections(cluster):
         raise BloomishError(
             f"{cluster.target}: the program does not say what must hold at the end of a run",
             cure="declare an `invariant`, an `eventually`, or `pre` and `post`",
@@ -215,7 +215,7 @@ def _lineage_program(
         return None
     try:
         return global_program(cluster, inserts, eot)
-    except NotFollowed:
+    except LineageUnsupported:
         return None
 
 
@@ -229,14 +229,14 @@ def _try_all_faults(
 ) -> int:
     """Try all faults, tick by tick."""
     with ProgressLine() as progress:
-        swept = sweep(cluster, inserts, bounds, limit, progress=progress)
+        swept = sweep_faults(cluster, inserts, bounds, limit, progress=progress)
     if form == "json":
         print_json(sweep_report.as_json(swept, notes))
     else:
         for note in notes:
             click.echo(f"note: {note}", err=True)
         print_lines(sweep_report.as_text(swept, _replay_command()))
-    return STATUS.get(sweep_report.word(swept), STOPPED)
+    return STATUS.get(sweep_report.verdict_word(swept), STOPPED)
 
 
 def _bound_mismatch_warnings(program: ir.Program, bounds: FaultBounds) -> list[str]:
@@ -248,13 +248,13 @@ def _bound_mismatch_warnings(program: ir.Program, bounds: FaultBounds) -> list[s
 
 
 def _write_requested_files(
-    verdict: AttackResult, trace: Path | None, lineage: Path | None, title: str
+    verdict: FaultSearchResult, trace: Path | None, lineage: Path | None, title: str
 ) -> None:
     """Write the files that were asked for, about the failed run or the run without faults."""
     found = verdict.counterexample
     run, missed = (found.run, found.missed) if found else (verdict.good, ())
     if trace is not None:
-        write_trace(trace, map(to_line, records(run, verdict.bounds, title, missed)))
+        write_trace(trace, map(to_line, trace_records(run, verdict.bounds, title, missed)))
     if lineage is not None:
         graph = "\n".join(lineage_dot(verdict)) + "\n"
         write_file(lineage, graph, "graph of a lineage", b"digraph lineage")

@@ -19,8 +19,8 @@ from bloomish.cli.options import (
     coordination_options,
 )
 from bloomish.cli.printing import print_json, print_lines
-from bloomish.runtime.simulation.maelstrom.process import serve
-from bloomish.runtime.simulation.maelstrom.program import program_of
+from bloomish.runtime.simulation.maelstrom.program_loading import load_program
+from bloomish.runtime.simulation.maelstrom.stdio_process import serve
 from bloomish.targets.spec import TargetSpec
 
 
@@ -101,12 +101,14 @@ def maelstrom(
         return asyncio.run(serve(target, evaluator, seed))
     # Only this needs the simulator, and a node should start quickly.
     from bloomish.runtime.simulation.maelstrom.report import as_data
-    from bloomish.runtime.simulation.maelstrom.run import Settings, run
+    from bloomish.runtime.simulation.maelstrom.run import RunSettings, run_workload
     from bloomish.runtime.simulation.maelstrom.workloads import find_workload
 
     chosen = find_workload(workload)
-    settings = Settings(nodes, latency, rate=rate, seconds=seconds, seed=seed, evaluator=evaluator)
-    report = as_data(run(program_of(target), chosen.clients, settings), chosen)
+    settings = RunSettings(
+        nodes, latency, rate=rate, seconds=seconds, seed=seed, evaluator=evaluator
+    )
+    report = as_data(run_workload(load_program(target), chosen.clients, settings), chosen)
     if form == "json":
         print_json(report)
     else:

@@ -12,7 +12,7 @@ from bloomish.analysis.induction.report import report_data, text_lines
 from bloomish.cli.options import TARGET, IntegerType
 from bloomish.cli.printing import print_json
 from bloomish.cli.progress import ProgressLine
-from bloomish.runtime.simulation.claims.proving import prover_of
+from bloomish.runtime.simulation.claims.prover_replay import prover_of
 from bloomish.targets.load import load
 
 

@@ -9,20 +9,20 @@ from bloomish.analysis.services.lock_file import save_lock_file
 from bloomish.analysis.services.plan import proved_plan
 from bloomish.cli.printing import print_json
 from bloomish.cli.progress import showing_progress
-from bloomish.runtime.simulation.explain.targets import Parts
+from bloomish.runtime.simulation.explain.target_parts import TargetParts
 
 
-def print_plan(parts: Parts, form: str) -> None:
+def print_plan(parts: TargetParts, form: str) -> None:
     """Print the classes of the services."""
     with showing_progress():
-        services = parts.explained()
+        services = parts.reports()
     if form == "json":
         print_json({"name": parts.name, "services": [*map(reports.as_data, services)]})
     else:
         click.echo("\n".join(map(reports.render_text, services)), nl=False)
 
 
-def save_plans(parts: Parts, to_errors: bool) -> None:
+def save_plans(parts: TargetParts, to_errors: bool) -> None:
     """Write the lock file of each service, and print each class that changes."""
     for service in parts.services:
         decisions = proved_plan(service).decisions

@@ -27,16 +27,20 @@ from bloomish.cli.printing import print_json, print_lines, write_trace
 from bloomish.cli.progress import showing_progress
 from bloomish.deprecated import json_keys
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.runtime.simulation.coordinated.load import load_judged
+from bloomish.runtime.simulation.coordinated.load import load_with_original
 from bloomish.runtime.simulation.coverage import Coverage
-from bloomish.runtime.simulation.coverage_report import busy_lines, coverage_data, coverage_lines
+from bloomish.runtime.simulation.coverage_report import (
+    busy_rule_lines,
+    coverage_data,
+    coverage_lines,
+)
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
-from bloomish.runtime.simulation.random.runs import FAULTY_TIME, SimulationSettings
+from bloomish.runtime.simulation.random.seeded_run import FAULTY_TIME, SimulationSettings
 from bloomish.runtime.simulation.random.summary import run_seeds
-from bloomish.runtime.simulation.recorded import recording
 from bloomish.runtime.simulation.story.play import play, with_story
 from bloomish.runtime.simulation.story.story import Story, read_story, stories_in
-from bloomish.runtime.simulation.world.agreement import with_converged
+from bloomish.runtime.simulation.trace_loading import record_simulation
+from bloomish.runtime.simulation.world.convergence import with_converged
 from bloomish.runtime.simulation.world.fault_schedule import format_schedule, parse_schedule
 from bloomish.runtime.simulation.world.simulated_cluster import with_claims
 from bloomish.runtime.simulation.world.workload import inserts_from_feeds
@@ -136,7 +140,7 @@ def sim(
 
     Exit status: 0 if no run failed, 1 if one did, 3 if some property was never put to the test.
     """
-    cluster = load_judged(target, nodes, several=3)
+    cluster = load_with_original(target, nodes, several=3)
     cluster = with_claims(with_converged(cluster, converged), evaluator)
     inserts = inserts_from_feeds(feeds, FAULTY_TIME // 2, cluster) if feeds else None
     if any(cluster.member(insert.node).program.service for insert in inserts or ()):
@@ -175,7 +179,7 @@ def sim(
     else:
         _print_report(report, tried)
     if trace is not None:
-        records = recording(settings, last.seed, summary.faults)
+        records = record_simulation(settings, last.seed, summary.faults)
         write_trace(trace, map(to_line, records))
     return status
 
@@ -230,7 +234,7 @@ def _print_report(report: dict[str, Any], tried: Coverage) -> None:
     if report["not_quiet"]:
         runs = pluralize(len(report["not_quiet"]), "run")
         click.echo(f"  {runs} not at rest after the last tick")
-        print_lines(busy_lines(report["busy_rules"]))
+        print_lines(busy_rule_lines(report["busy_rules"]))
     if report["undecided"]:
         runs = pluralize(len(report["undecided"]), "run")
         click.echo(f"  NOT DECIDED: in {runs}, the search for a linearization reached its limit")

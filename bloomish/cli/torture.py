@@ -28,12 +28,12 @@ from bloomish.files import make_folder
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.linearizability.report import as_data, report_lines, summary_line
 from bloomish.runtime.simulation.torture import process_faults
-from bloomish.runtime.simulation.torture.operations import OperationsSection, read_operations
+from bloomish.runtime.simulation.torture.ops_file import OperationsSection, read_operations
 from bloomish.runtime.simulation.torture.run import (
     TortureResult,
     TortureSettings,
-    planned,
-    resized,
+    planned_faults,
+    resize_cluster,
     run_torture,
 )
 from bloomish.runtime.simulation.world.fault_schedule import format_schedule, parse_schedule
@@ -146,7 +146,7 @@ def torture(
     Exit status: 0 if every history is linearizable and every client got an answer after the last
     fault, 1 if not, 3 if a check reached its limit first, or if an operation was never answered.
     """
-    declared = resized(roles(load_target(target)), dict(map(_parse_role_size, sizes)))
+    declared = resize_cluster(roles(load_target(target)), dict(map(_parse_role_size, sizes)))
     _check_folders(data, histories)
     wanted = None
     if schedule is not None:
@@ -155,7 +155,7 @@ def torture(
     run: Callable[[TortureSettings, int], Coroutine[Any, Any, TortureResult]] = run_torture
     sections: tuple[OperationsSection, ...] = ()
     if operations is None and any(role.program.service for role in declared.roles):
-        from bloomish.runtime.simulation.services.on_processes import torture_services as run
+        from bloomish.runtime.simulation.services.torture_run import torture_services as run
     else:
         sections = read_operations(operations or _find_operations_file(declared), declared)
     settings = TortureSettings(
@@ -175,7 +175,8 @@ def torture(
     for run_seed in range(seed, seed + runs):
         if form == "text":
             click.echo(
-                f"seed {run_seed}: {format_schedule(planned(settings, run_seed)) or 'no faults'}"
+                f"seed {run_seed}: "
+                f"{format_schedule(planned_faults(settings, run_seed)) or 'no faults'}"
             )
         outcome = asyncio.run(_await_with_progress(run(settings, run_seed), run_seed, evaluator))
         again = reproduce_command(run_seed, format_schedule(outcome.schedule))

@@ -9,7 +9,11 @@ import click
 from bloomish.cli.printing import write_page
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.inspect.why.trace_derivations import add_derivations
-from bloomish.runtime.simulation.recorded import is_of_library, read_trace, recorded_run
+from bloomish.runtime.simulation.trace_loading import (
+    is_library_trace,
+    load_recorded_run,
+    read_trace,
+)
 from bloomish.runtime.trace.layout import layout
 from bloomish.runtime.trace.page import page
 
@@ -47,8 +51,8 @@ def trace(file: Path, output: Path | None, program: str | None) -> None:
             raise BloomishError(f"{file}: there is no trace in this file")
         picture.file = str(file)
         try:
-            if program is not None or is_of_library(records):
-                add_derivations(picture, recorded_run(records, program))
+            if program is not None or is_library_trace(records):
+                add_derivations(picture, load_recorded_run(records, program))
             else:
                 picture.unexplained = "For derivations, draw this page with `--program TARGET`."
         except BloomishError as error:

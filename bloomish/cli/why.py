@@ -105,12 +105,12 @@ def explain_row(
             _print_explanation(found, limit, form)
     else:
         # Imported late, so that a question to a node need not load the simulator.
-        from bloomish.runtime.simulation import recorded
+        from bloomish.runtime.simulation import trace_loading
 
         if trace is not None:
-            run = recorded.recorded_run(recorded.read_trace(trace), place.program)
+            run = trace_loading.load_recorded_run(trace_loading.read_trace(trace), place.program)
         else:
-            run = recorded.simulated_run(str(sim), seed or 0)
+            run = trace_loading.simulated_run(str(sim), seed or 0)
         found = (run.why if wanted else run.why_not)(row, place.node, tick)
         _print_explanation(found, limit, form)
     if found.holds in (wanted, None):

@@ -20,7 +20,7 @@ def load_validated_target(target: Target) -> Target:
 
     def why() -> str:
         # Late: the explorer is slow to import, and only the first start of a program needs it.
-        from bloomish.runtime.simulation.explore.refusing import refusals_of
+        from bloomish.runtime.simulation.explore.plan_refutation import refusals_of
 
         refusals = refusals_of(target)
         return refusals_text(refusals) if refusals else ""

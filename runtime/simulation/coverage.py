@@ -1,7 +1,8 @@
 """What has a test tried?  Names rules that never fired, and properties that were never tested.
 
 A test that tries nothing finds nothing.  An invariant was tested if its premises held at some time:
-see `world/probes.py`.  A rule that never fired may be rare, mistyped, or in need of other inputs.
+see `world/coverage_probes.py`.  A rule that never fired may be rare, mistyped, or in need of other
+inputs.
 """
 
 from __future__ import annotations
@@ -13,16 +14,16 @@ from typing import Protocol
 from bloomish import ir
 from bloomish.ir.variable_binding import is_positive
 from bloomish.runtime.evaluate.evaluator import Evaluator
-from bloomish.runtime.simulation.ldfi.specification import judged_by
-from bloomish.runtime.simulation.world.agreement import replicated
-from bloomish.runtime.simulation.world.probes import (
-    any_row_of,
-    judging_rules,
+from bloomish.runtime.simulation.ldfi.specification import specification_collections
+from bloomish.runtime.simulation.world.convergence import converged_collections
+from bloomish.runtime.simulation.world.coverage_probes import (
+    any_row_probe,
+    invariant_rules,
     premises,
-    premises_of,
+    premises_probe,
 )
+from bloomish.runtime.simulation.world.property_collections import POST, PRE, read_only_by
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
-from bloomish.runtime.simulation.world.stated import POST, PRE, read_only_by
 
 Fired = frozenset[tuple[str, str]]
 """Rules that have derived something: the name of the program, and of the rule."""
@@ -52,7 +53,7 @@ class IdleRule:
     """
 
     @property
-    def inserted(self) -> bool:
+    def is_inserted(self) -> bool:
         return is_embedded(self.rule)
 
 
@@ -98,7 +99,7 @@ def fired_rules(nodes: Iterable[TestedNode]) -> Fired:
     )
 
 
-def coverage(
+def compute_coverage(
     cluster: SimulatedCluster,
     fired: Fired,
     kept_promise: bool,
@@ -109,12 +110,12 @@ def coverage(
     `kept_promise` says whether `pre` and `post` shared a row.  `compared` has the collections whose
     replicas were compared at rest; it is None if the test does not do that.
     """
-    properties = judged_by(cluster)
+    properties = specification_collections(cluster)
     untested = [*_untested_invariants(cluster, fired)]
     if cluster.judge is not None:
         claims = cluster.judge.claims
         properties = (*properties, *claims.invariants)
-        judge = _Judge(claims.source.program, cluster.judge.fired())
+        judge = _InvariantCoverage(claims.source.program, cluster.judge.fired_rules())
         names = (name for name in claims.invariants if not judge.has_tested(name))
         broken = " and ".join(
             f"`{assumption}`" for assumption in claims.assumptions if judge.has_derived(assumption)
@@ -127,7 +128,7 @@ def coverage(
     if POST in properties and not kept_promise:
         untested.append(UntestedProperty(POST, f"it never had a row that `{PRE}` had, too"))
     if compared is not None:
-        for replicated_table in replicated(cluster):
+        for replicated_table in converged_collections(cluster):
             name = f"converged({replicated_table.collection})"
             properties = (*properties, name)
             if replicated_table.collection not in compared:
@@ -136,7 +137,7 @@ def coverage(
     return Coverage(properties, tuple(untested), tuple(idle_rules(_programs(cluster), fired)))
 
 
-def with_operations(
+def add_operation_properties(
     tried: Coverage, operations: Sequence[str], succeeded: Container[str]
 ) -> Coverage:
     """Add the operations of a service as properties.
@@ -150,7 +151,7 @@ def with_operations(
     return Coverage((*tried.properties, *operations), (*tried.untested, *untested), tried.idle)
 
 
-def with_original(tried: Coverage, was_compared: bool) -> Coverage:
+def add_equivalence_property(tried: Coverage, was_compared: bool) -> Coverage:
     """Add one property to `tried`: the coordinated program behaves as its original could."""
     untested = UntestedProperty(COORDINATION, "no row has come out of it")
     return Coverage(
@@ -169,10 +170,10 @@ def _programs(cluster: SimulatedCluster) -> Sequence[ir.Program]:
 
 def idle_rules(programs: Sequence[ir.Program], fired: Fired) -> Iterator[IdleRule]:
     """Yield the rules that never fired, in the order of the programs."""
-    filled, may_fill = _filled(programs, fired)
+    filled, may_fill = _filled_collections(programs, fired)
     for program in programs:
-        places = _places(program)
-        judging = {rule.name for rule in judging_rules(program)}
+        places = _collection_keys(program)
+        judging = {rule.name for rule in invariant_rules(program)}
         specification = read_only_by(program, (PRE, POST))
         for rule in program.rules:
             # A rule of an invariant fires only if the invariant is violated.
@@ -186,7 +187,7 @@ def idle_rules(programs: Sequence[ir.Program], fired: Fired) -> Iterator[IdleRul
             yield IdleRule(program.name, rule, missing, follows)
 
 
-def _places(program: ir.Program) -> dict[str, Place]:
+def _collection_keys(program: ir.Program) -> dict[str, Place]:
     """Return the place of each collection; a channel has the same place for all roles."""
     return {
         collection.name: ("", collection.wire or collection.name)
@@ -196,12 +197,14 @@ def _places(program: ir.Program) -> dict[str, Place]:
     }
 
 
-def _filled(programs: Sequence[ir.Program], fired: Fired) -> tuple[set[Place], set[Place]]:
+def _filled_collections(
+    programs: Sequence[ir.Program], fired: Fired
+) -> tuple[set[Place], set[Place]]:
     """Return the collections that had rows, and the heads of the rules that never fired."""
     filled: set[Place] = set()
     may_fill: set[Place] = set()
     for program in programs:
-        places = _places(program)
+        places = _collection_keys(program)
         for rule in program.rules:
             has_fired = (program.name, rule.name) in fired
             (filled if has_fired else may_fill).add(places[rule.head])
@@ -214,7 +217,7 @@ def _filled(programs: Sequence[ir.Program], fired: Fired) -> tuple[set[Place], s
         }
     for program in programs:  # other channels get their rows from outside
         channels = {
-            _places(program)[collection.name]
+            _collection_keys(program)[collection.name]
             for collection in program.collections
             if collection.kind == "channel"
         }
@@ -227,7 +230,7 @@ def _filled(programs: Sequence[ir.Program], fired: Fired) -> tuple[set[Place], s
 
 def _untested_invariants(cluster: SimulatedCluster, fired: Fired) -> Iterator[UntestedProperty]:
     """Yield the invariants whose premises never held at any node."""
-    judges = [_Judge(program, fired) for program in _programs(cluster)]
+    judges = [_InvariantCoverage(program, fired) for program in _programs(cluster)]
     for name in dict.fromkeys(
         collection.name for _, collection in cluster.collections("invariant")
     ):
@@ -237,7 +240,7 @@ def _untested_invariants(cluster: SimulatedCluster, fired: Fired) -> Iterator[Un
 
 
 @dataclass(frozen=True)
-class _Judge:
+class _InvariantCoverage:
     """Says for the invariants of one program whether their premises have held."""
 
     program: ir.Program
@@ -246,25 +249,26 @@ class _Judge:
     def has_tested(self, collection: str, above: tuple[str, ...] = ()) -> bool:
         """Return whether some rule of an invariant, or of a view that it reads, was tested."""
         return any(
-            self._has_tested_rule(rule, (*above, collection)) for rule in self._rules(collection)
+            self._has_tested_rule(rule, (*above, collection))
+            for rule in self._rules_deriving(collection)
         )
 
     def has_derived(self, collection: str) -> bool:
         """Return whether a rule has derived a row of a collection."""
-        return any(self._has_fired(rule.name) for rule in self._rules(collection))
+        return any(self._has_fired(rule.name) for rule in self._rules_deriving(collection))
 
     def why_untested(self, collection: str) -> str:
         """Return which premises never held; "" if no rule derives the invariant."""
-        rules = self._rules(collection)
+        rules = self._rules_deriving(collection)
         read = dict.fromkeys(
             part.collection for rule in rules for part in rule.body if is_positive(part)
         )
-        empty = [f"`{name}`" for name in read if not self._has_fired(any_row_of(name))]
+        empty = [f"`{name}`" for name in read if not self._has_fired(any_row_probe(name))]
         if empty:
             return f"{' and '.join(empty)} never had a row"
         return "the rows that it reads never matched" if rules else ""
 
-    def _rules(self, collection: str) -> list[ir.Rule]:
+    def _rules_deriving(self, collection: str) -> list[ir.Rule]:
         return [rule for rule in self.program.rules if rule.head == collection]
 
     def _has_fired(self, rule: str) -> bool:
@@ -272,9 +276,9 @@ class _Judge:
 
     def _has_tested_rule(self, rule: ir.Rule, above: tuple[str, ...]) -> bool:
         if premises(rule) is not None:
-            return self._has_fired(premises_of(rule.name))
+            return self._has_fired(premises_probe(rule.name))
         return all(
-            self._has_fired(any_row_of(part.collection))
+            self._has_fired(any_row_probe(part.collection))
             or (part.collection not in above and self.has_tested(part.collection, above))
             for part in rule.body
             if is_positive(part)

@@ -19,11 +19,11 @@ def coverage_data(tried: Coverage) -> dict[str, Any]:
         "untested": [
             {"property": untested.collection, "why": untested.why} for untested in tried.untested
         ],
-        "idle_rules": idle_data(tried.idle),
+        "idle_rules": idle_rules_data(tried.idle),
     }
 
 
-def idle_data(idle: Sequence[IdleRule]) -> list[dict[str, Any]]:
+def idle_rules_data(idle: Sequence[IdleRule]) -> list[dict[str, Any]]:
     """Return the rules that never fired, for `--format json`."""
     return [
         {
@@ -32,7 +32,7 @@ def idle_data(idle: Sequence[IdleRule]) -> list[dict[str, Any]]:
             "place": location_text(idle_rule.rule.span),
             "missing": list(idle_rule.missing),
             "follows": idle_rule.follows,
-            "inserted": idle_rule.inserted,
+            "inserted": idle_rule.is_inserted,
         }
         for idle_rule in idle
     ]
@@ -48,23 +48,23 @@ def coverage_lines(tried: Coverage) -> Iterator[str]:
         yield "  help: try more --rows, or make the calls that it needs in a test with `@simulate`"
     elif any(untested.derived for untested in tried.untested):
         yield "  help: insert other rows with --feed, or try more --rows"
-    yield from idle_lines(tried.idle)
+    yield from idle_rule_lines(tried.idle)
 
 
-def busy_lines(busy: Sequence[str]) -> Iterator[str]:
+def busy_rule_lines(busy: Sequence[str]) -> Iterator[str]:
     """Yield a line for each rule in `busy`, which keeps the program from coming to rest."""
     yield from (f"    kept busy by {text}" for text in busy[:SHOWN])
     if len(busy) > SHOWN:
         yield f"    and {len(busy) - SHOWN} more: see --format json"
 
 
-def idle_lines(idle: Sequence[IdleRule]) -> Iterator[str]:
+def idle_rule_lines(idle: Sequence[IdleRule]) -> Iterator[str]:
     """Yield the rules that never fired, as text.
 
     Rules of embedded protocols are left out.  So are rules that are idle only because other rules
     are idle.
     """
-    own = [idle_rule for idle_rule in idle if not idle_rule.inserted]
+    own = [idle_rule for idle_rule in idle if not idle_rule.is_inserted]
     shown = ([idle_rule for idle_rule in own if not idle_rule.follows] or own)[:SHOWN]
     if own:
         yield f"  {pluralize(len(own), 'rule')} never fired:"

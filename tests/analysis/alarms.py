@@ -17,7 +17,7 @@ from bloomish.analysis.convergence.quiescence import QuiescenceAnalysis
 from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.result import Report
 from bloomish.ir.externals import Externals
-from bloomish.runtime.simulation.explore.checking import with_races
+from bloomish.runtime.simulation.explore.verdict_testing import add_races
 from tests.analysis.mutants import NODES, arrivals, mutant
 from tests.analysis.schedules import NODE, Judge, Run, disturbed, partitions, run
 
@@ -58,7 +58,7 @@ def false_alarms(programs: int, first: int = 0) -> Alarms:
         sets = MORE_SETS if report.needs_coordination else SETS
         if not report.verdicts or not is_confluent(program, inference, report, seed, sets):
             continue
-        if any(one.counterexample for one in with_races(report, program).verdicts):
+        if any(one.counterexample for one in add_races(report, program).verdicts):
             continue
         confluent += 1
         if report.needs_coordination:

@@ -35,7 +35,7 @@ class SimulatedFiles:
         machine, self._is_opening = self._machine, False
         machine.sync()
         if machine.up and machine.core.snapshots.waits_for_copy(self._files.log):
-            self.given = machine.disk.stored(self._program)
+            self.given = machine.disk.stored_rows(self._program)
             machine.core.snapshots.copy_tables(self._files.log)
             machine._wake()
 
@@ -78,7 +78,7 @@ class SimulatedFiles:
         writes = machine.core.tick_while_stopped(machine.now, partial(files.insert, theirs))
         if files.is_installed and self._chance.random() < 0.9:  # or it crashes before the rename
             self._world.happened["snapshot as a file"] += 1
-            own = machine.disk.stored(self._program)
+            own = machine.disk.stored_rows(self._program)
             machine.install(own | {name: theirs[name] for name in files.replaced})
             machine.disk.write([{n: one[n] for n in one.keys() - files.replaced} for one in writes])
             machine.disk.sync()

@@ -46,7 +46,7 @@ from bloomish.runtime.node.step.durable_delivery import Frames
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
-from bloomish.runtime.simulation.world.simulated_node import EPOCH, kind_of_core
+from bloomish.runtime.simulation.world.simulated_node import EPOCH, core_class
 from bloomish.runtime.simulation.world.virtual_network import VirtualNetwork
 from bloomish.runtime.store.upgrade import converter
 from tests.operations import troubles
@@ -215,7 +215,7 @@ class Machine:
         offered = self.world.versions.get(self.installed, software).version
         tail = self.core.tail if has_switched else None
         # Both cores run in production, so they take turns from one start to the next.
-        self.core = (kind_of_core(self.evaluator) if self.life % 2 == 0 else Core)(
+        self.core = (core_class(self.evaluator) if self.life % 2 == 0 else Core)(
             software.program,
             self.evaluator,
             self.world,
@@ -242,7 +242,7 @@ class Machine:
             if self.disk_name:
                 self.evaluator.insert(software.log + interface.NEW_DISK, [(self.disk_name,)])
         else:
-            self.core.load(self.disk.stored(software.program), now)
+            self.core.load(self.disk.stored_rows(software.program), now)
         self.evaluator.insert(software.log + interface.RUNS, [(self.runs,)])
         self.evaluator.insert(software.log + interface.OFFERS, [(self.installed,)])
         self._tick_wanted = self._sync_wanted = False
@@ -380,7 +380,7 @@ class Machine:
         if old and new:
             values, migrate = new.version.values, new.version.switched
             convert = converter(old.program, new.program, values, migrate, Path(self.name))
-            rows = convert(self.disk.stored(old.program))
+            rows = convert(self.disk.stored_rows(old.program))
             self.world.happened["missed migration"] += bool(rows.get(VOID))
             self.install(rows)
 

@@ -143,7 +143,11 @@ class Careless(Run):
         machine.sync()
         lost = set(self._missing(machine, self.acknowledged))
         self._forgive(lambda word, write: word in lost or write.is_local)
-        self.backup = machine.name, machine.disk.stored(self.software.program), self.acknowledged
+        self.backup = (
+            machine.name,
+            machine.disk.stored_rows(self.software.program),
+            self.acknowledged,
+        )
         self.restore()
 
     def foreign_disk(self) -> None:
@@ -252,7 +256,7 @@ class Careless(Run):
         write = self.workload.writes[0]
         machine.sync()
         machine.crash()
-        rows = machine.disk.stored(self.software.program)[write.table]
+        rows = machine.disk.stored_rows(self.software.program)[write.table]
         (row,) = (one for one in rows if one[write.column] == word)
         changed = [*row]
         changed[write.column] = chr(ord(word[0]) ^ 1 << bit) + word[1:]

@@ -287,7 +287,7 @@ class Run:
         self._wait("backup", lambda: machine.up and not self._missing(machine, owed))
         machine.sync()
         if machine.up:
-            self.backup = machine.name, machine.disk.stored(self.world.software.program), owed
+            self.backup = machine.name, machine.disk.stored_rows(self.world.software.program), owed
 
     def restore(self) -> None:
         while self.backup is None:

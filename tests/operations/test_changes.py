@@ -146,7 +146,7 @@ class Operator:
     def _restore(self, ledger: Ledger, softwares: list[Software]) -> None:
         """Check that the new version finds the same payments in a backup of each group."""
         for run, old, new in zip(self.runs, self.softwares, softwares, strict=True):
-            stored = self.plans.choice(run._machines()).disk.stored(old.program)
+            stored = self.plans.choice(run._machines()).disk.stored_rows(old.program)
             between, moved = new.version.restored(old.program, stored)
             rows = upgraded(between, new.program, moved, new.version.values, self.folder)
             assert _payments(self.ledger, [stored]) == _payments(ledger, [rows])

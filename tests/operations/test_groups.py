@@ -105,7 +105,7 @@ class Operator:
             for run, machine in chosen.items():
                 if machine.up:
                     machine.sync()
-                run.backup = machine.name, machine.disk.stored(run.software.program), owed[run]
+                run.backup = machine.name, machine.disk.stored_rows(run.software.program), owed[run]
             copies = {role: run.backup[1] for role, run in zip(workloads(), self.runs, strict=True)}
             if not cuts.why_no_cut(copies, name):
                 return True
@@ -185,7 +185,7 @@ def test_a_changed_row_of_a_group_is_found_and_repaired_while_commits_cross(grou
     run._wait("write", lambda: damaged.evaluator.contents("got"))
     damaged.sync()
     damaged.crash()
-    account, word = damaged.disk.stored(run.software.program)["got"][0]
+    account, word = damaged.disk.stored_rows(run.software.program)["got"][0]
     damaged.disk.write([pack_changes({"got": ([(account, word)], [(account, word.upper())])})])
     damaged.disk.sync()
     damaged.start()

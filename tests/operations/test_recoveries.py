@@ -139,7 +139,7 @@ class Operator(test_changes.Operator):
     def _stored(self, machine: Machine, path):
         """Write the disk of a machine as a store, and return its program and its tables."""
         version = machine.world.versions[machine.runs].version
-        tables = machine.disk.stored(version.program)
+        tables = machine.disk.stored_rows(version.program)
         replace_store(path, machine.name, version.program, version.values, TABLES, tables, 0, {})
         path.with_suffix(".mark").unlink()
         return version.program, tables
@@ -215,7 +215,7 @@ class Operator(test_changes.Operator):
         for _ in range(round(PAUSE / LOOK)):
             self.world.run(LOOK)
             tables = {
-                one.name.partition("-")[0]: one.disk.stored(one.world.software.program)
+                one.name.partition("-")[0]: one.disk.stored_rows(one.world.software.program)
                 for one in chosen
             }
             if not cuts.why_no_cut(tables, name):

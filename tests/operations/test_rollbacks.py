@@ -180,7 +180,7 @@ class Operator:
             run._wait("health", run._is_healthy)
             machine.crash()
             old, new = (run.world.versions[name].program for name in (machine.runs, run.version))
-            check_upgrade(old, new, self.folder, tables := machine.disk.stored(old))
+            check_upgrade(old, new, self.folder, tables := machine.disk.stored_rows(old))
             assert not [*unfit_rows(old, new, tables)]
             machine.installed = run.version
             machine.start()

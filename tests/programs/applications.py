@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from itertools import product
 
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.simulation.random.runs import FAULTY_TIME
+from bloomish.runtime.simulation.random.seeded_run import FAULTY_TIME
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
 from bloomish.runtime.simulation.world.workload import Insert

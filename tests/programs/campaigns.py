@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from bloomish.runtime.simulation.random.fault_rates import PRESETS, FaultRates, draw_faults
-from bloomish.runtime.simulation.random.runs import (
+from bloomish.runtime.simulation.random.seeded_run import (
     FAULTY_TIME,
     SimulationResult,
     SimulationSettings,

@@ -15,9 +15,9 @@ from bloomish import check, coordinate, launch
 from bloomish.notation.printer import deployment_text
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import outcomes
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.random.fault_rates import draw_faults, parse_rates
-from bloomish.runtime.simulation.random.runs import FAULTY_TIME
+from bloomish.runtime.simulation.random.seeded_run import FAULTY_TIME
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
 from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.runtime.simulation.world.world import World

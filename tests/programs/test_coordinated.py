@@ -17,11 +17,11 @@ from bloomish import ir, launch
 from bloomish.analysis.coordinate import as_deployment
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import by_decided_log, outcomes
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.outcomes import group_by_decided_log, outcomes
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults, parse_rates
-from bloomish.runtime.simulation.random.properties import run_until_quiet
-from bloomish.runtime.simulation.random.runs import FAULTY_TIME
+from bloomish.runtime.simulation.random.final_properties import run_until_quiet
+from bloomish.runtime.simulation.random.seeded_run import FAULTY_TIME
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
 from bloomish.runtime.simulation.world.world import World
 from bloomish.targets.spec import TargetSpec
@@ -200,7 +200,7 @@ def test_exploration(application: Application) -> None:
     assert not space.violations
     found = outcomes(space)
     assert len(found) == application.outcomes
-    assert all(len(group) == 1 for group in by_decided_log(space, found).values())
+    assert all(len(group) == 1 for group in group_by_decided_log(space, found).values())
     replicas = [node for node in simulated.nodes if node.rpartition("-")[0] == application.role]
     for outcome in found:
         for name in application.agree:

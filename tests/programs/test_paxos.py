@@ -11,7 +11,7 @@ from bloomish.notation.program import compile
 from bloomish.programs.paxos import NEVER, Acceptor, Learner
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
-from bloomish.runtime.simulation.random.runs import FAULTY_TIME
+from bloomish.runtime.simulation.random.seeded_run import FAULTY_TIME
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
 from bloomish.runtime.simulation.world.world import World

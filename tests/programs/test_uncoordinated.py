@@ -12,7 +12,7 @@ from bloomish import check
 from bloomish.cli import main
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import outcomes
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from tests.programs.applications import APPLICATIONS, FLAGGED, Application
 
 every = pytest.mark.parametrize("application", APPLICATIONS, ids=lambda one: one.name)

@@ -9,9 +9,9 @@ import pytest
 
 from bloomish.analysis.result_cache import deserialize_plan
 from bloomish.programs import backups
-from bloomish.runtime.simulation.coordinated.load import judged
+from bloomish.runtime.simulation.coordinated.load import attach_original
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
-from bloomish.runtime.simulation.random.runs import SimulationSettings
+from bloomish.runtime.simulation.random.seeded_run import SimulationSettings
 from bloomish.runtime.simulation.random.summary import run_seeds
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.workload import Insert
@@ -61,7 +61,7 @@ def test_the_judge_objects(module, inserts, words, released, tmp_path):
     text = subprocess.check_output(command, cwd=tmp_path, env=released, text=True)
     path.write_text(source)
     original = load(str(path))
-    cluster = judged(original, deserialize_plan(text)[0], [], TargetSpec(str(path)))
+    cluster = attach_original(original, deserialize_plan(text)[0], [], TargetSpec(str(path)))
     rates = parse_rates("duplicate=0.2,reorder=0.5")
     settings = SimulationSettings(cluster, rates, 20_000, inserts=inserts)
     assert "".join(run_seeds(settings, range(4), None).report["violations"]).startswith(words)

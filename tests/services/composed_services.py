@@ -451,7 +451,7 @@ def generated(seed, kind=""):
             continue  # a declaration does not load
         machine = machine_of(cls)
         # An old violation sends all calls through the log, and with groups it excuses fewer calls.
-        if not machine.violated(machine.first) or (not kind and writer.happens(0.25)):
+        if not machine.violated_invariants(machine.first) or (not kind and writer.happens(0.25)):
             return text, cls
     raise AssertionError(f"no service of the seed {seed} loads")
 

@@ -27,7 +27,7 @@ from bloomish.lattices.values import ValueTypeError
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.client.service.answers import Ok
 from bloomish.runtime.simulation.services import clients as clients_module
-from bloomish.runtime.simulation.services.machine import Call
+from bloomish.runtime.simulation.services.reference_machine import MachineCall
 from bloomish.runtime.simulation.services.world import ServiceWorld
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
@@ -49,7 +49,7 @@ class Disagreement(AssertionError):
 def some_call(machine, name, chance):
     """Return a call whose arguments are constants of the grammar."""
     types = machine.schemas[name].types
-    return Call(name, tuple(chance.choice(_constants(machine, one)) for one in types))
+    return MachineCall(name, tuple(chance.choice(_constants(machine, one)) for one in types))
 
 
 def _constants(machine, type_):
@@ -215,7 +215,7 @@ def run_together(services):
             one: [clients.repeat(None, nodes[0], call, dict(options)) for call, options in calls]
             for one, calls in asked.items()
         }
-        while clients.unsettled() or clients.replicas.unsettled(0):
+        while clients.unfinished_call() or clients.replicas.unsettled_reason(0):
             assert world.now < 1000 * SECOND and not world.violations, world.violations
             world.run(world.now + SECOND // 100)
         world.run(world.now + SECOND // 20)  # an answer may come before the last write
@@ -239,7 +239,7 @@ def judge(seeds, kind=""):
         # One old violation would send the calls of all services through the log.
         columns = (c for table in one.compiled.program.collections for c in table.columns)
         key = next((c.type for c in columns if c.name == "k"), None)
-        return repr(key), bool(one.machine.violated(one.state))
+        return repr(key), bool(one.machine.violated_invariants(one.state))
 
     found = []
     for _, alike in itertools.groupby(sorted(services, key=sort), sort):

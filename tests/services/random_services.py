@@ -17,8 +17,8 @@ import warnings
 import zlib
 
 from bloomish import compile
-from bloomish.runtime.simulation.services.machine import Call, Machine
-from bloomish.runtime.simulation.services.pairs import Pairs
+from bloomish.runtime.simulation.services.call_pairs import CallPairTester
+from bloomish.runtime.simulation.services.reference_machine import Machine, MachineCall
 
 HEAD = """\
 from bloomish import *
@@ -373,7 +373,7 @@ def machine_of(cls):
 
 def refutations(machine, names, most_states=10_000):
     """Return a state and two calls for each of these operations that is not free."""
-    pairs = Pairs(machine)
+    pairs = CallPairTester(machine)
     found = {}
     for state in _legal_states(machine, most_states):
         for name in [name for name in names if name not in found]:
@@ -382,19 +382,19 @@ def refutations(machine, names, most_states=10_000):
                     g for one in machine.operations for g in _calls(machine, one, "second", 2.0)
                 )
                 for g in others:
-                    if why := pairs.refutation(state, f, g):
+                    if why := pairs.find_refutation(state, f, g):
                         found.setdefault(name, f"with {state}, {why}")
     return found
 
 
 def _legal_states(machine, most):
-    keys = [(name, rows) for name in machine.of_kind("table") for rows in ROWS[name]]
+    keys = [(name, rows) for name in machine.collections_of_kind("table") for rows in ROWS[name]]
     choices = list(itertools.product(*(rows for _, rows in keys)))
     for choice in random.Random(0).sample(choices, min(most, len(choices))):
         rows = {}
         for (name, _), row in zip(keys, choice, strict=True):
             rows.setdefault(name, []).extend([row] if row else [])
-        if not machine.violated(state := machine.state(rows)):
+        if not machine.violated_invariants(state := machine.state(rows)):
             yield state
 
 
@@ -402,7 +402,7 @@ def _calls(machine, name, id, time):
     if machine.operations[name].kind == "query":
         return []
     values = itertools.product(KEYS, repeat=len(machine.schemas[name].types))
-    return [Call(name, args, id, time) for args in values]
+    return [MachineCall(name, args, id, time) for args in values]
 
 
 if __name__ == "__main__":

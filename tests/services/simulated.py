@@ -4,7 +4,7 @@ from bloomish import Cluster, compile
 from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.analysis.services.plan import plan_of
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
-from bloomish.runtime.simulation.random.runs import SimulationSettings, run_seed
+from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, run_seed
 from bloomish.runtime.simulation.world.simulated_cluster import (
     ClusterMember,
     SimulatedCluster,

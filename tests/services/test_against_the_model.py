@@ -58,12 +58,12 @@ def ends_alike(machine, state, call, outcome, is_kept):
     """Return whether a call does the same in a state that has only some of the rows."""
     rows = {name: [r for r in one if is_kept(name, r)] for name, one in state.tables.items()}
     smaller = machine.state(rows)
-    if outcome.kind == "refused" and outcome.reason in machine.violated(smaller):
+    if outcome.kind == "refused" and outcome.reason in machine.violated_invariants(smaller):
         return True  # the model excuses a violation that the missing rows have made before
     other = machine.run(smaller, call)
     if (other.kind, other.rows) != (outcome.kind, outcome.rows):
         return False
-    return other.kind != "ok" or machine.written(state, other.writes)[0] == outcome.state
+    return other.kind != "ok" or machine.apply_writes(state, other.writes)[0] == outcome.state
 
 
 def keys_suffice(seed):
@@ -72,7 +72,7 @@ def keys_suffice(seed):
     machine, service, left_out = machine_of(cls), Written(compile(cls).program), 0
     footprints = Footprints(service)
     for state, call, outcome in steps(machine, seed):
-        if machine.violated(state):
+        if machine.violated_invariants(state):
             continue
         touched = [
             *table_accesses(service, call.operation),

@@ -23,7 +23,7 @@ from bloomish import (
 from bloomish.analysis.services.plan import plan_of
 from bloomish.cli.main import run as main
 from bloomish.runtime.client.service.call_encoding import REPEATED
-from bloomish.runtime.simulation.random.runs import run_seed
+from bloomish.runtime.simulation.random.seeded_run import run_seed
 from bloomish.runtime.trace.keys import new_key, without_keys
 from tests.operations.cashbook import until
 from tests.runtime.operate.edits.sites import site_of

@@ -27,7 +27,7 @@ from bloomish import (
 )  # fmt: skip
 from bloomish.cli.main import run as main
 from bloomish.runtime.client.python_codegen import generate_python_client
-from bloomish.runtime.simulation.services.machine import Call
+from bloomish.runtime.simulation.services.reference_machine import MachineCall
 from tests.runtime.node.support import async_test
 from tests.runtime.web.api.test_asgi import FAR, request
 from tests.services.programs import club
@@ -67,16 +67,16 @@ class Nested(Service):
 
 def test_scratches_that_read_the_caller_serve_each_operation_that_reads_them():
     machine = machine_of(Nested)
-    state = machine.run(machine.first, Call("own", ("x", 0, "ada"))).state
-    state = machine.run(state, Call("own", ("y", 0, "bo"))).state
-    assert machine.run(state, Call("others", ("ada",))).rows == (("y",),)
-    assert machine.run(state, Call("anybody", ())).rows == (("x",), ("y",))
+    state = machine.run(machine.first, MachineCall("own", ("x", 0, "ada"))).state
+    state = machine.run(state, MachineCall("own", ("y", 0, "bo"))).state
+    assert machine.run(state, MachineCall("others", ("ada",))).rows == (("y",),)
+    assert machine.run(state, MachineCall("anybody", ())).rows == (("x",), ("y",))
     for name in ("touch", "poke"):
-        assert machine.view(machine.run(state, Call(name, ("x", "ada"))).state, "log") == [
+        assert machine.view(machine.run(state, MachineCall(name, ("x", "ada"))).state, "log") == [
             ("x", "ada")
         ]
-        assert machine.run(state, Call(name, ("x", "bo"))).state == state
-        assert machine.run(state, Call(name, ("x", ""))).reason == "no caller"
+        assert machine.run(state, MachineCall(name, ("x", "bo"))).state == state
+        assert machine.run(state, MachineCall(name, ("x", ""))).reason == "no caller"
 
 
 def test_a_key_belongs_to_its_caller():

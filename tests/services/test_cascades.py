@@ -25,7 +25,7 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.runtime.simulation.services.machine import Call
+from bloomish.runtime.simulation.services.reference_machine import MachineCall
 from tests.services.random_services import machine_of
 from tests.services.test_columns import started
 
@@ -121,7 +121,7 @@ WITHOUT_USER_1 = {
 )
 def test_what_a_call_drops(call, result):
     machine = machine_of(Forum)
-    outcome = machine.run(machine.state(BEFORE), Call(call[0], call[1:]))
+    outcome = machine.run(machine.state(BEFORE), MachineCall(call[0], call[1:]))
     if isinstance(result, str):
         assert outcome.reason == result
     else:
@@ -135,7 +135,7 @@ def test_replicas_drop_what_one_machine_drops():
     for name in chance.choices([*machine.operations, *["join", "post", "like"] * 3], k=150):
         args = tuple(chance.randrange(3) for _ in machine.schemas[name].types)
         args = (*args[:2], chance.choice((None, args[2]))) if name == "post" else args
-        outcome = machine.run(state, Call(name, args))
+        outcome = machine.run(state, MachineCall(name, args))
         try:
             run.ask("a", name, *args)
         except Refused as refusal:
@@ -180,7 +180,9 @@ def test_a_subclass_adds_a_cascade_to_inherited_operations():
 
     machine = machine_of(WithDrafts)
     state = machine.state(BEFORE | {"drafts": [(1, "a"), (2, "b")]})
-    assert machine.view(machine.run(state, Call("erase", (1,))).state, "drafts") == [(2, "b")]
+    assert machine.view(machine.run(state, MachineCall("erase", (1,))).state, "drafts") == [
+        (2, "b")
+    ]
 
 
 def test_a_reference_is_the_invariant_that_one_would_write():

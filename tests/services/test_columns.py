@@ -40,7 +40,7 @@ from bloomish.lattices.values import Values
 from bloomish.notation.printer import program_text
 from bloomish.runtime.inspect.query.pending_writes import apply_pending_writes
 from bloomish.runtime.simulation.random.testing import SimulatedRun
-from bloomish.runtime.simulation.services.machine import Call
+from bloomish.runtime.simulation.services.reference_machine import MachineCall
 from bloomish.runtime.simulation.services.world import ServiceWorld
 from tests.services.mistakes import cut
 from tests.services.random_services import machine_of
@@ -145,7 +145,9 @@ class WithCopy(Issues):
 )
 def test_what_a_call_does(call, result):
     machine = machine_of(Cells)
-    outcome = machine.run(machine.state({"t": [(1, 1, 1), (2, 0, 0)]}), Call(call[0], call[1:]))
+    outcome = machine.run(
+        machine.state({"t": [(1, 1, 1), (2, 0, 0)]}), MachineCall(call[0], call[1:])
+    )
     assert (outcome.reason or machine.view(outcome.state, "t")) == result
 
 
@@ -174,7 +176,7 @@ def started(service, free):
 def invented_calls(machine, count):
     chance, names = random.Random(0), [name for name in machine.operations if name != "rows"]
     for name in chance.choices(names, k=count):
-        yield Call(name, tuple(chance.randrange(3) for _ in machine.schemas[name].types))
+        yield MachineCall(name, tuple(chance.randrange(3) for _ in machine.schemas[name].types))
 
 
 @pytest.mark.slow
@@ -288,9 +290,9 @@ def test_a_set_may_count_no_rows():
     machine = machine_of(Counted)
     state = machine.state({"t": [(1, 9, 9), (2, 9, 9)], "parts": [(1, 1), (1, 2)]})
     for key in (1, 2):
-        state = machine.run(state, Call("recount", (key,))).state
+        state = machine.run(state, MachineCall("recount", (key,))).state
     assert machine.view(state, "t") == [(1, 2, 9), (2, 0, 9)]
-    assert machine.run(state, Call("recount", (3,))).reason == "no such row in t"
+    assert machine.run(state, MachineCall("recount", (3,))).reason == "no such row in t"
 
 
 @pytest.mark.parametrize(
@@ -311,7 +313,9 @@ def test_a_put_fills_in_a_default_of_any_type(type_, value):
         t(k=k) < +f(k)
 
     machine = machine_of(Short)
-    assert machine.run(machine.first, Call("f", (1,))).state == machine.state({"t": [(1, value)]})
+    assert machine.run(machine.first, MachineCall("f", (1,))).state == machine.state(
+        {"t": [(1, value)]}
+    )
 
 
 def test_a_program_gets_the_rules_for_whole_rows():

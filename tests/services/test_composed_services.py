@@ -18,8 +18,8 @@ from bloomish.analysis.services.compiler import (
 from bloomish.analysis.services.plan import plan_of
 from bloomish.checks.partitioning import Partitioning
 from bloomish.ir.early_termination import ordered_atom_indices
-from bloomish.runtime.simulation.services.invent import Inventor
-from bloomish.runtime.simulation.services.pairs import Pairs
+from bloomish.runtime.simulation.services.call_generator import CallGenerator
+from bloomish.runtime.simulation.services.call_pairs import CallPairTester
 from tests.services import lockstep
 from tests.services.composed_services import generated
 from tests.services.plain_twin import plain_twin  # noqa: F401
@@ -30,7 +30,7 @@ BURSTS, CALLS = 4, 6
 
 def bursts_of(machine, seed):
     """Yield states that one machine reaches, each with calls that may well succeed there."""
-    inventor, state = Inventor(machine, random.Random(seed)), machine.first
+    inventor, state = CallGenerator(machine, random.Random(seed)), machine.first
     numbers = itertools.count()
     for _ in range(BURSTS):
         invented = filter(None, (inventor.call(state, 0.0) for _ in range(CALLS)))
@@ -44,12 +44,12 @@ def agrees_with_one_machine(seed, kind):
     """Judge a service with the classes that the prover gives it, and calls that race."""
     text, cls = generated(seed, kind)
     machine, plan = machine_of(cls), plan_of(compile(cls))
-    bursts, pairs = list(bursts_of(machine, seed)), Pairs(machine)
-    for state, calls in bursts if not machine.violated(machine.first) else ():
+    bursts, pairs = list(bursts_of(machine, seed)), CallPairTester(machine)
+    for state, calls in bursts if not machine.violated_invariants(machine.first) else ():
         writing = [one for one in calls if machine.operations[one.operation].kind != "query"]
         for free, other in itertools.permutations(writing, 2):
             if free.operation in plan.free:
-                why = pairs.refutation(state, free, other)
+                why = pairs.find_refutation(state, free, other)
                 assert not why, f"with {state}, {why}\n{text}"
 
     @simulate(Cluster(typed=cls * 1), seeds=1, faults="none")

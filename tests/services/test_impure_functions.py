@@ -17,7 +17,7 @@ from bloomish import Program, Service, compile, function, input, operation, tabl
 from bloomish.checks import impure_functions
 from bloomish.cli import main
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
-from bloomish.runtime.simulation.random.runs import SimulationSettings, run_seed
+from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, run_seed
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
 from tests.services.simulated import cluster_of
 

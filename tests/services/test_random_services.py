@@ -12,7 +12,7 @@ from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.services.plan import plan_of
 from bloomish.analysis.services.prover import QUICK, PairQuestion, Prover
 from bloomish.ir.service import Written
-from bloomish.runtime.simulation.random.runs import run_seed
+from bloomish.runtime.simulation.random.seeded_run import run_seed
 from bloomish.runtime.simulation.world.fault_schedule import format_schedule
 from tests.services.programs.traps import Traps
 from tests.services.random_services import machine_of, refutations, service, source
@@ -41,7 +41,9 @@ def judged_runs(number, runs, kind=""):
 def frees_by_brute_force(number, states, kind=""):
     plan, machine = plan_of(compile(cls := service(number, kind))), machine_of(cls)
     assert not refutations(machine, sorted(plan.free), states), source(number, kind)
-    assert not refutations(machine.unbounded(), sorted(plan.escrow), states), source(number, kind)
+    assert not refutations(machine.without_escrow_bounds(), sorted(plan.escrow), states), source(
+        number, kind
+    )
     return len(plan.escrow if kind == "escrow" else plan.free)
 
 

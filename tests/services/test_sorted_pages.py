@@ -21,8 +21,8 @@ from bloomish import (
 )
 from bloomish.ir.json import from_json, to_json
 from bloomish.runtime.client.service import page_cursors
-from bloomish.runtime.simulation.random.runs import run_seed
-from bloomish.runtime.simulation.services.machine import Call
+from bloomish.runtime.simulation.random.seeded_run import run_seed
+from bloomish.runtime.simulation.services.reference_machine import MachineCall
 from tests.runtime.operate.edits.sites import site_of
 from tests.services.simulated import cluster_of, under_all_faults
 from tests.services.visits import Visits, notes_of
@@ -124,7 +124,7 @@ def test_a_page_reads_few_rows_although_many_tie_in_the_first_column():
     visits = Visits(Board)
     rows = {"cards": [(n, "b", *rest) for n, *rest in cards(3000, times=10**6)]}
     for name in ("by_rank", "by_pin", "by_three", "counted"):
-        work = visits.of(rows, Call(name, ("b",)))
+        work = visits.of(rows, MachineCall(name, ("b",)))
         assert 0 < sum(rows for rule, rows in work.items() if visits.rules[rule].span.line) < 150
     assert not [one for one in notes_of(Board) if one.is_likely]
 

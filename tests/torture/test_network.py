@@ -36,7 +36,7 @@ async def between() -> AsyncIterator[tuple[ProxyNetwork, Host, str, int, asyncio
     server = await asyncio.start_server(host.joined, "127.0.0.1", 0)
     async with ProxyNetwork(["a", "b"]) as network:
         place = server.sockets[0].getsockname()[:2]
-        seen = network.seen("a", Directory("c", {"a": ("127.0.0.1", 1), "b": place}))
+        seen = network.directory_for("a", Directory("c", {"a": ("127.0.0.1", 1), "b": place}))
         assert seen.nodes["a"] == ("127.0.0.1", 1)
         assert seen.nodes["b"] != place
         try:

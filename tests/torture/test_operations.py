@@ -8,13 +8,13 @@ from pathlib import Path
 import pytest
 
 from bloomish.runtime.simulation.torture.load_generator import LoadGenerator
-from bloomish.runtime.simulation.torture.operations import (
+from bloomish.runtime.simulation.torture.ops_file import (
     InvalidOperations,
     Placeholder,
     parse_operations,
     read_operations,
 )
-from bloomish.runtime.simulation.torture.run import resized
+from bloomish.runtime.simulation.torture.run import resize_cluster
 from bloomish.targets.load import load
 from bloomish.targets.roles import NoSuchRole, roles
 
@@ -139,7 +139,7 @@ def test_a_string_may_have_what_stands_between_answers() -> None:
 
 
 def test_other_sizes() -> None:
-    five = resized(STORE, {"replica": 5})
+    five = resize_cluster(STORE, {"replica": 5})
     assert five.nodes == (
         "replica-0",
         "replica-1",
@@ -150,7 +150,7 @@ def test_other_sizes() -> None:
     )
     assert five.rosters["replica"] == five.role("replica").nodes
     with pytest.raises(NoSuchRole, match="no role 'server'; it has: replica, client"):
-        resized(STORE, {"server": 5})
+        resize_cluster(STORE, {"server": 5})
 
 
 # ----------------------------------------------------------------- what clients ask for
@@ -161,13 +161,13 @@ def test_a_lock_is_released_by_who_holds_it_and_left_when_nobody_knows() -> None
     load = LoadGenerator(lock, random.Random(0), keys=1, per_key=100)
     first = load.next_operation(1)
     assert (first.f, first.value) == ("acquire", "1")
-    load.learned(1, first, True)
+    load.record_answer(1, first, True)
     assert load.next_operation(1).f == "release"
     other = load.next_operation(2)
     assert (other.f, other.key) == ("acquire", first.key)
-    load.learned(2, other, False)
+    load.record_answer(2, other, False)
     assert load.next_operation(2).f == "acquire"
-    load.lost(2, other)  # it may have it, and nobody will ever release it
+    load.record_unknown_outcome(2, other)  # it may have it, and nobody will ever release it
     assert load.next_operation(3).key != first.key
 
 
@@ -183,12 +183,12 @@ def test_a_register_is_left_after_a_while_and_values_come_once() -> None:
 def test_a_cas_is_tried_from_what_was_last_seen() -> None:
     register, _, _ = read_operations(OPERATIONS, STORE)
     load = LoadGenerator(register, random.Random(0), keys=1, per_key=1_000)
-    load.learned(0, load.next_operation(0), None)
+    load.record_answer(0, load.next_operation(0), None)
     swaps = 0
     for _ in range(100):
         wanted = load.next_operation(0)
         if wanted.f == "read":
-            load.learned(0, wanted, "seen")
+            load.record_answer(0, wanted, "seen")
         elif wanted.f == "cas":
             swaps += wanted.value[0] == "seen"
     assert swaps

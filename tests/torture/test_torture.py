@@ -19,13 +19,15 @@ from bloomish.cli.torture import torture as torture_command
 from bloomish.runtime.simulation.linearizability.history import read_history
 from bloomish.runtime.simulation.linearizability.models import find_model
 from bloomish.runtime.simulation.linearizability.report import report_lines
-from bloomish.runtime.simulation.linearizability.sequential import sequentially_consistent
+from bloomish.runtime.simulation.linearizability.sequential_consistency import (
+    sequentially_consistent,
+)
 from bloomish.runtime.simulation.torture import process_faults
-from bloomish.runtime.simulation.torture.operations import read_operations
+from bloomish.runtime.simulation.torture.ops_file import read_operations
 from bloomish.runtime.simulation.torture.run import (
     TortureResult,
     TortureSettings,
-    resized,
+    resize_cluster,
     run_torture,
 )
 from bloomish.runtime.simulation.world.fault_schedule import (
@@ -53,7 +55,7 @@ SETTLED = 250_000_000
 def settings(
     target: str, operations: Path, folder: Path, coordinate: bool = False, **sizes: int
 ) -> TortureSettings:
-    declared = resized(roles(load_target(TargetSpec(target, coordinate))), sizes)
+    declared = resize_cluster(roles(load_target(TargetSpec(target, coordinate))), sizes)
     data = MEMORY if MEMORY.is_dir() else None
     return TortureSettings(
         declared, read_operations(operations, declared), SHORT, data=data, folder=folder

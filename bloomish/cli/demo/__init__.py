@@ -42,9 +42,12 @@ from bloomish.cli.options import EVALUATOR, FORMAT, IntegerType
 from bloomish.cli.terminal_escaping import unfiltered_stream
 from bloomish.cli.web_options import CONSOLE, web_server
 from bloomish.runtime.evaluate.evaluators import choose_evaluator
-from bloomish.runtime.simulation.explain.targets import parts_of
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
-from bloomish.runtime.simulation.explore.witness import Witness, find_witness
+from bloomish.runtime.simulation.explain.target_parts import split_target
+from bloomish.runtime.simulation.explore.counterexamples import (
+    RaceCounterexample,
+    find_counterexample,
+)
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
 from bloomish.runtime.simulation.world.workload import Insert
 
@@ -124,9 +127,9 @@ def _run_shop_demo(evaluator: str, form: str, web: str | None) -> int:
 
         then = partial(serve_until_signalled, server, say)
     say(f"1. The shop is written for one machine. `bloomish check {shop.TARGET}` says:\n")
-    parts = parts_of(shop.TARGET)
+    parts = split_target(shop.TARGET)
     assert parts is not None
-    (explained,) = parts.explained()
+    (explained,) = parts.reports()
     say(textwrap.indent(services.render_text(explained), "  ").rstrip())
     story = asyncio.run(shop.play_shop(evaluator, say, then))
     if form == "json":
@@ -201,10 +204,10 @@ async def _run_cart_with_progress(
         return await run_cart(cart, actions, evaluator, lambda done: bars.advance(bar, done))
 
 
-def _find_diverging_schedules() -> Witness:
+def _find_diverging_schedules() -> RaceCounterexample:
     """Find two schedules of two messages that leave one replica with different carts."""
     cluster = load_cluster(f"{MODULE}:DestructiveCart", ("replica-0",))
     inserts = [Insert(0, "replica-0", "act", (row,)) for row in MESSAGES]
-    searched = find_witness(cluster, ["cart"], ExplorationLimits(duplicates=0), inserts)
+    searched = find_counterexample(cluster, ["cart"], ExplorationLimits(duplicates=0), inserts)
     assert searched.witness is not None, "the order of these two messages matters"
     return searched.witness

@@ -11,7 +11,7 @@ from bloomish.analysis.coordination.plan import CoordinationPlan
 from bloomish.analysis.result import Report
 from bloomish.cli.demo.carts import COORDINATED, DESTRUCTIVE, LATTICE, REPLICAS, CartRun
 from bloomish.cli.demo.results import CartsDemoResult
-from bloomish.runtime.simulation.explore.witness import Witness, WitnessSchedule
+from bloomish.runtime.simulation.explore.counterexamples import RaceCounterexample, TickSchedule
 
 WIDTH = 10
 """Width of a replica's column."""
@@ -104,7 +104,7 @@ def blamed_rules_text(checked: Report) -> str:
     return "\n".join([*lines, ""])
 
 
-def schedules_text(shown: Witness) -> str:
+def schedules_text(shown: RaceCounterexample) -> str:
     """Show two schedules of the same messages that end differently."""
     lines = ["The same two messages, in two orders, at one replica:"]
     for schedule in (shown.first, shown.second):
@@ -112,7 +112,7 @@ def schedules_text(shown: Witness) -> str:
     return "\n".join([*lines, ""])
 
 
-def _schedule_lines(schedule: WitnessSchedule) -> list[str]:
+def _schedule_lines(schedule: TickSchedule) -> list[str]:
     ticks = [tick for tick in schedule.ticks if tick.taken]
     said = [" and ".join(f"{row[4]:+d} {row[3]}" for _, row in tick.taken) for tick in ticks]
     ends = [

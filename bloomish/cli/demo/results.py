@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from bloomish.analysis.coordination.plan import CoordinationPlan
 from bloomish.analysis.result import Report
 from bloomish.cli.demo.carts import CartRun
-from bloomish.runtime.simulation.explore.witness import Witness
+from bloomish.runtime.simulation.explore.counterexamples import RaceCounterexample
 
 
 @dataclass(frozen=True)
@@ -18,7 +18,7 @@ class CartsDemoResult:
     evaluator: str
     outcomes: tuple[CartRun, ...]
     checked: Report
-    witness: Witness
+    witness: RaceCounterexample
     plan: CoordinationPlan
 
     @property

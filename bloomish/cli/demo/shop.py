@@ -136,7 +136,9 @@ async def play_shop(
     with TemporaryDirectory() as folder:
         async with (
             ProxyNetwork(REPLICAS) as network,
-            launch(TARGET, data=folder, evaluator=evaluator, routes=network.seen) as cluster,
+            launch(
+                TARGET, data=folder, evaluator=evaluator, routes=network.directory_for
+            ) as cluster,
         ):
             nodes = {name: await cluster.connect(name) for name in REPLICAS}
             try:

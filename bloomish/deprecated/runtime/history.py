@@ -8,7 +8,9 @@ from bloomish.runtime.simulation.linearizability.history import HistoryHeader as
 from bloomish.runtime.simulation.linearizability.history import HistoryNote as Note
 from bloomish.runtime.simulation.linearizability.history import parse_history as parse
 from bloomish.runtime.simulation.linearizability.history import read_history as read
-from bloomish.runtime.simulation.linearizability.records import InvalidHistory as HistoryFault
+from bloomish.runtime.simulation.linearizability.history_formats import (
+    InvalidHistory as HistoryFault,
+)
 
 __all__ = [
     "Event",

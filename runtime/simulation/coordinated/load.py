@@ -11,8 +11,11 @@ from bloomish.analysis.compiled_services import target_for_cluster
 from bloomish.analysis.load import coordinate_or_raise, deployment_and_warnings, load_target
 from bloomish.analysis.result_cache import cached_json, cached_plan, plan_cache_file
 from bloomish.notation.cluster import CompiledCluster
-from bloomish.runtime.simulation.coordinated.batch import Batch, has_waits
-from bloomish.runtime.simulation.coordinated.original import Original, Promise
+from bloomish.runtime.simulation.coordinated.batch_oracle import BatchOracle, has_waits
+from bloomish.runtime.simulation.coordinated.original_program import (
+    OriginalCluster,
+    PromisedVerdict,
+)
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.targets.load import load
 from bloomish.targets.spec import TargetSpec
@@ -25,7 +28,9 @@ Verdicts = Sequence[tuple[str, str, str, bool]]
 """Each verdict as (role, collection, verdict word, whether the verdict is `per node`)."""
 
 
-def load_judged(spec: TargetSpec, nodes: Sequence[str] = (), several: int = 1) -> SimulatedCluster:
+def load_with_original(
+    spec: TargetSpec, nodes: Sequence[str] = (), several: int = 1
+) -> SimulatedCluster:
     """Return the nodes of a target.  Any inserted coordination is tested against the original.
 
     For `nodes` and `several`, see `cluster_of_target`.
@@ -37,13 +42,13 @@ def load_judged(spec: TargetSpec, nodes: Sequence[str] = (), several: int = 1) -
     file = plan_cache_file(plain, spec, "paxos")
     after, _ = cached_plan(file, lambda: deployment_and_warnings(found(), spec))
     verdicts = cached_json(f"verdicts\n{file.name}", lambda: verdicts_of(found()))
-    return judged(plain, after, verdicts, spec, nodes)
+    return attach_original(plain, after, verdicts, spec, nodes)
 
 
-def coordinated_and_judged(target: Checkable, spec: TargetSpec) -> SimulatedCluster:
-    """Like `load_judged`, but for a cluster or a program that is already in memory."""
+def coordinate_with_original(target: Checkable, spec: TargetSpec) -> SimulatedCluster:
+    """Like `load_with_original`, but for a cluster or a program that is already in memory."""
     found = coordinate_or_raise(target, spec)
-    return judged(target, found.deployed, verdicts_of(found), spec)
+    return attach_original(target, found.deployed, verdicts_of(found), spec)
 
 
 def verdicts_of(found: Coordinated) -> Verdicts:
@@ -59,7 +64,7 @@ def verdicts_of(found: Coordinated) -> Verdicts:
     ]
 
 
-def judged(
+def attach_original(
     original: Checkable,
     after: CompiledCluster,
     verdicts: Verdicts,
@@ -72,12 +77,12 @@ def judged(
     cluster = cluster_of_target(target_for_cluster(spec, after), nodes)
     if any(member.program.service for member in cluster.members):
         return cluster
-    promises: dict[str, dict[str, Promise]] = {}
+    promises: dict[str, dict[str, PromisedVerdict]] = {}
     for role, name, word, per_node in verdicts:
-        promises.setdefault(role, {})[name] = Promise(word, per_node)
+        promises.setdefault(role, {})[name] = PromisedVerdict(word, per_node)
     before = as_deployment(original)
     was_printed = any(has_waits(role.program) for role in before.deployment.roles)
     if not was_printed and any(has_waits(member.program) for member in cluster.members):
-        return replace(cluster, batch=Batch(before, after, promises))
+        return replace(cluster, batch=BatchOracle(before, after, promises))
     plain = cluster_of_target(target_for_cluster(spec, before), nodes)
-    return replace(cluster, original=Original(before, after, promises), plain=plain)
+    return replace(cluster, original=OriginalCluster(before, after, promises), plain=plain)

@@ -7,14 +7,14 @@ A message that arrives twice is one that stays on its way although it has been t
 a node back to its durable tables.  A message that was sent once may be lost, as if its sender had
 died.  On durable channels, nothing is lost and nothing arrives twice.  Timers may fire at any time,
 and a node's standing sends can arrive as long as the node keeps sending them.  FIFO channels keep
-their order: see `queues.py`.
+their order: see `fifo_queues.py`.
 
 States that are equal are visited once.  Tick numbers do not count as a difference, unless the
 program reads them.  So a program that retries for ever has finitely many states too.
 
 Many schedules differ only in the order of ticks that have nothing to do with each other.  Where
-possible, one order stands for all of them: see `footprints.py`.  `trust.py` leaves out more, if
-asked to.
+possible, one order stands for all of them: see `message_footprints.py`.  `trusted_verdicts.py`
+leaves out more, if asked to.
 
 The search is breadth first, so the path to each state is a shortest one.
 """
@@ -30,9 +30,19 @@ from bloomish import ir
 from bloomish.analysis.progress import show_progress
 from bloomish.ir.order import order_key
 from bloomish.runtime.input.end_of_input import end_inputs
-from bloomish.runtime.simulation.claims.observing import Crashed, Ticked
-from bloomish.runtime.simulation.explore.footprints import Cause, MessageFootprints, idle_tick
-from bloomish.runtime.simulation.explore.nodes import (
+from bloomish.runtime.simulation.claims.observing_evaluator import ObservedCrash, ObservedTick
+from bloomish.runtime.simulation.explore.fifo_queues import (
+    FifoBatch,
+    enqueue,
+    messages_of,
+    queue_heads,
+)
+from bloomish.runtime.simulation.explore.message_footprints import (
+    Cause,
+    MessageFootprints,
+    idle_tick_cause,
+)
+from bloomish.runtime.simulation.explore.node_states import (
     FAILING,
     REJECTED,
     ExploredNodes,
@@ -41,8 +51,7 @@ from bloomish.runtime.simulation.explore.nodes import (
     explored_nodes,
     timers_of,
 )
-from bloomish.runtime.simulation.explore.queues import Batch, heads, messages_of, pushed
-from bloomish.runtime.simulation.explore.space import (
+from bloomish.runtime.simulation.explore.state_space import (
     ExplorationLimits,
     ExplorerMove,
     GlobalState,
@@ -56,9 +65,9 @@ MOST_FOR_SUBSETS = 6
 SMALL_SUBSET = 2
 """Above MOST_FOR_SUBSETS, only the subsets up to this size and the whole set are tried."""
 SAMPLE_LENGTH = 300
-"""The most moves of a schedule that `_sample_ends` follows to its end."""
+"""The most moves of a schedule that `_sample_final_states` follows to its end."""
 
-Parcels = tuple[int | Batch, ...]
+Parcels = tuple[int | FifoBatch, ...]
 """What a node may take now: single messages, and the first batches of its queues."""
 Available = Sequence[Parcels]
 
@@ -95,7 +104,7 @@ class Explorer:
         self.messages = registry.messages
         self.footprints = MessageFootprints(lambda message: self.messages[message].receiver)
         timers = list(timers_of(cluster))
-        self.timers = tuple(registry.number(node, name, (1,)) for node, name, _ in timers)
+        self.timers = tuple(registry.intern(node, name, (1,)) for node, name, _ in timers)
         # Every firing has the same number, or there would be infinitely many states.
         self.space.bounded.update(
             f"every firing of {name} has the number 1" for _, name, is_read in timers if is_read
@@ -117,7 +126,7 @@ class Explorer:
             for ending in end_inputs(member.program)
         }
         rows = [
-            (registry.number(numbers[insert.node], insert.collection, row), insert)
+            (registry.intern(numbers[insert.node], insert.collection, row), insert)
             for insert in inserts
             for row in insert.rows
         ]
@@ -154,7 +163,7 @@ class Explorer:
         self._repeated_to: dict[tuple[int, ...], Sequence[frozenset[int]]] = {}
 
     def run(self) -> StateSpace:
-        self._start()
+        self._add_initial_state()
         space = self.space
         shown = 0
         while self._queue or self._undo_wrong_reductions():
@@ -163,7 +172,7 @@ class Explorer:
                 show_progress(f"explored {shown:,} of at most {self.limits.states:,} states")
             if len(space.states) > self.limits.states:
                 space.bounded.add(f"{self.limits.states:,} states")
-                self._sample_ends()
+                self._sample_final_states()
                 break
             if space.violations and self.limits.stop_at_violation:
                 space.bounded.add("the first violation")
@@ -171,12 +180,12 @@ class Explorer:
             self._expand(self._queue.popleft())
         return space
 
-    def _start(self) -> None:
+    def _add_initial_state(self) -> None:
         flying = 0
         locals_ = []
-        batches: list[Batch] = []
+        batches: list[FifoBatch] = []
         violated: list[ReachedViolation] = []
-        observed: list[Ticked | Crashed | None] = [None]
+        observed: list[ObservedTick | ObservedCrash | None] = [None]
         for node in self.space.nodes:
             step = node.boot()
             observed += step.observed
@@ -195,12 +204,12 @@ class Explorer:
         violated += claims_violated
         crashes = self.limits.crashes
         state = GlobalState(
-            tuple(locals_), flying, duplicates, crashes, idle, losses, claimed, pushed((), batches)
+            tuple(locals_), flying, duplicates, crashes, idle, losses, claimed, enqueue((), batches)
         )
-        number = self._number_of(state, None)
-        self.space.violations |= {violation: self.space.path(number) for violation in violated}
+        number = self._intern_state(state, None)
+        self.space.violations |= {violation: self.space.path_to(number) for violation in violated}
 
-    def _number_of(self, state: GlobalState, came_from: tuple[int, ExplorerMove] | None) -> int:
+    def _intern_state(self, state: GlobalState, came_from: tuple[int, ExplorerMove] | None) -> int:
         """Return the number of a state; queue the state if it is new."""
         number = self._known.get(state)
         if number is None:
@@ -212,7 +221,7 @@ class Explorer:
             self._queue.append(number)
         return number
 
-    def _local(self, state: GlobalState, node: int) -> LocalState:
+    def _local_state(self, state: GlobalState, node: int) -> LocalState:
         return self.space.nodes[node].states[state.locals[node]]
 
     # --------------------------------------------------------------- one state
@@ -227,52 +236,54 @@ class Explorer:
         first = self._independent_node(state, available) if self.limits.reduce else None
         states_before = len(self.space.states)
         if first is not None:
-            self._try(number, state, self._moves(state, first, available[first]))
+            self._try_moves(number, state, self._enabled_moves(state, first, available[first]))
             # Some next state must be new.  Otherwise a circle of states could put off the moves of
             # the other nodes for ever.
             if any(after >= states_before for after in self.space.edges[number]):
                 self._reduced[number] = first
                 return
-        self._try_others(number, state, first, available)
+        self._try_other_nodes(number, state, first, available)
 
-    def _try_others(
+    def _try_other_nodes(
         self, number: int, state: GlobalState, done: int | None, available: Available
     ) -> None:
         """Try the moves of all nodes except `done`."""
         for node in range(len(available)):
             if node != done:
-                self._try(number, state, self._moves(state, node, available[node]))
+                self._try_moves(number, state, self._enabled_moves(state, node, available[node]))
 
-    def _try(self, number: int, state: GlobalState, moves: Iterable[ExplorerMove]) -> None:
+    def _try_moves(self, number: int, state: GlobalState, moves: Iterable[ExplorerMove]) -> None:
         space = self.space
         for move in moves:
             space.steps += 1
             after, sent, violated = space.successor(state, move)
             if sent:
                 self.footprints.record(move.node, move.taken, sent)
-            next_number = self._number_of(after, (number, move))
+            next_number = self._intern_state(after, (number, move))
             may_never_happen = move.crash or move.lost or move.kept or after.idle < state.idle
             if next_number != number and not may_never_happen:
                 space.edges[number].append(next_number)
             if violated:
-                self._note_violations(violated, number, move)
+                self._record_violations(violated, number, move)
 
-    def _note_violations(
+    def _record_violations(
         self, violated: Iterable[ReachedViolation], number: int, move: ExplorerMove
     ) -> None:
         for violation in violated:
             if violation not in self.space.violations:
-                self.space.violations[violation] = [*self.space.path(number), move]
+                self.space.violations[violation] = [*self.space.path_to(number), move]
 
-    def _moves(self, state: GlobalState, index: int, available: Parcels) -> Iterator[ExplorerMove]:
+    def _enabled_moves(
+        self, state: GlobalState, index: int, available: Parcels
+    ) -> Iterator[ExplorerMove]:
         """Yield the possible next moves of one node."""
-        local = self._local(state, index)
+        local = self._local_state(state, index)
         if local.stopped:
             return
         if local.again or state.idle > 0:
             yield ExplorerMove(index, ())
-        for parcels in self._subsets(available):
-            move = taking(index, parcels)
+        for parcels in self._message_subsets(available):
+            move = receive_move(index, parcels)
             if len(move.batches) > 1 and self._share_a_key(move.batches):
                 continue
             yield move
@@ -281,14 +292,14 @@ class Explorer:
                     if state.flying >> message & 1 and self._can_arrive_twice(message):
                         yield move._replace(kept=(message,))
         if state.losses > 0:
-            for message in _bits(state.flying & self._mask(index)):
+            for message in _set_bits(state.flying & self._receiver_mask(index)):
                 if self._can_be_lost(message):
                     yield ExplorerMove(index, (message,), lost=True)
         # With durable channels, a node commits all effects of a message together.
         if state.crashes > 0 and not (local.again and self.space.nodes[index].has_durable_channels):
             yield ExplorerMove(index, (), crash=True)
 
-    def _share_a_key(self, batches: Sequence[Batch]) -> bool:
+    def _share_a_key(self, batches: Sequence[FifoBatch]) -> bool:
         """Return whether two of the batches have rows with the same key.
 
         Such batches never share a tick.
@@ -311,7 +322,7 @@ class Explorer:
         message = self.messages[number]
         return (self.space.nodes[message.receiver].name, message.collection) in self._certain
 
-    def _subsets(self, available: Parcels) -> Iterator[Parcels]:
+    def _message_subsets(self, available: Parcels) -> Iterator[Parcels]:
         """Yield the sets of messages that a node may take in one tick."""
         if self.limits.step == "action":
             yield from ((message,) for message in available)
@@ -329,7 +340,7 @@ class Explorer:
 
     # -------------------------------------------------- which messages can be taken
 
-    def _mask(self, node: int) -> int:
+    def _receiver_mask(self, node: int) -> int:
         """Return a bit mask of all messages that are addressed to `node`."""
         while self._masked < len(self.messages):
             self._masks[self.messages[self._masked].receiver] |= 1 << self._masked
@@ -341,25 +352,27 @@ class Explorer:
         repeated = [*self.timers]
         for sender in self.space.nodes:
             if sender.has_standing_sends:
-                repeated += self._local(state, sender.index).standing
-        repeated_to = self._by_receiver(tuple(repeated))
+                repeated += self._local_state(state, sender.index).standing
+        repeated_to = self._group_by_receiver(tuple(repeated))
         found: list[Parcels] = []
         for node, again in enumerate(repeated_to):
-            parcels: Parcels = self._arriving(state, node)
+            parcels: Parcels = self._arriving_messages(state, node)
             if again:
                 parcels = tuple(sorted(again.union(parcels)))
             if state.queues:
-                parcels = (*parcels, *heads(state.queues, node))
-            found.append(() if self._local(state, node).stopped else parcels)
+                parcels = (*parcels, *queue_heads(state.queues, node))
+            found.append(() if self._local_state(state, node).stopped else parcels)
         return found
 
-    def _by_receiver(self, repeated: tuple[int, ...]) -> Sequence[frozenset[int]]:
+    def _group_by_receiver(self, repeated: tuple[int, ...]) -> Sequence[frozenset[int]]:
         """Split the timers and standing sends in `repeated` by the node that receives them."""
         if repeated not in self._repeated_to:
-            # A trusted message (see `trust.py`) was already sent once.  A repetition of it changes
-            # nothing.
+            # A trusted message (see `trusted_verdicts.py`) was already sent once.  A repetition of
+            # it changes nothing.
             wanted = [
-                number for number in repeated if number in self.timers or not self._trusts(number)
+                number
+                for number in repeated
+                if number in self.timers or not self._is_trusted(number)
             ]
             self._repeated_to[repeated] = [
                 frozenset(
@@ -369,21 +382,21 @@ class Explorer:
             ]
         return self._repeated_to[repeated]
 
-    def _arriving(self, state: GlobalState, node: int) -> tuple[int, ...]:
+    def _arriving_messages(self, state: GlobalState, node: int) -> tuple[int, ...]:
         """Return the messages in transit to `node` that are not held back, in ascending order."""
-        flying = state.flying & self._mask(node)
+        flying = state.flying & self._receiver_mask(node)
         if flying not in self._arrivals:
-            held_back = self._held_back(state, node)
+            held_back = self._held_back_end_marks(state, node)
             self._arrivals[flying] = tuple(
-                number for number in _bits(flying) if number not in held_back
+                number for number in _set_bits(flying) if number not in held_back
             )
         return self._arrivals[flying]
 
-    def _held_back(self, state: GlobalState, node: int) -> tuple[int, ...]:
+    def _held_back_end_marks(self, state: GlobalState, node: int) -> tuple[int, ...]:
         """Return the end marks that must wait, because the node has not taken all input yet."""
         if not self.end_marks:
             return ()
-        flying = _bits(state.flying & self._mask(node))
+        flying = _set_bits(state.flying & self._receiver_mask(node))
         rows = [message for message in flying if message in self.client_rows]
         end_marks = tuple(message for message in rows if message in self.end_marks)
         return end_marks if len(end_marks) < len(rows) else ()
@@ -403,7 +416,7 @@ class Explorer:
             return None
         best: int | None = None
         for node, messages in enumerate(available):
-            if not messages and not self._local(state, node).again:
+            if not messages and not self._local_state(state, node).again:
                 continue
             if best is not None and len(messages) >= len(available[best]):
                 continue
@@ -424,26 +437,26 @@ class Explorer:
                 continue
             if messages:
                 active.add(other)
-                causes += (*_single(messages), *self._held_back(state, other))
+                causes += (*_unbatched_messages(messages), *self._held_back_end_marks(state, other))
                 if state.queues:
                     causes += messages_of(
                         batch for batch in state.queues if batch.receiver == other
                     )
-            if self._local(state, other).again:
+            if self._local_state(state, other).again:
                 active.add(other)
-                causes.append(idle_tick(other))
-        coming = self.footprints.effects(causes, node)
+                causes.append(idle_tick_cause(other))
+        coming = self.footprints.possible_effects(causes, node)
         receivers = {self.messages[message].receiver for message in coming}
         if node in receivers:
             return False
         # The standing sends to this node must not change either while it waits.
         if any(self._has_standing_send(state, other, node) for other in active | receivers):
             return False
-        return not self._takes_away(
-            state, node, available[node], coming.union(*map(_single, available))
+        return not self._can_disable_message(
+            state, node, available[node], coming.union(*map(_unbatched_messages, available))
         )
 
-    def _takes_away(
+    def _can_disable_message(
         self, state: GlobalState, index: int, available: Parcels, expected: frozenset[int]
     ) -> bool:
         """Return whether some tick of a node can take a message away from another node.
@@ -452,10 +465,10 @@ class Explorer:
         equal messages merge, so the receiver then gets one instead of two.
         """
         node = self.space.nodes[index]
-        standing = set(self._local(state, index).standing)
+        standing = set(self._local_state(state, index).standing)
         if not standing and not expected:
             return False
-        for move in self._moves(state._replace(duplicates=0, losses=0), index, available):
+        for move in self._enabled_moves(state._replace(duplicates=0, losses=0), index, available):
             step = node.step(state.locals[index], move.taken)
             lost = standing.difference(node.states[step.state].standing)
             lost.update(expected.intersection(step.sent))
@@ -466,7 +479,7 @@ class Explorer:
     def _has_standing_send(self, state: GlobalState, sender: int, receiver: int) -> bool:
         if not self.space.nodes[sender].has_standing_sends:
             return False
-        standing = self._local(state, sender).standing
+        standing = self._local_state(state, sender).standing
         return any(self.messages[message].receiver == receiver for message in standing)
 
     def _undo_wrong_reductions(self) -> bool:
@@ -483,7 +496,7 @@ class Explorer:
             available = self._available_to_all(state)
             if not self._is_independent(state, node, available):
                 del self._reduced[number]
-                self._try_others(number, state, node, available)
+                self._try_other_nodes(number, state, node, available)
         return bool(self._queue) or self._undo_wrong_reductions()
 
     def _take_trusted(self, number: int, state: GlobalState) -> bool:
@@ -493,23 +506,23 @@ class Explorer:
         rejects rows. The next state must also be new, for the same reason as in `_expand`.
         """
         for node in self.space.nodes:
-            local = self._local(state, node.index)
-            messages = tuple(filter(self._trusts, self._arriving(state, node.index)))
+            local = self._local_state(state, node.index)
+            messages = tuple(filter(self._is_trusted, self._arriving_messages(state, node.index)))
             if not messages or local.again or local.stopped:
                 continue
             move = ExplorerMove(node.index, messages)
-            after = self._local(self.space.successor(state, move)[0], node.index)
+            after = self._local_state(self.space.successor(state, move)[0], node.index)
             if any(
                 name.startswith((REJECTED, FAILING)) for name, _ in after.outputs - local.outputs
             ):
                 continue
             states_before = len(self.space.states)
-            self._try(number, state, [move])
+            self._try_moves(number, state, [move])
             if len(self.space.states) > states_before:
                 return True
         return False
 
-    def _trusts(self, number: int) -> bool:
+    def _is_trusted(self, number: int) -> bool:
         if not self._trusted:
             return False
         message = self.messages[number]
@@ -517,7 +530,7 @@ class Explorer:
 
     # ------------------------------------------------------------ after the limit
 
-    def _sample_ends(self) -> None:
+    def _sample_final_states(self) -> None:
         """Follow some unfinished schedules to their end, so that outcomes can be compared.
 
         Each is followed twice: with all messages of a node in one tick, and one by one.
@@ -526,49 +539,49 @@ class Explorer:
         samples = self.limits.samples
         for number in unfinished[:: max(1, len(unfinished) // samples)][:samples]:
             for all_at_once in (True, False):
-                self._follow(number, all_at_once)
+                self._run_to_end(number, all_at_once)
 
-    def _follow(self, number: int, all_at_once: bool) -> None:
+    def _run_to_end(self, number: int, all_at_once: bool) -> None:
         space = self.space
         for _ in range(SAMPLE_LENGTH):
             state = space.states[number]
-            move = self._some_move(state, all_at_once)
+            move = self._pick_move(state, all_at_once)
             if move is None:
                 break
             after, _, violated = space.successor(state, move)
-            self._note_violations(violated, number, move)
-            number = self._number_of(after, (number, move))
+            self._record_violations(violated, number, move)
+            number = self._intern_state(after, (number, move))
         else:
             return
         if number not in space.expanded:
             space.expanded.add(number)
-            self._try_others(number, state, None, self._available_to_all(state))
+            self._try_other_nodes(number, state, None, self._available_to_all(state))
 
-    def _some_move(self, state: GlobalState, all_at_once: bool) -> ExplorerMove | None:
+    def _pick_move(self, state: GlobalState, all_at_once: bool) -> ExplorerMove | None:
         for node in self.space.nodes:
-            local = self._local(state, node.index)
-            taken: Parcels = self._arriving(state, node.index)
-            taken += tuple(heads(state.queues, node.index)[:1])
+            local = self._local_state(state, node.index)
+            taken: Parcels = self._arriving_messages(state, node.index)
+            taken += tuple(queue_heads(state.queues, node.index)[:1])
             if taken and not local.stopped:
-                return taking(node.index, taken if all_at_once else taken[:1])
+                return receive_move(node.index, taken if all_at_once else taken[:1])
             if local.again:
                 return ExplorerMove(node.index, ())
         return None
 
 
-def _single(parcels: Parcels) -> Sequence[int]:
+def _unbatched_messages(parcels: Parcels) -> Sequence[int]:
     """Return the messages that are in no batch."""
     if not parcels or isinstance(parcels[-1], int):  # batches come last
         return cast("tuple[int, ...]", parcels)
     return [parcel for parcel in parcels if isinstance(parcel, int)]
 
 
-def taking(node: int, parcels: Parcels) -> ExplorerMove:
+def receive_move(node: int, parcels: Parcels) -> ExplorerMove:
     """Return the move in which a node takes these messages and batches."""
     if isinstance(parcels[-1], int):  # batches come last
         return ExplorerMove(node, cast("tuple[int, ...]", parcels))
-    batches = tuple(parcel for parcel in parcels if isinstance(parcel, Batch))
-    taken = tuple(sorted((*_single(parcels), *messages_of(batches))))
+    batches = tuple(parcel for parcel in parcels if isinstance(parcel, FifoBatch))
+    taken = tuple(sorted((*_unbatched_messages(parcels), *messages_of(batches))))
     return ExplorerMove(node, taken, batches=batches)
 
 
@@ -576,7 +589,7 @@ def _key_length(columns: Sequence[ir.Column]) -> int:
     return sum(column.key for column in columns) or len(columns)
 
 
-def _bits(mask: int) -> Iterator[int]:
+def _set_bits(mask: int) -> Iterator[int]:
     """Yield the positions of the bits that are set."""
     while mask:
         lowest = mask & -mask

@@ -16,10 +16,14 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.order import order_key
-from bloomish.runtime.simulation.explore.nodes import FAILING, REJECTED
-from bloomish.runtime.simulation.explore.queues import Queues, pushed
-from bloomish.runtime.simulation.explore.space import StateSpace
-from bloomish.runtime.simulation.world.agreement import Disagreement, Replicated, disagreement
+from bloomish.runtime.simulation.explore.fifo_queues import Queues, enqueue
+from bloomish.runtime.simulation.explore.node_states import FAILING, REJECTED
+from bloomish.runtime.simulation.explore.state_space import StateSpace
+from bloomish.runtime.simulation.world.convergence import (
+    ConvergedCollection,
+    Disagreement,
+    find_disagreement,
+)
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 
 Content = tuple[tuple[str, str, tuple[Any, ...]], ...]
@@ -53,10 +57,10 @@ class Endings:
 
 def outcomes(space: StateSpace) -> list[ExploredOutcome]:
     """Return the different ways in which schedules end, in the order in which they were found."""
-    return endings(space).outcomes
+    return compare_endings(space).outcomes
 
 
-def endings(space: StateSpace) -> Endings:
+def compare_endings(space: StateSpace) -> Endings:
     """Compare how the schedules end.
 
     If a schedule ends in a cycle, the states of that cycle count as one outcome.  Collections that
@@ -69,10 +73,10 @@ def endings(space: StateSpace) -> Endings:
         for state in _quiet_states(space, component):
             content = content_of(space, state)
             contents.setdefault(_content_key(content), ExploredOutcome(content, state))
-        restless |= _changing([outcome.content for outcome in contents.values()])
+        restless |= _differing_collections([outcome.content for outcome in contents.values()])
         for key, outcome in contents.items():
             known = by_content.get(key)
-            if known is None or _cost(space, outcome) < _cost(space, known):
+            if known is None or _outcome_cost(space, outcome) < _outcome_cost(space, known):
                 by_content[key] = outcome
     found = list(by_content.values())
     if restless:
@@ -99,7 +103,7 @@ def _content_key(content: Content) -> Any:
     return tuple((node, name, order_key(rows)) for node, name, rows in content)
 
 
-def _changing(contents: Sequence[Content]) -> set[tuple[str, str]]:
+def _differing_collections(contents: Sequence[Content]) -> set[tuple[str, str]]:
     """Return the collections that do not have the same rows in all of the contents."""
     if len(contents) < 2:
         return set()
@@ -108,12 +112,12 @@ def _changing(contents: Sequence[Content]) -> set[tuple[str, str]]:
     return {name for name in names if len({outcome_keys.get(name) for outcome_keys in keys}) > 1}
 
 
-def _cost(space: StateSpace, outcome: ExploredOutcome) -> tuple[int, int]:
+def _outcome_cost(space: StateSpace, outcome: ExploredOutcome) -> tuple[int, int]:
     """Return how many faults lead to an outcome, and its place in the order of discovery."""
-    return faults_before(space, outcome.state), outcome.state
+    return count_faults_before(space, outcome.state), outcome.state
 
 
-def faults_before(space: StateSpace, number: int) -> int:
+def count_faults_before(space: StateSpace, number: int) -> int:
     """Count the duplicates, losses and crashes on the path to the state `number`."""
     start = space.states[0]
     state = space.states[number]
@@ -122,7 +126,7 @@ def faults_before(space: StateSpace, number: int) -> int:
 
 
 @dataclass
-class ComparedReplicas:
+class ReplicaComparisons:
     """The result of comparing the replicas in each outcome."""
 
     apart: list[tuple[Disagreement, ExploredOutcome]] = field(default_factory=list)
@@ -132,10 +136,10 @@ class ComparedReplicas:
 
 
 def compare_replicas(
-    space: StateSpace, ends: Endings, wanted: Sequence[Replicated]
-) -> ComparedReplicas:
+    space: StateSpace, ends: Endings, wanted: Sequence[ConvergedCollection]
+) -> ReplicaComparisons:
     """Test in every outcome whether replicas agree on the collections that must converge."""
-    compared = ComparedReplicas()
+    compared = ReplicaComparisons()
     numbers = {node.name: node.index for node in space.nodes}
     for replicated in wanted:
         if len(replicated.nodes) < 2 or any(
@@ -145,12 +149,14 @@ def compare_replicas(
         for outcome in ends.outcomes:
             states = space.states[outcome.state].locals
             held = {
-                node: space.nodes[numbers[node]].held(states[numbers[node]], replicated.collection)
+                node: space.nodes[numbers[node]].held_rows(
+                    states[numbers[node]], replicated.collection
+                )
                 for node in replicated.nodes
             }
             if any(held.values()):
                 compared.tested.add(replicated.collection)
-            found = disagreement(replicated, held)
+            found = find_disagreement(replicated, held)
             if found is not None:
                 compared.apart.append((found, outcome))
                 break
@@ -169,7 +175,7 @@ def content_of(space: StateSpace, state: int) -> Content:
 
 def _final_components(space: StateSpace) -> list[list[int]]:
     """Return the components without a way out whose states have all been expanded."""
-    component = _components(space.edges)
+    component = _strongly_connected_components(space.edges)
     members: dict[int, list[int]] = {}
     not_final: set[int] = set()
     for state, number in enumerate(component):
@@ -180,7 +186,7 @@ def _final_components(space: StateSpace) -> list[list[int]]:
     return [states for number, states in sorted(members.items()) if number not in not_final]
 
 
-def _components(edges: Sequence[Sequence[int]]) -> list[int]:
+def _strongly_connected_components(edges: Sequence[Sequence[int]]) -> list[int]:
     """Return the number of each state's strongly connected component.
 
     This is Tarjan's algorithm with a stack of its own, because paths are longer than Python's
@@ -225,7 +231,7 @@ def _components(edges: Sequence[Sequence[int]]) -> list[int]:
     return component
 
 
-def by_decided_log(
+def group_by_decided_log(
     space: StateSpace, found: Sequence[ExploredOutcome]
 ) -> Mapping[Any, list[ExploredOutcome]]:
     """Group outcomes by what the program decided at run time, such as the order of a log.
@@ -235,13 +241,13 @@ def by_decided_log(
     """
     groups: dict[Any, list[ExploredOutcome]] = {}
     for outcome in found:
-        decided = tuple(part for part in outcome.content if _is_decided(space, *part[:2]))
+        decided = tuple(part for part in outcome.content if _holds_decisions(space, *part[:2]))
         groups.setdefault(_content_key(decided), []).append(outcome)
     return groups
 
 
-def remembering_decisions(cluster: SimulatedCluster) -> SimulatedCluster:
-    """Return a cluster whose protocols keep all that they have delivered, for `by_decided_log`.
+def retain_decisions(cluster: SimulatedCluster) -> SimulatedCluster:
+    """Return a cluster whose protocols keep all their deliveries, for `group_by_decided_log`.
 
     Atomic commit forgets a transaction once all nodes know its outcome.  Two runs that have
     committed in different orders would then seem to have decided the same.
@@ -271,18 +277,18 @@ def remembering_decisions(cluster: SimulatedCluster) -> SimulatedCluster:
     return replace(cluster, members=tuple(members))
 
 
-def by_fifo_order(
+def group_by_fifo_order(
     space: StateSpace, found: Sequence[ExploredOutcome]
 ) -> list[list[ExploredOutcome]]:
     """Group together the outcomes whose schedules take the same FIFO messages in the same order."""
     groups: dict[Queues, list[ExploredOutcome]] = {}
     for outcome in found:
-        taken = (batch for move in space.path(outcome.state) for batch in move.batches)
-        groups.setdefault(pushed((), taken), []).append(outcome)
+        taken = (batch for move in space.path_to(outcome.state) for batch in move.batches)
+        groups.setdefault(enqueue((), taken), []).append(outcome)
     return [*groups.values()]
 
 
-def _is_decided(space: StateSpace, node: str, name: str) -> bool:
+def _holds_decisions(space: StateSpace, node: str, name: str) -> bool:
     """Return whether a collection holds decisions, or belongs to the protocol that makes them.
 
     A seal decides nothing: it only waits.

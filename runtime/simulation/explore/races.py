@@ -19,73 +19,81 @@ from bloomish.analysis.findings import PointKind
 from bloomish.analysis.result import Point, RunDescription, Verdict
 from bloomish.ir.order import order_key
 from bloomish.ir.walk import atoms_of, mentions
-from bloomish.runtime.simulation.explore.failures import Failures
-from bloomish.runtime.simulation.explore.fewest import fewest
-from bloomish.runtime.simulation.explore.nodes import (
+from bloomish.runtime.simulation.explore.assumption_checks import (
+    drop_duplicate_keys,
+    has_failed,
+    keeps_assumptions,
+)
+from bloomish.runtime.simulation.explore.counterexamples import (
+    OutcomeDifference,
+    RaceCounterexample,
+    counterexample_among,
+)
+from bloomish.runtime.simulation.explore.node_states import (
     Clock,
     ExploredNodes,
     explored_nodes,
     timers_of,
 )
 from bloomish.runtime.simulation.explore.outcomes import ExploredOutcome
-from bloomish.runtime.simulation.explore.promises import has_failed, honest, keeps_assumptions
-from bloomish.runtime.simulation.explore.readings import (
+from bloomish.runtime.simulation.explore.race_diagnosis import (
     Time,
-    borne_out,
-    compete,
-    contrast,
-    first_rows,
+    confirmed_warning,
+    contrast_runs,
+    diagnose_race,
+    have_same_key,
     loses_a_row,
-    reading,
+    rows_taking_free_keys,
 )
-from bloomish.runtime.simulation.explore.replay import Replayed, replay, replays
-from bloomish.runtime.simulation.explore.walks import (
+from bloomish.runtime.simulation.explore.schedule_replay import (
+    ReplayedRun,
+    replay_schedule,
+    replay_schedules,
+)
+from bloomish.runtime.simulation.explore.schedule_shrinking import shrink_schedules
+from bloomish.runtime.simulation.explore.schedule_walks import (
     LONGEST_DELAY,
     NO_FAULTS,
-    Faults,
-    Style,
-    Walker,
+    ScheduleWalker,
+    WalkFaults,
+    WalkStyle,
+    comparable_rows,
     has_a_time,
-    part_of,
 )
-from bloomish.runtime.simulation.explore.witness import (
-    OutcomeDifference,
-    Witness,
-    witness_among,
-)
-from bloomish.runtime.simulation.random.shrink import shrink
-from bloomish.runtime.simulation.world.relevant import Dependencies, NodeCollection
+from bloomish.runtime.simulation.explore.tick_failures import TickFailures
+from bloomish.runtime.simulation.random.delta_debugging import shrink
+from bloomish.runtime.simulation.world.input_variations import InputVariations
+from bloomish.runtime.simulation.world.program_slicing import Dependencies, NodeCollection
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
-from bloomish.runtime.simulation.world.variations import Variations
 from bloomish.runtime.simulation.world.workload import (
     Insert,
+    colliding_inserts,
     end_of_input_inserts,
-    meeting_inserts,
     shares_an_id,
-    with_own_ids,
+    with_unique_ids,
 )
 
 TIDY = (
-    Style("oldest"),
-    Style("overtaking"),
-    Style("newest"),
-    Style("any"),
-    Style("oldest", is_impatient=True),
-    Style("oldest", 1.0),
-    Style("any", 0.5),
+    WalkStyle("oldest"),
+    WalkStyle("overtaking"),
+    WalkStyle("newest"),
+    WalkStyle("any"),
+    WalkStyle("oldest", is_impatient=True),
+    WalkStyle("oldest", 1.0),
+    WalkStyle("any", 0.5),
 )
 NOISY = (
-    Style("oldest", is_twice=True),
-    Style("any", hurry=1.0),
-    Style("any", noise=0.3, hurry=0.3),
-    Style("any", share=0.5, noise=0.5, hurry=0.5),
+    WalkStyle("oldest", is_twice=True),
+    WalkStyle("any", hurry=1.0),
+    WalkStyle("any", noise=0.3, hurry=0.3),
+    WalkStyle("any", share=0.5, noise=0.5, hurry=0.5),
 )
-CONTRARY = (Style("oldest"), Style("newest"), Style("any"), Style("oldest", 1.0))
-"""The few schedule styles that are tried on the larger inputs that `Variations` builds."""
+CONTRARY = (WalkStyle("oldest"), WalkStyle("newest"), WalkStyle("any"), WalkStyle("oldest", 1.0))
+"""The few schedule styles that are tried on the larger inputs that `InputVariations` builds."""
 SILENCE = 12
 """The ticks for which a node hears nothing, to let a timeout of ten ticks pass."""
-SILENT = (Style("oldest", silence=0), Style("oldest", silence=SILENCE))
-DELAYED = (Style("oldest"), Style("oldest", delay=SILENCE))
+SILENT = (WalkStyle("oldest", silence=0), WalkStyle("oldest", silence=SILENCE))
+DELAYED = (WalkStyle("oldest"), WalkStyle("oldest", delay=SILENCE))
 """Two pairs of styles in which all rows arrive in one order, and only the time differs."""
 SIZES = (2, 4, 6, 3, 8)
 """How many rows each random input has. The search cycles through these sizes."""
@@ -107,7 +115,7 @@ class Race:
     """Two replayed runs, the flagged collection that differs, and the points of order they show."""
 
     collection: str
-    witness: Witness
+    witness: RaceCounterexample
     points: tuple[str, ...]
     has_faults: bool
     """Whether a message is lost, or a node crashes."""
@@ -126,56 +134,56 @@ class Race:
 
 
 @dataclass(frozen=True, slots=True)
-class Trial:
+class RaceTrial:
     """An input, and how to run it."""
 
     inserts: Sequence[Insert]
-    styles: Sequence[Style] = TIDY
-    faults: Faults = NO_FAULTS
+    styles: Sequence[WalkStyle] = TIDY
+    faults: WalkFaults = NO_FAULTS
     seed: int = 0
     is_doubled: bool = False
     """Whether the clients insert each of their rows twice."""
 
 
 @dataclass(frozen=True, slots=True)
-class Runs:
+class TrialRuns:
     """Some runs of one input."""
 
-    trial: Trial
-    walker: Walker
+    trial: RaceTrial
+    walker: ScheduleWalker
     inserts: Sequence[Insert]
     ends: Sequence[ExploredOutcome]
 
-    def witness(self, wanted: frozenset[NodeCollection]) -> Witness | None:
+    def witness(self, wanted: frozenset[NodeCollection]) -> RaceCounterexample | None:
         """Return the simplest two runs after which one of these collections differs, if any."""
-        parts = [part_of(end.content, wanted) for end in self.ends]
+        parts = [comparable_rows(end.content, wanted) for end in self.ends]
         for number, end in enumerate(self.ends):
             if parts[number] != parts[0]:
                 for ends in ([self.ends[0], end], self.ends[: number + 1]):
-                    if found := witness_among(self.walker.space, ends, self.inserts, wanted):
+                    if found := counterexample_among(self.walker.space, ends, self.inserts, wanted):
                         return found
         return None
 
-    def is_final(self, witness: Witness, differing: NodeCollection) -> bool:
+    def is_final(self, witness: RaceCounterexample, differing: NodeCollection) -> bool:
         """Return whether a collection stays as it is after both runs of a witness."""
         contents = (witness.first.content, witness.second.content)
         ends = (end for end in self.ends if any(end.content is content for content in contents))
-        return all(self.walker.stays(end, [differing]) for end in ends)
+        return all(self.walker.keeps_rows(end, [differing]) for end in ends)
 
 
 @dataclass(frozen=True, slots=True)
-class Goal:
+class RaceGoal:
     """A collection that two runs should tell apart, and the points of order that may cause that."""
 
     collection: str
     wanted: frozenset[NodeCollection]
     points: tuple[Point, ...]
-    faults: Faults = NO_FAULTS
+    faults: WalkFaults = NO_FAULTS
     needs_a_point: bool = False
     """Whether a race only counts if it shows one of the points."""
 
 
-def slowing(ticks: int) -> float:
+def slowing_clock(ticks: int) -> float:
     """Return the clock after `ticks` ticks. It grows exponentially, so short runs see timeouts."""
     return float(ticks + 2 ** min(ticks, LONGEST_DELAY))
 
@@ -192,7 +200,9 @@ def heads_of(point: Point, cluster: SimulatedCluster) -> Iterator[tuple[str, ir.
         )
 
 
-def receivers(wires: Collection[str], cluster: SimulatedCluster) -> frozenset[NodeCollection]:
+def channel_receivers(
+    wires: Collection[str], cluster: SimulatedCluster
+) -> frozenset[NodeCollection]:
     """Return the channels with these wire names, at all nodes."""
     channels = cluster.collections("channel")
     return frozenset(
@@ -213,15 +223,15 @@ class RaceSearch:
         whole: SimulatedCluster,
         part: SimulatedCluster,
         verdicts: Sequence[tuple[Verdict, frozenset[NodeCollection]]],
-        failures: Failures,
-        clock: Clock = slowing,
+        failures: TickFailures,
+        clock: Clock = slowing_clock,
     ) -> None:
         self.whole = whole
         self.part = part
         self._clock = clock
         self._failures = failures
         self._of_verdicts = [
-            Goal(
+            RaceGoal(
                 verdict.collection,
                 wanted,
                 tuple(point for point in verdict.points if not point.guards),
@@ -238,9 +248,9 @@ class RaceSearch:
             id: self._goal_of(point) for id, point in points.items() if point.kind not in DELIVERY
         }
         self._watched = self.judged.union(*(goal.wanted for goal in of_rules.values()))
-        self.nodes = self._watch(explored_nodes(part, clock=clock))
+        self.nodes = self._observe_goal_collections(explored_nodes(part, clock=clock))
         self._passing = {(node.name, name) for node in self.nodes[0] for name in node.passing}
-        self._of_points = {id: self._lasting(goal) for id, goal in of_rules.items()}
+        self._of_points = {id: self._lasting_goal(goal) for id, goal in of_rules.items()}
         self._without = cache(self._nodes_without)
         self._moves = 0
 
@@ -249,7 +259,7 @@ class RaceSearch:
         """The work done so far, in ticks.  Cached moves count as fractions of a tick."""
         return sum(node.ticks for node in self.nodes[0]) + self._moves // MOVES_PER_TICK
 
-    def races(self, known: Sequence[Race], ticks: int) -> list[Race]:
+    def find_races(self, known: Sequence[Race], ticks: int) -> list[Race]:
         """Return races that are not `known` yet.
 
         A verdict can have one race without faults, and one with the faults that its points of order
@@ -266,11 +276,14 @@ class RaceSearch:
         lossy = [
             replace(goal, faults=faults, needs_a_point=True)
             for goal in self._of_verdicts
-            if (goal.collection, True) not in done and (faults := self._faults(goal)) != NO_FAULTS
+            if (goal.collection, True) not in done
+            and (faults := self._faults_for_goal(goal)) != NO_FAULTS
         ]
-        found = [*self._races(unordered, ticks * 2 // 3 if lossy else ticks, with_variations=True)]
-        found += self._races(lossy, max(ticks // 3, ticks - self.ticks))
-        found = self._with_points(found, known, min(ticks // 6, ticks - self.ticks))
+        found = [
+            *self._search_goals(unordered, ticks * 2 // 3 if lossy else ticks, with_variations=True)
+        ]
+        found += self._search_goals(lossy, max(ticks // 3, ticks - self.ticks))
+        found = self._attribute_to_points(found, known, min(ticks // 6, ticks - self.ticks))
         racy = {race.collection for race in (*known, *found)}
         shown = {id for race in (*known, *found) for id in race.points}
         suspects = (
@@ -281,9 +294,11 @@ class RaceSearch:
         )
         open_ = [id for id in dict.fromkeys(suspects) if id in self._of_points.keys() - shown]
         goals = [self._of_points[id] for id in open_]
-        return [*found, *self._races(goals, min(ticks // 3, ticks - self.ticks))]
+        return [*found, *self._search_goals(goals, min(ticks // 3, ticks - self.ticks))]
 
-    def shown_by(self, runs: Runs, points: Sequence[Point], known: Sequence[Race]) -> list[Race]:
+    def races_shown_by(
+        self, runs: TrialRuns, points: Sequence[Point], known: Sequence[Race]
+    ) -> list[Race]:
         """Return the races that some runs show of these points, unless they are `known`."""
         found: list[Race] = []
         done = {(race.collection, race.has_faults) for race in known}
@@ -292,22 +307,24 @@ class RaceSearch:
             own = tuple(point for point in goal.points if point in points)
             if own and (goal.collection, is_lossy) not in done and runs.witness(goal.wanted):
                 goal = replace(goal, points=own, needs_a_point=True)
-                found += filter(None, [self._replayed(goal, runs)])
+                found += filter(None, [self._confirm_race(goal, runs)])
         shown = {id for race in (*known, *found) for id in race.points}
         for point in points:
             if point.id not in self._of_points.keys() - shown:
                 continue
             goal = self._of_points[point.id]
             if runs.witness(goal.wanted):
-                found += filter(None, [self._replayed(goal, runs)])
+                found += filter(None, [self._confirm_race(goal, runs)])
         return found
 
-    def count(self, walker: Walker, inserts: Sequence[Insert]) -> None:
+    def count(self, walker: ScheduleWalker, inserts: Sequence[Insert]) -> None:
         """Count the work of a walker, and keep the failures that it has met."""
         self._moves += walker.space.steps
-        self._failures.look(walker.space, inserts)
+        self._failures.collect(walker.space, inserts)
 
-    def _with_points(self, races: Sequence[Race], known: Sequence[Race], ticks: int) -> list[Race]:
+    def _attribute_to_points(
+        self, races: Sequence[Race], known: Sequence[Race], ticks: int
+    ) -> list[Race]:
         """Replace each race that shows no point of order by a race that shows one.
 
         Keep the old race if the new one is more than about twice as long, or if other races show
@@ -321,24 +338,25 @@ class RaceSearch:
             for goal in self._of_verdicts
             if goal.collection in bare and {point.id for point in goal.points} - shown
         )
-        found = self._races([replace(goal, needs_a_point=True) for goal in goals], ticks)
+        found = self._search_goals([replace(goal, needs_a_point=True) for goal in goals], ticks)
         better = {
             race.collection: race for race in found if race.length <= 2 * bare[race.collection] + 2
         }
         return [race if race.points else better.get(race.collection, race) for race in races]
 
-    def timeouts(self, ticks: int, styles: Sequence[Style]) -> list[Race]:
+    def find_timeout_races(self, ticks: int, styles: Sequence[WalkStyle]) -> list[Race]:
         """Return races between a run without delays, and a run in which timeouts expire."""
-        inputs = (meeting_inserts(self.part, seed, size) for seed, size in enumerate(SIZES))
+        inputs = (colliding_inserts(self.part, seed, size) for seed, size in enumerate(SIZES))
         trials = (
-            Trial(inserts, styles) for inserts in chain([Variations(self.part).inserts()], inputs)
+            RaceTrial(inserts, styles)
+            for inserts in chain([InputVariations(self.part).inserts()], inputs)
         )
-        return [*self._tried([*self._of_verdicts], trials, ticks)]
+        return [*self._run_trials([*self._of_verdicts], trials, ticks)]
 
-    def _goal_of(self, point: Point) -> Goal:
+    def _goal_of(self, point: Point) -> RaceGoal:
         """Return a search goal: two runs in which the rule of `point` derives different rows."""
         heads = list(heads_of(point, self.part))
-        wanted = receivers(
+        wanted = channel_receivers(
             {
                 collection.wire or collection.name
                 for _, collection in heads
@@ -347,9 +365,9 @@ class RaceSearch:
             self.part,
         )
         wanted = wanted or frozenset((node, head.name) for node, head in heads)
-        return Goal(point.entry[-1].collection, wanted, (point,), needs_a_point=True)
+        return RaceGoal(point.entry[-1].collection, wanted, (point,), needs_a_point=True)
 
-    def _lasting(self, goal: Goal) -> Goal:
+    def _lasting_goal(self, goal: RaceGoal) -> RaceGoal:
         """Return a goal whose difference lasts.
 
         Nobody sees a scratch that has its rows for one tick, so a verdict's collection must differ.
@@ -363,7 +381,7 @@ class RaceSearch:
         )
         return replace(goal, wanted=frozenset[NodeCollection]().union(*affected))
 
-    def _faults(self, goal: Goal) -> Faults:
+    def _faults_for_goal(self, goal: RaceGoal) -> WalkFaults:
         def heads(kind: PointKind) -> Iterator[tuple[str, ir.Collection]]:
             points = (point for point in goal.points if point.kind == kind.value)
             return (head for point in points for head in heads_of(point, self.whole))
@@ -372,46 +390,46 @@ class RaceSearch:
         # repeats its message must also crash for the message to be lost.
         sent_once = list(heads(PointKind.SENT_ONCE)) if len(self.part.members) > 1 else []
         repeating = {node.name for node in self.nodes[0] if node.has_standing_sends}
-        return Faults(
+        return WalkFaults(
             frozenset(head.wire or head.name for _, head in sent_once),
             frozenset(node for node, _ in heads(PointKind.FORGOTTEN))
             | {node for node, _ in sent_once if node in repeating},
         )
 
-    def _races(
-        self, goals: Sequence[Goal], ticks: int, with_variations: bool = False
+    def _search_goals(
+        self, goals: Sequence[RaceGoal], ticks: int, with_variations: bool = False
     ) -> Iterator[Race]:
         """Yield at most one race for each goal."""
         limit = self.ticks + ticks
         left = list(goals)
 
-        def drawn() -> Iterator[Trial]:
+        def drawn() -> Iterator[RaceTrial]:
             for seed in range(INPUTS):
                 # A key race that is still open may need two requests with one id.
                 only_keys = all(point in self._key_races for goal in left for point in goal.points)
                 shares_ids = seed % 4 == 3 or (only_keys and not with_variations)
-                inserts = meeting_inserts(self.part, seed, SIZES[seed % len(SIZES)], shares_ids)
+                inserts = colliding_inserts(self.part, seed, SIZES[seed % len(SIZES)], shares_ids)
                 # Two different orders explain a race better than a duplicated message, so the first
                 # trials have no duplicates.
                 is_early = seed < len(SIZES) and limit - self.ticks > ticks * 2 // 3
                 styles = TIDY if is_early else TIDY + NOISY
                 is_doubled = seed > len(SIZES) and seed % 4 == 2
-                yield Trial(inserts, styles, left[seed % len(left)].faults, seed, is_doubled)
+                yield RaceTrial(inserts, styles, left[seed % len(left)].faults, seed, is_doubled)
 
         trials = drawn()
         if with_variations:
-            varied = self._varied(left, ticks // 2)
+            varied = self._varied_trials(left, ticks // 2)
             trials = chain(islice(trials, len(SIZES)), varied, trials)
-        return self._tried(left, trials, limit)
+        return self._run_trials(left, trials, limit)
 
-    def _varied(self, goals: Sequence[Goal], ticks: int) -> Iterator[Trial]:
+    def _varied_trials(self, goals: Sequence[RaceGoal], ticks: int) -> Iterator[RaceTrial]:
         """Grow an input until the goals' collections get rows, then yield a trial per variation."""
         limit = self.ticks + ticks
-        variations = Variations(self.part)
+        variations = InputVariations(self.part)
         wanted = {name for goal in goals for _, name in goal.wanted}
 
         def filled_by(inserts: Sequence[Insert]) -> set[str]:
-            return self._runs(Trial(inserts, TIDY[:1])).walker.filled()
+            return self._run_trial(RaceTrial(inserts, TIDY[:1])).walker.filled_collections()
 
         filled = filled_by(variations.inserts())
         for variation in variations:
@@ -419,47 +437,51 @@ class RaceSearch:
                 break
             if (more := filled_by(variations.inserts(variation))) > filled:
                 filled = more
-                variations.keep(variation)
+                variations.adopt(variation)
         for inserts in dict.fromkeys(
             tuple(variations.inserts(variation)) for variation in ([], *variations)
         ):
             if self.ticks < limit:
-                yield Trial(inserts, CONTRARY)
+                yield RaceTrial(inserts, CONTRARY)
 
-    def _tried(self, left: list[Goal], trials: Iterator[Trial], limit: int) -> Iterator[Race]:
+    def _run_trials(
+        self, left: list[RaceGoal], trials: Iterator[RaceTrial], limit: int
+    ) -> Iterator[Race]:
         """Yield the races that some trials show, and take their goals out of `left`."""
         while left and self.ticks < limit and (trial := next(trials, None)):
             is_last = len(left) == 1 and not left[0].needs_a_point
-            runs = small = self._runs(trial, left[0].wanted if is_last else frozenset())
+            runs = small = self._run_trial(trial, left[0].wanted if is_last else frozenset())
             for goal in [goal for goal in left if goal.faults == trial.faults]:
-                if not self._meets(goal, runs):
+                if not self._meets_goal(goal, runs):
                     continue
-                if small is runs or not self._meets(goal, small):
-                    small = self._shrunk(runs, goal, limit + SPARE)
-                race = self._replayed(goal, small)
+                if small is runs or not self._meets_goal(goal, small):
+                    small = self._shrink_input(runs, goal, limit + SPARE)
+                race = self._confirm_race(goal, small)
                 if race is None and small is not runs:
-                    race = self._replayed(goal, runs)
+                    race = self._confirm_race(goal, runs)
                 if race is not None:
                     left.remove(goal)
                     yield race
 
-    def _meets(self, goal: Goal, runs: Runs) -> bool:
+    def _meets_goal(self, goal: RaceGoal, runs: TrialRuns) -> bool:
         """Return whether two of the `runs` differ in the way that `goal` requires."""
         differ = runs.witness(goal.wanted) is not None
-        return differ and not (goal.needs_a_point and self._drafted(goal, runs) is None)
+        return differ and not (goal.needs_a_point and self._draft_race(goal, runs) is None)
 
-    def _runs(self, trial: Trial, wanted: frozenset[NodeCollection] = frozenset()) -> Runs:
+    def _run_trial(
+        self, trial: RaceTrial, wanted: frozenset[NodeCollection] = frozenset()
+    ) -> TrialRuns:
         """Run a trial, and return the runs that come to rest and satisfy the program's assumptions.
 
         No more styles are tried once two runs differ in a `wanted` collection, and no node stops.
         """
-        inserts = honest(self.part, trial.inserts)
+        inserts = drop_duplicate_keys(self.part, trial.inserts)
         inserts += end_of_input_inserts(self.part, inserts, 0)
-        walker = Walker(self.part, inserts, self.nodes, self.judged, trial.is_doubled)
+        walker = ScheduleWalker(self.part, inserts, self.nodes, self.judged, trial.is_doubled)
         space = walker.space
         chance = random.Random(trial.seed)
         ends = []
-        for number, style in enumerate(filter(walker.is_of_use, trial.styles)):
+        for number, style in enumerate(filter(walker.is_style_useful, trial.styles)):
             end = walker.walk(style, trial.faults if number else NO_FAULTS, chance)
             if end is None:
                 break  # the other schedules would hardly come to rest either
@@ -467,23 +489,25 @@ class RaceSearch:
                 ends.append(end)
                 pair = (ends[0], end)
                 if wanted and not any(
-                    space.stopped(space.states[outcome.state]) for outcome in pair
+                    space.stopped_nodes(space.states[outcome.state]) for outcome in pair
                 ):
-                    if part_of(end.content, wanted) != part_of(ends[0].content, wanted):
+                    if comparable_rows(end.content, wanted) != comparable_rows(
+                        ends[0].content, wanted
+                    ):
                         break
         self.count(walker, inserts)
-        ends.sort(key=lambda end: len(space.stopped(space.states[end.state])))
-        return Runs(trial, walker, inserts, ends)
+        ends.sort(key=lambda end: len(space.stopped_nodes(space.states[end.state])))
+        return TrialRuns(trial, walker, inserts, ends)
 
-    def _shrunk(self, runs: Runs, goal: Goal, limit: int) -> Runs:
+    def _shrink_input(self, runs: TrialRuns, goal: RaceGoal, limit: int) -> TrialRuns:
         """Shrink the input to few rows, each inserted once, as long as its runs still differ."""
         found = [runs]
 
-        def differ(trial: Trial) -> bool:
+        def differ(trial: RaceTrial) -> bool:
             if self.ticks >= limit:
                 return False
-            tried = self._runs(trial, goal.wanted)
-            if self._meets(goal, tried):
+            tried = self._run_trial(trial, goal.wanted)
+            if self._meets_goal(goal, tried):
                 found.append(tried)
             return found[-1] is tried
 
@@ -491,39 +515,43 @@ class RaceSearch:
             differ(replace(runs.trial, is_doubled=False))
         trial = found[-1].trial
         shrink(
-            honest(self.part, trial.inserts),
+            drop_duplicate_keys(self.part, trial.inserts),
             lambda inserts: differ(replace(trial, inserts=inserts)),
         )
         trial = found[-1].trial
-        if (apart := with_own_ids(self.part, trial.inserts)) != [*trial.inserts]:
-            tried = self._runs(replace(trial, inserts=apart), goal.wanted)
-            found += [tried] * self._meets(goal, tried)
+        if (apart := with_unique_ids(self.part, trial.inserts)) != [*trial.inserts]:
+            tried = self._run_trial(replace(trial, inserts=apart), goal.wanted)
+            found += [tried] * self._meets_goal(goal, tried)
         return found[-1]
 
     @cached_property
-    def reference(self) -> ExploredNodes:
+    def reference_nodes(self) -> ExploredNodes:
         """The nodes of the whole program, on the reference evaluator."""
-        return self._watch(explored_nodes(self.whole, evaluator="reference", clock=self._clock))
+        return self._observe_goal_collections(
+            explored_nodes(self.whole, evaluator="reference", clock=self._clock)
+        )
 
     @cached_property
-    def _patient(self) -> ExploredNodes:
+    def _nodes_without_timeouts(self) -> ExploredNodes:
         """The nodes of the search, with a clock that rises too slowly for any timeout."""
-        return self._watch(explored_nodes(self.part, clock=lambda ticks: ticks / 1e6))
+        return self._observe_goal_collections(
+            explored_nodes(self.part, clock=lambda ticks: ticks / 1e6)
+        )
 
-    def _watch(self, known: ExploredNodes) -> ExploredNodes:
+    def _observe_goal_collections(self, known: ExploredNodes) -> ExploredNodes:
         """Let the outcomes of new nodes include the collections of all goals.  Return the nodes."""
         for name, collection in sorted(self._watched):
-            next(node for node in known[0] if node.name == name).watch(collection)
+            next(node for node in known[0] if node.name == name).observe_collection(collection)
         return known
 
-    def _replayed(self, goal: Goal, runs: Runs) -> Race | None:
+    def _confirm_race(self, goal: RaceGoal, runs: TrialRuns) -> Race | None:
         """Return the race of a goal with its shortest runs, if these differ for good."""
-        if (race := self._drafted(goal, runs)) is None:
+        if (race := self._draft_race(goal, runs)) is None:
             return None
         (difference,) = race.witness.differences
         if not runs.is_final(race.witness, (difference.node, difference.collection)):
             return None
-        race = self._shortest(goal, race)
+        race = self._minimize_race(goal, race)
         if goal.needs_a_point and not race.points:
             return None
         witness = race.witness
@@ -539,7 +567,7 @@ class RaceSearch:
         ]
         return replace(race, shares_an_id=shares_an_id(self.part, needed))
 
-    def _shortest(self, goal: Goal, race: Race) -> Race:
+    def _minimize_race(self, goal: RaceGoal, race: Race) -> Race:
         """Return a race with only the steps that it needs, as a report shows them.
 
         The shorter runs have the same difference, and still show one of the points of order.
@@ -551,75 +579,81 @@ class RaceSearch:
         is_alone = len(goal.points) == 1
         stops = [difference.node in schedule.stopped for schedule in schedules]
 
-        def shown(runs: Sequence[Replayed]) -> Iterator[Point]:
+        def shown(runs: Sequence[ReplayedRun]) -> Iterator[Point]:
             own = (point for point in goal.points if point.id in race.points)
-            return (point for point in own if self._shows(point, runs[0], runs[1], is_alone))
+            return (point for point in own if self._shows_point(point, runs[0], runs[1], is_alone))
 
-        def differ(runs: Sequence[Replayed]) -> bool:
+        def differ(runs: Sequence[ReplayedRun]) -> bool:
             is_stopped = [difference.node in run.stopped for run in runs]
-            return is_stopped == stops and _differ(difference, *runs)
+            return is_stopped == stops and _reproduces_difference(difference, *runs)
 
-        whole = replays(self.nodes, inserts, schedules)
+        whole = replay_schedules(self.nodes, inserts, schedules)
         has_point = whole is not None and any(shown(whole))
-        shortest = fewest(
+        shortest = shrink_schedules(
             self.nodes,
             inserts,
             schedules,
             lambda runs: differ(runs) and (not has_point or any(shown(runs))),
         )
         for candidates in (shortest, schedules):
-            if (runs := replays(self.reference, inserts, candidates)) is None or not differ(runs):
+            if (
+                runs := replay_schedules(self.reference_nodes, inserts, candidates)
+            ) is None or not differ(runs):
                 continue
-            witness = Witness(inserts, candidates[0], candidates[1], (difference,))
+            witness = RaceCounterexample(inserts, candidates[0], candidates[1], (difference,))
             points = race.points
             if not has_point:  # the deletion or the fault is in a tick that the report leaves out
                 gone = {point.id for point in goal.points if point.kind in OF_ONE_TICK}
                 points = tuple(id for id in points if id not in gone)
             elif candidates is shortest:
                 points = tuple(
-                    point.id for point in shown(runs) if self._takes_part(point, witness)
+                    point.id for point in shown(runs) if self._is_needed_for_race(point, witness)
                 )
                 if not points:
                     continue
             for run, part in zip(
-                runs, replays(self.nodes, inserts, candidates) or runs, strict=True
+                runs, replay_schedules(self.nodes, inserts, candidates) or runs, strict=True
             ):
                 run.hurried &= part.hurried  # rules that do not matter here may keep a node busy
             is_hurried = any(run.hurried for run in runs)
-            timed = self._timed((difference.node, difference.collection))
+            timed = self._clock_dependent_nodes((difference.node, difference.collection))
             first, second = (
-                run.brief(schedule, is_hurried, timed)
+                run.brief_schedule(schedule, is_hurried, timed)
                 for run, schedule in zip(runs, candidates, strict=True)
             )
             if first.texts == second.texts:  # then only the idle ticks tell the runs apart
                 first, second = (
-                    run.brief(schedule, True, timed)
+                    run.brief_schedule(schedule, True, timed)
                     for run, schedule in zip(runs, candidates, strict=True)
                 )
-            time = self._time(witness) if timed else ""
+            time = self._clock_dependence(witness) if timed else ""
             witness = replace(witness, first=first, second=second).at(difference.node, True)
-            return self._read(replace(race, witness=witness, points=points), runs, time)
-        uncut = replays(self.reference, inserts, (race.witness.first, race.witness.second))
+            return self._diagnose_race(replace(race, witness=witness, points=points), runs, time)
+        uncut = replay_schedules(
+            self.reference_nodes, inserts, (race.witness.first, race.witness.second)
+        )
         assert uncut is not None
-        is_timed = self._timed((difference.node, difference.collection))
-        return self._read(
-            replace(race, witness=cut), uncut, self._time(race.witness) if is_timed else ""
+        is_timed = self._clock_dependent_nodes((difference.node, difference.collection))
+        return self._diagnose_race(
+            replace(race, witness=cut),
+            uncut,
+            self._clock_dependence(race.witness) if is_timed else "",
         )
 
-    def _time(self, witness: Witness) -> Time:
+    def _clock_dependence(self, witness: RaceCounterexample) -> Time:
         """Return how two runs depend on the clock, by replaying them without any timeout."""
         (difference,) = witness.differences
         schedules = (witness.first, witness.second)
         has_times = any(map(has_a_time, difference.first + difference.second))
 
         def effects(nodes: ExploredNodes) -> list[object] | None:
-            if (runs := replays(nodes, witness.inserts, schedules)) is None:
+            if (runs := replay_schedules(nodes, witness.inserts, schedules)) is None:
                 return None
             ends = (run.end(difference.node, difference.collection) for run in runs)
             sent = ([*map(len, run.sent.values())] for run in runs)
             return [*(map(len, ends) if has_times else ends), *sent]
 
-        patient = effects(self._patient)
+        patient = effects(self._nodes_without_timeouts)
         # A message with a time in it is another message under another clock.
         is_stamped = any(
             has_a_time(tick.taken) for schedule in schedules for tick in schedule.ticks
@@ -628,30 +662,30 @@ class RaceSearch:
             return "timeout"
         return "stamp" if has_times else ""
 
-    def _read(self, race: Race, runs: Sequence[Replayed], time: Time) -> Race:
+    def _diagnose_race(self, race: Race, runs: Sequence[ReplayedRun], time: Time) -> Race:
         """Return a race with what its runs say about its collection, and about each point."""
         schedules = (race.witness.first, race.witness.second)
         (difference,) = race.witness.differences
         timers = {(self.whole.nodes[index], name) for index, name, _ in timers_of(self.whole)}
-        readings = {"": reading(contrast(schedules, difference.node, timers, time))}
+        readings = {"": diagnose_race(contrast_runs(schedules, difference.node, timers, time))}
         for id in race.points:
             point = self._points[id]
             heads = [*heads_of(point, self.whole)]
             busy = [tick.node for tick in schedules[0].ticks if tick.node in dict(heads)]
-            found = contrast(schedules, (difference.node, *busy)[-1], timers, time)
-            readings[point.id] = reading(found, point, borne_out(point, heads, runs))
+            found = contrast_runs(schedules, (difference.node, *busy)[-1], timers, time)
+            readings[point.id] = diagnose_race(found, point, confirmed_warning(point, heads, runs))
         return replace(race, readings=readings)
 
-    def _timed(self, place: NodeCollection) -> set[str]:
+    def _clock_dependent_nodes(self, place: NodeCollection) -> set[str]:
         """Return the nodes whose clocks a collection depends on."""
-        names = {name for _, name in Dependencies(self.part).causes([place])}
+        names = {name for _, name in Dependencies(self.part).transitive_dependencies([place])}
         return {
             member.node
             for member in self.part.members
             if any(rule.head in names and mentions(rule, ir.Now) for rule in member.program.rules)
         }
 
-    def _drafted(self, goal: Goal, runs: Runs) -> Race | None:
+    def _draft_race(self, goal: RaceGoal, runs: TrialRuns) -> Race | None:
         """Return the race of a goal with its whole runs, if a replay ends the same way."""
         witness = runs.witness(goal.wanted)
         assert witness is not None
@@ -661,28 +695,33 @@ class RaceSearch:
             if (difference.node, difference.collection) in goal.wanted
         )
         difference = min(differences, key=partial(_length_at, witness))
-        first = replay(self.reference, runs.inserts, witness.first)
-        second = replay(self.reference, runs.inserts, witness.second)
+        first = replay_schedule(self.reference_nodes, runs.inserts, witness.first)
+        second = replay_schedule(self.reference_nodes, runs.inserts, witness.second)
         if first is None or second is None:
             return None
         stops_twice = difference.node in {*witness.first.stopped} & {*witness.second.stopped}
-        if stops_twice or not _differ(difference, first, second):
+        if stops_twice or not _reproduces_difference(difference, first, second):
             return None
         whole = replace(witness, differences=(difference,))
         is_alone = len(goal.points) == 1 and not goal.needs_a_point
         shown = tuple(
             point.id
             for point in goal.points
-            if self._shows(point, first, second, is_alone) and self._takes_part(point, whole)
+            if self._shows_point(point, first, second, is_alone)
+            and self._is_needed_for_race(point, whole)
         )
         if goal.needs_a_point and not shown:
             return None
         # A conflict in another collection may have rejected a row that this one needs.
-        conflicts = (point.id for point in self._key_races if self._conflicts(point, first, second))
+        conflicts = (
+            point.id for point in self._key_races if self._has_key_conflict(point, first, second)
+        )
         shown = shown or tuple(conflicts)
         return Race(goal.collection, whole, shown, first.has_faults or second.has_faults)
 
-    def _shows(self, point: Point, first: Replayed, second: Replayed, is_alone: bool) -> bool:
+    def _shows_point(
+        self, point: Point, first: ReplayedRun, second: ReplayedRun, is_alone: bool
+    ) -> bool:
         """Return whether two runs show the problem that a point of order warns of.
 
         `is_alone` is true if the verdict on the differing collection has no other point of order.
@@ -691,15 +730,18 @@ class RaceSearch:
         for node, head in heads_of(point, self.whole):
             wire = head.wire or head.name
             if point.kind == PointKind.KEY_RACE.value:
-                has_happened = self._conflicts(point, first, second)
+                has_happened = self._has_key_conflict(point, first, second)
                 # If a rule tests with `notin` that a key is new, the first row for the key wins
                 # without any conflict.
                 if not (first.has_faults or second.has_faults):
                     ends = first.end(node, head.name), second.end(node, head.name)
                     has_happened |= is_alone and ends[0] != ends[1]
-                    if not point.rejects and compete(head, ends[0] | ends[1]):
-                        firsts = (first_rows(head, run.history(node, head.name)) for run in runs)
-                        has_happened |= compete(head, frozenset(chain(*firsts)))
+                    if not point.rejects and have_same_key(head, ends[0] | ends[1]):
+                        firsts = (
+                            rows_taking_free_keys(head, run.history(node, head.name))
+                            for run in runs
+                        )
+                        has_happened |= have_same_key(head, frozenset(chain(*firsts)))
             elif point.kind == PointKind.SENT_ONCE.value:
                 has_happened = wire in first.lost | second.lost
             elif point.kind == PointKind.FORGOTTEN.value:
@@ -712,17 +754,17 @@ class RaceSearch:
                 has_happened = first.sent_on(node, wire) != second.sent_on(node, wire)
             else:
                 in_first, in_second = (
-                    (run.end(node, head.name), run.ever(node, head.name)) for run in runs
+                    (run.end(node, head.name), run.all_row_keys(node, head.name)) for run in runs
                 )
                 has_happened = in_first != in_second
                 program = self.whole.member(node).program
                 if point.kind == PointKind.OVERWRITE.value:
                     has_happened &= any(_overwrites(node, head, run) for run in runs)
                     # The old row may prevent a new row.
-                    reads_it = head.name in feeding(program, point.rule)
-                    has_happened |= reads_it and compete(head, in_first[0] | in_second[0])
+                    reads_it = head.name in feeding_collections(program, point.rule)
+                    has_happened |= reads_it and have_same_key(head, in_first[0] | in_second[0])
                 # On a cycle, the difference may last only in a table that the rule reads.
-                cycle = _cycle(program, point.rule, head.name)
+                cycle = _cycle_collections(program, point.rule, head.name)
                 has_happened |= is_alone and any(
                     first.end(node, name) != second.end(node, name) for name in cycle
                 )
@@ -732,7 +774,7 @@ class RaceSearch:
                 return True
         return False
 
-    def _takes_part(self, point: Point, witness: Witness) -> bool:
+    def _is_needed_for_race(self, point: Point, witness: RaceCounterexample) -> bool:
         """Return whether the rule of a point is needed for the difference between two runs.
 
         This is tested only if other rules fill the same head.  The only rule of a head always
@@ -741,9 +783,10 @@ class RaceSearch:
         if (nodes := self._without(point)) is None:
             return True
         runs = (
-            replay(nodes, witness.inserts, schedule) for schedule in (witness.first, witness.second)
+            replay_schedule(nodes, witness.inserts, schedule)
+            for schedule in (witness.first, witness.second)
         )
-        return not _differ(witness.differences[0], *runs)
+        return not _reproduces_difference(witness.differences[0], *runs)
 
     def _nodes_without(self, point: Point) -> ExploredNodes | None:
         """Return nodes that lack the rule of a point, or None if no other rule fills its head."""
@@ -755,9 +798,11 @@ class RaceSearch:
                 return None
             members[node] = replace(members[node], program=replace(program, rules=others))
         cluster = replace(self.whole, members=tuple(members.values()))
-        return self._watch(explored_nodes(cluster, evaluator="reference", clock=self._clock))
+        return self._observe_goal_collections(
+            explored_nodes(cluster, evaluator="reference", clock=self._clock)
+        )
 
-    def _conflicts(self, point: Point, first: Replayed, second: Replayed) -> bool:
+    def _has_key_conflict(self, point: Point, first: ReplayedRun, second: ReplayedRun) -> bool:
         """Return whether a key conflict in the head of a point's rule has rejected a row.
 
         Only rows of the collections that feed this rule count.
@@ -765,11 +810,13 @@ class RaceSearch:
         return any(
             (node, head.name, name) in first.conflicts | second.conflicts
             for node, head in heads_of(point, self.whole)
-            for name in feeding(self.whole.member(node).program, point.rule)
+            for name in feeding_collections(self.whole.member(node).program, point.rule)
         )
 
 
-def _differ(difference: OutcomeDifference, first: Replayed | None, second: Replayed | None) -> bool:
+def _reproduces_difference(
+    difference: OutcomeDifference, first: ReplayedRun | None, second: ReplayedRun | None
+) -> bool:
     """Return whether two runs could be replayed, and end with exactly this difference."""
     if first is None or second is None:
         return False
@@ -780,23 +827,23 @@ def _differ(difference: OutcomeDifference, first: Replayed | None, second: Repla
     return [in_first - in_second, in_second - in_first] == found
 
 
-def _length_at(witness: Witness, difference: OutcomeDifference) -> int:
+def _length_at(witness: RaceCounterexample, difference: OutcomeDifference) -> int:
     """Count the ticks that a report needs to show a difference."""
     brief = witness.at(difference.node, with_inputs=True)
     return len(brief.first.ticks) + len(brief.second.ticks)
 
 
-def _overwrites(node: str, head: ir.Collection, run: Replayed) -> bool:
+def _overwrites(node: str, head: ir.Collection, run: ReplayedRun) -> bool:
     """Return whether two rows have competed for a key of `head`; without a key, if one has gone."""
-    ever = run.ever(node, head.name)
+    ever = run.all_row_keys(node, head.name)
     if not any(column.key for column in head.columns):
         return ever != run.end(node, head.name)
-    return compete(head, ever) or any(
+    return have_same_key(head, ever) or any(
         conflict[:2] == (node, head.name) for conflict in run.conflicts
     )
 
 
-def feeding(program: ir.Program, rule: str, through_tables: bool = True) -> set[str]:
+def feeding_collections(program: ir.Program, rule: str, through_tables: bool = True) -> set[str]:
     """Return the collections whose rows can reach a rule without leaving the node."""
     tables = (
         set()
@@ -813,8 +860,8 @@ def feeding(program: ir.Program, rule: str, through_tables: bool = True) -> set[
     return found
 
 
-def _cycle(program: ir.Program, rule: str, head: str) -> set[str]:
+def _cycle_collections(program: ir.Program, rule: str, head: str) -> set[str]:
     """Return the collections that lie on a cycle from `head` back to the body of `rule`."""
-    read = feeding(program, rule)
+    read = feeding_collections(program, rule)
     makers = (source_rule for source_rule in program.rules if source_rule.head in read)
-    return {maker.head for maker in makers if head in feeding(program, maker.name)}
+    return {maker.head for maker in makers if head in feeding_collections(program, maker.name)}

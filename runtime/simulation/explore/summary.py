@@ -8,20 +8,24 @@ from typing import Any
 
 from bloomish.ir.text import row_text
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.simulation.coverage import Coverage, coverage, fired_rules
+from bloomish.runtime.simulation.coverage import Coverage, compute_coverage, fired_rules
 from bloomish.runtime.simulation.coverage_report import coverage_data
+from bloomish.runtime.simulation.explore.counterexamples import (
+    OutcomeDifference,
+    differences,
+    schedule_of,
+)
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import (
     ExploredOutcome,
-    by_decided_log,
+    compare_endings,
     compare_replicas,
-    endings,
+    group_by_decided_log,
 )
-from bloomish.runtime.simulation.explore.space import ExplorationLimits, StateSpace
-from bloomish.runtime.simulation.explore.witness import OutcomeDifference, differences, schedule_of
-from bloomish.runtime.simulation.random.runs import SimulationSettings, rules_that_never_rest
-from bloomish.runtime.simulation.restless import busy_rules
-from bloomish.runtime.simulation.world.agreement import replicated
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits, StateSpace
+from bloomish.runtime.simulation.livelock import busy_rules
+from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, rules_that_never_rest
+from bloomish.runtime.simulation.world.convergence import converged_collections
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.workload import Insert
 
@@ -40,16 +44,16 @@ def summary_of_schedules(
     """Return the report as data, with the exit status, and what the schedules have tried."""
     started = time.perf_counter()
     space = explore(cluster, inserts, limits, seed, evaluator)
-    found = endings(space)
+    found = compare_endings(space)
     ends = found.outcomes
     busy = busy_rules(cluster, found.restless)
     if not ends:
         busy = rules_that_never_rest(SimulationSettings(cluster, inserts=inserts), seed)
-    should_converge = replicated(cluster)
+    should_converge = converged_collections(cluster)
     replicas = compare_replicas(space, found, should_converge)
     seconds = time.perf_counter() - started
-    logs = list(by_decided_log(space, ends).values())
-    tried = coverage(cluster, fired_rules(space.nodes), True, frozenset(replicas.tested))
+    logs = list(group_by_decided_log(space, ends).values())
+    tried = compute_coverage(cluster, fired_rules(space.nodes), True, frozenset(replicas.tested))
     is_whole = not trust_verdicts and len(space.states) <= limits.states
     proved = is_whole and not busy and not tried.untested
     # A program that says what must converge, or that has claims, allows several outcomes.
@@ -64,17 +68,17 @@ def summary_of_schedules(
         "trusting_verdicts": trust_verdicts,
         "busy_rules": busy,
         "converged": [] if replicas.apart else sorted(replicas.tested),
-        **_report(space, inserts, ends, logs, several),
+        **_build_report(space, inserts, ends, logs, several),
         **coverage_data(tried),
     }
     report["violations"] += [
-        {"what": f"replicas differ: {difference}", "schedule": _schedule(space, outcome)}
+        {"what": f"replicas differ: {difference}", "schedule": _schedule_lines(space, outcome)}
         for difference, outcome in replicas.apart
     ]
     return report, tried
 
 
-def _report(
+def _build_report(
     space: StateSpace,
     inserts: Sequence[Insert],
     ends: Sequence[ExploredOutcome],
@@ -111,37 +115,40 @@ def _report(
     }
     pair = next((group for group in logs if len(group) > 1), None)
     if pair is not None and several:
-        report["differ"] = _differ(space, pair[0], pair[1])
+        report["differ"] = _divergence_data(space, pair[0], pair[1])
     elif len(ends) == 1:
-        report["outcome"] = _contents(ends[0])
+        report["outcome"] = _content_lines(ends[0])
     return report
 
 
-def _differ(space: StateSpace, first: ExploredOutcome, second: ExploredOutcome) -> dict[str, Any]:
+def _divergence_data(
+    space: StateSpace, first: ExploredOutcome, second: ExploredOutcome
+) -> dict[str, Any]:
     return {
-        "first": _schedule(space, first),
-        "second": _schedule(space, second),
+        "first": _schedule_lines(space, first),
+        "second": _schedule_lines(space, second),
         "differences": [
-            _difference(difference) for difference in differences(first.content, second.content)
+            _difference_data(difference)
+            for difference in differences(first.content, second.content)
         ],
     }
 
 
-def _schedule(space: StateSpace, outcome: ExploredOutcome) -> list[str]:
-    return [str(tick) for tick in schedule_of(space, space.path(outcome.state)).ticks]
+def _schedule_lines(space: StateSpace, outcome: ExploredOutcome) -> list[str]:
+    return [str(tick) for tick in schedule_of(space, space.path_to(outcome.state)).ticks]
 
 
-def _difference(difference: OutcomeDifference) -> dict[str, str]:
+def _difference_data(difference: OutcomeDifference) -> dict[str, str]:
     return {
         "where": f"{difference.collection} at {difference.node}",
-        "first": _rows(difference.first),
-        "second": _rows(difference.second),
+        "first": _format_rows(difference.first),
+        "second": _format_rows(difference.second),
     }
 
 
-def _contents(outcome: ExploredOutcome) -> list[str]:
-    return [f"{name} at {node}: {_rows(rows)}" for node, name, rows in outcome.content]
+def _content_lines(outcome: ExploredOutcome) -> list[str]:
+    return [f"{name} at {node}: {_format_rows(rows)}" for node, name, rows in outcome.content]
 
 
-def _rows(rows: Sequence[Row]) -> str:
+def _format_rows(rows: Sequence[Row]) -> str:
     return ", ".join(row_text("", row) for row in rows)

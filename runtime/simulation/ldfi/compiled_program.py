@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from bloomish import ir
 from bloomish.checks.stratification import strata
 from bloomish.readers.dedalus.translate import is_arrival_rule, is_clock_rule
-from bloomish.runtime.simulation.ldfi.joins import CompiledRule, Row, compile_rule
+from bloomish.runtime.simulation.ldfi.rule_compiler import CompiledRule, Row, compile_rule
 
 
 @dataclass(frozen=True, slots=True)

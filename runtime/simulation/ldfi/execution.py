@@ -22,7 +22,6 @@ from bloomish.ir.errors import ProgramError
 from bloomish.ir.order import order_key
 from bloomish.runtime.evaluate.reference.evaluator import NAIVE_ROUNDS
 from bloomish.runtime.simulation.ldfi.compiled_program import CompiledProgram, head_of
-from bloomish.runtime.simulation.ldfi.content import TickContent
 from bloomish.runtime.simulation.ldfi.faults import (
     NEVER,
     NO_FAULTS,
@@ -33,8 +32,9 @@ from bloomish.runtime.simulation.ldfi.faults import (
     crash_times,
     losses,
 )
-from bloomish.runtime.simulation.ldfi.joins import CompiledRule, Content, Row, RuleMatch
-from bloomish.runtime.simulation.ldfi.recursion import finish_recursion
+from bloomish.runtime.simulation.ldfi.rule_compiler import CompiledRule, Row, RowLookup, RuleMatch
+from bloomish.runtime.simulation.ldfi.semi_naive import finish_recursion
+from bloomish.runtime.simulation.ldfi.tick_content import TickContent
 
 Rows = dict[Row, None]
 """A set of rows that keeps the order of derivation, so that each run gives the same result."""
@@ -103,14 +103,14 @@ def execute(
     if good is None or (code.reads_crash and execution.crashed):
         ticks = [RecordedTick(0, ())]
     else:
-        first = min((_first_effect(fault, bounds) for fault in faults), default=1)
+        first = min((_first_affected_tick(fault, bounds) for fault in faults), default=1)
         ticks = good.ticks[:first]
     while len(ticks) <= bounds.eot:
         ticks.append(execution.tick(ticks))
     return RecordedRun(faults, ticks, execution.nodes, execution.arrives)
 
 
-def _first_effect(fault: InjectedFault, bounds: FaultBounds) -> int:
+def _first_affected_tick(fault: InjectedFault, bounds: FaultBounds) -> int:
     """Return the first tick that a fault changes.
 
     A frozen node does not receive what was sent to it in the tick before its crash.
@@ -132,13 +132,13 @@ class _Execution:
         """Run the next tick: add the kept and the arrived rows, then run rules to a fixpoint."""
         time = len(earlier)
         tick = RecordedTick(time, earlier)
-        self.add_given(tick)
+        self.add_given_facts(tick)
         for fired in earlier[-1].fired:
             if fired.rule.rule.op != "<=" and fired.delivered:
                 tick.content[head_of(fired.rule.rule)][fired.row] = None
-        running = self.running(time)
+        running = self.running_nodes(time)
 
-        def heads(rule: CompiledRule, content: Content) -> list[Row]:
+        def heads(rule: CompiledRule, content: RowLookup) -> list[Row]:
             return [match.head for match in _find_matches(rule, content, running, time)]
 
         for stratum in self.code.strata:
@@ -160,7 +160,7 @@ class _Execution:
             tick.fired += self.send(rule, tick, running)
         return tick
 
-    def running(self, time: int) -> frozenset[str]:
+    def running_nodes(self, time: int) -> frozenset[str]:
         """Return the nodes at which rules fire."""
         if self.bounds.mode == "zombie" or not self.crashed:
             return self.nodes
@@ -175,7 +175,7 @@ class _Execution:
         frozen = self.bounds.mode == "frozen"
         return not (frozen and self.crashed.get(receiver, NEVER) <= time + 1)
 
-    def add_given(self, tick: RecordedTick) -> None:
+    def add_given_facts(self, tick: RecordedTick) -> None:
         """Add the facts of this tick, and the relations that the simulator provides."""
         given = dict(self.code.facts.get(tick.time, {}))
         for roster in self.code.rosters:
@@ -227,7 +227,11 @@ class _Execution:
         if not rule.aggregates:
             return [
                 FiredRule(
-                    rule, match.head, (match,), receiver, self.reaches(match, receiver, tick.time)
+                    rule,
+                    match.head,
+                    (match,),
+                    receiver,
+                    self.reaches_receiver(match, receiver, tick.time),
                 )
                 for match in matches
                 if (receiver := match.head[0]) in self.nodes
@@ -242,19 +246,19 @@ class _Execution:
                 match
                 for match in matches
                 if (receiver := match.head[0][0]) in self.nodes
-                and self.reaches(match, receiver, tick.time) == delivered
+                and self.reaches_receiver(match, receiver, tick.time) == delivered
             ]
             for row, members in _aggregate(rule, group):
                 sent.append(FiredRule(rule, row, members, row[0], delivered))
         return sent
 
-    def reaches(self, match: RuleMatch, receiver: str, time: int) -> bool:
+    def reaches_receiver(self, match: RuleMatch, receiver: str, time: int) -> bool:
         sender = receiver if match.node is None else str(match.node)
         return self.arrives(sender, receiver, time)
 
 
 def _find_matches(
-    rule: CompiledRule, content: Content, running: frozenset[str], time: int
+    rule: CompiledRule, content: RowLookup, running: frozenset[str], time: int
 ) -> list[RuleMatch]:
     try:
         return rule.find(content, running)

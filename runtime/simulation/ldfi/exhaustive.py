@@ -13,12 +13,12 @@ from bloomish.runtime.simulation.ldfi.faults import (
     FaultSet,
     Omission,
 )
-from bloomish.runtime.simulation.ldfi.search import Attack, AttackResult
+from bloomish.runtime.simulation.ldfi.search import FaultSearch, FaultSearchResult
 
 MOST_SETS = 1_000_000
 
 
-def number_of_sets(bounds: FaultBounds) -> int:
+def count_fault_sets(bounds: FaultBounds) -> int:
     """Return the number of fault sets: the choices of crashes times the subsets of losses."""
     crashes = sum(
         comb(len(bounds.nodes), count) * bounds.eot**count
@@ -53,13 +53,13 @@ def _fault_sets(bounds: FaultBounds) -> Iterator[FaultSet]:
                 yield crashed.union(lost)
 
 
-def _that_matter(faults: FaultSet, bounds: FaultBounds) -> FaultSet:
+def _drop_redundant_losses(faults: FaultSet, bounds: FaultBounds) -> FaultSet:
     """Leave out the losses of messages that a crash stops anyway."""
     silent = {
         (fault.node, tick)
         for fault in faults
         if isinstance(fault, Crash)
-        for tick in _from(fault, bounds)
+        for tick in _ticks_after_crash(fault, bounds)
     }
     deaf = silent if bounds.mode == "frozen" else set()
     return frozenset(
@@ -73,14 +73,14 @@ def _that_matter(faults: FaultSet, bounds: FaultBounds) -> FaultSet:
     )
 
 
-def _from(crash: Crash, bounds: FaultBounds) -> range:
+def _ticks_after_crash(crash: Crash, bounds: FaultBounds) -> range:
     """Return the ticks at which a crashed node is down."""
     return range(crash.time, bounds.eot + 2)
 
 
-def exhaust(attack: Attack) -> AttackResult:
+def try_all_fault_sets(attack: FaultSearch) -> FaultSearchResult:
     """Run every fault set until one breaks the program; refuse if there are too many."""
-    count = number_of_sets(attack.bounds)
+    count = count_fault_sets(attack.bounds)
     if count > MOST_SETS:
         raise BloomishError(
             f"{count:,} fault sets are too many to try one by one; the limit is {MOST_SETS:,}. "
@@ -88,10 +88,10 @@ def exhaust(attack: Attack) -> AttackResult:
         )
     tried: set[FaultSet] = set()
     for faults in _fault_sets(attack.bounds):
-        faults = _that_matter(faults, attack.bounds)
+        faults = _drop_redundant_losses(faults, attack.bounds)
         if faults not in tried:
             tried.add(faults)
             attack.progress(f"{len(tried):,} of {count:,} sets of faults")
-            if attack.break_with(faults):
+            if attack.try_faults(faults):
                 break
     return attack.result

@@ -10,9 +10,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from bloomish.runtime.simulation.ldfi.execution import FiredRule, RecordedRun
-from bloomish.runtime.simulation.ldfi.joins import RuleMatch
+from bloomish.runtime.simulation.ldfi.formatting import show_fact, show_rule
 from bloomish.runtime.simulation.ldfi.lineage import DerivedFact, Firing, RunLineage, subgoals
-from bloomish.runtime.simulation.ldfi.text import show_fact, show_rule
+from bloomish.runtime.simulation.ldfi.rule_compiler import RuleMatch
 
 _MOST_LINES = 200
 
@@ -34,62 +34,62 @@ class Explanation:
         self.lines: list[ExplanationLine] = []
         self._explained: set[DerivedFact] = set()
 
-    def missing(self, fact: DerivedFact, depth: int = 0) -> None:
+    def explain_missing(self, fact: DerivedFact, depth: int = 0) -> None:
         """Explain why the bad run lacks a fact of the good run."""
-        if not self._begin(fact, depth, f"no {show_fact(fact)}"):
+        if not self._begin_fact(fact, depth, f"no {show_fact(fact)}"):
             return
         for firing in self.good.firings(fact):
             if self._explain_failure(firing, depth + 1):
                 return
 
-    def present(self, fact: DerivedFact, depth: int) -> None:
+    def explain_present(self, fact: DerivedFact, depth: int) -> None:
         """Explain why the bad run has a fact that the good run lacks."""
-        if not self._begin(fact, depth, f"but {show_fact(fact)}"):
+        if not self._begin_fact(fact, depth, f"but {show_fact(fact)}"):
             return
         for fired, time in self.bad.firings(fact):
-            self._add(depth + 1, f"derived by {show_rule(fired.rule.rule)}")
+            self._add_line(depth + 1, f"derived by {show_rule(fired.rule.rule)}")
             for match in fired.members:
                 for goal in subgoals(fired, match, time):
                     if not _holds(self.good.run, goal):
-                        self.present(goal, depth + 1)
+                        self.explain_present(goal, depth + 1)
                         return
-                for denied in _denied_rows(fired, match, time, self.good.run):
-                    self.missing(denied, depth + 1)
+                for denied in _blocking_rows(fired, match, time, self.good.run):
+                    self.explain_missing(denied, depth + 1)
                     return
             if fired.rule.aggregates:
-                self._add(depth + 1, "the group has other rows than in the run without faults")
+                self._add_line(depth + 1, "the group has other rows than in the run without faults")
             return
 
     def _explain_failure(self, firing: Firing, depth: int) -> bool:
         """If a `firing` of the good run is missing in the bad run, explain why."""
         fired, time = firing
-        self._add(depth, f"needed by {show_rule(fired.rule.rule)}")
+        self._add_line(depth, f"needed by {show_rule(fired.rule.rule)}")
         for match in fired.members:
             for goal in subgoals(fired, match, time):
                 if not _holds(self.bad.run, goal):
-                    self.missing(goal, depth)
+                    self.explain_missing(goal, depth)
                     return True
-            for row in _denied_rows(fired, match, time, self.bad.run):
-                self.present(row, depth)
+            for row in _blocking_rows(fired, match, time, self.bad.run):
+                self.explain_present(row, depth)
                 return True
             if fired.receiver is not None and match.node is not None:
                 if not self.bad.run.arrives(str(match.node), fired.receiver, time):
-                    self._add(depth, f"lost: {match.node} to {fired.receiver} at {time}")
+                    self._add_line(depth, f"lost: {match.node} to {fired.receiver} at {time}")
                     return True
         if fired.rule.aggregates:
-            self._add(depth, "the group has other rows than in the run without faults")
+            self._add_line(depth, "the group has other rows than in the run without faults")
             return True
         return False
 
-    def _begin(self, fact: DerivedFact, depth: int, text: str) -> bool:
+    def _begin_fact(self, fact: DerivedFact, depth: int, text: str) -> bool:
         """Add the first line about a fact; return False if there is nothing more to add."""
         if fact in self._explained or len(self.lines) > _MOST_LINES:
             return False
         self._explained.add(fact)
-        self._add(depth, text)
+        self._add_line(depth, text)
         return True
 
-    def _add(self, depth: int, text: str) -> None:
+    def _add_line(self, depth: int, text: str) -> None:
         self.lines.append(ExplanationLine(depth, text))
 
 
@@ -97,12 +97,12 @@ def _holds(run: RecordedRun, fact: DerivedFact) -> bool:
     return fact.row in run.rows(fact.collection, fact.time)
 
 
-def _denied_rows(
+def _blocking_rows(
     fired: FiredRule, match: RuleMatch, time: int, run: RecordedRun
 ) -> list[DerivedFact]:
     """Return the rows of a run that the rule's `notin` atoms do not allow."""
     return [
         DerivedFact(atom.collection, row, time if atom.at is None else atom.at)
         for atom, values in zip(fired.rule.negative, match.denied, strict=True)
-        for row in run.ticks[time].denied(atom, values)
+        for row in run.ticks[time].negated_matches(atom, values)
     ]

@@ -60,7 +60,7 @@ class FaultBounds:
     mode: CrashMode = "zombie"
 
 
-def in_order(faults: Iterable[InjectedFault]) -> list[InjectedFault]:
+def sort_faults(faults: Iterable[InjectedFault]) -> list[InjectedFault]:
     """Return the crashes, then the losses, each sorted by time."""
     return sorted(faults, key=_sort_key)
 
@@ -91,5 +91,5 @@ def as_data(faults: FaultSet) -> list[dict[str, object]]:
         {"fault": "crash", "node": fault.node, "time": fault.time}
         if isinstance(fault, Crash)
         else {"fault": "loss", "from": fault.sender, "to": fault.receiver, "time": fault.time}
-        for fault in in_order(faults)
+        for fault in sort_faults(faults)
     ]

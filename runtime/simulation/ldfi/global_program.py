@@ -19,8 +19,8 @@ from dataclasses import dataclass, field, replace
 
 from bloomish import ir
 from bloomish.ir.errors import ProgramError
+from bloomish.runtime.simulation.world.property_collections import POST, PRE
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
-from bloomish.runtime.simulation.world.stated import POST, PRE
 from bloomish.runtime.simulation.world.workload import Insert
 
 _HERE = ir.Var("here@")
@@ -28,7 +28,7 @@ _AGGREGATES = ("count", "sum", "min", "max", "avg")
 _FIRST = ir.Column("node", ir.Plain("Address"))
 
 
-class NotFollowed(ProgramError):
+class LineageUnsupported(ProgramError):
     """The program has something that lineage cannot be followed through."""
 
 
@@ -37,10 +37,10 @@ def global_program(cluster: SimulatedCluster, inserts: Sequence[Insert], eot: in
     roles: dict[int, list[ClusterMember]] = {}
     for member in cluster.members:
         roles.setdefault(id(member.program), []).append(member)
-    builder = _Builder(cluster, eot)
+    builder = _GlobalProgramBuilder(cluster, eot)
     for number, members in enumerate(roles.values()):
-        builder.role(f"role{number}", members)
-    builder.inserts(inserts)
+        builder.add_role(f"role{number}", members)
+    builder.add_inserts(inserts)
     first = cluster.members[0].program
     return ir.Program(
         cluster.target,
@@ -53,7 +53,7 @@ def global_program(cluster: SimulatedCluster, inserts: Sequence[Insert], eot: in
 
 
 @dataclass
-class _Builder:
+class _GlobalProgramBuilder:
     cluster: SimulatedCluster
     eot: int
     collections: dict[str, ir.Collection] = field(default_factory=dict)
@@ -64,38 +64,38 @@ class _Builder:
 
     # ------------------------------------------------------------ collections
 
-    def role(self, role: str, members: Sequence[ClusterMember]) -> None:
+    def add_role(self, role: str, members: Sequence[ClusterMember]) -> None:
         """Add the collections, facts and rules of the nodes that run one program."""
         program = members[0].program
         nodes = [member.node for member in members]
-        self.always(f"@{role}", [(node,) for node in nodes], (_FIRST,))
+        self.add_permanent_facts(f"@{role}", [(node,) for node in nodes], (_FIRST,))
         named: dict[str, str] = {}
         for collection in program.collections:
-            named[collection.name] = self.collection(role, collection, nodes)
+            named[collection.name] = self.declare_collection(role, collection, nodes)
         for node in nodes:
             self.names |= {(node, name): known for name, known in named.items()}
         for facts in program.facts:
             rows = [(node, *row) for node in nodes for row in facts.rows]
             if _kind_of(program, facts.collection) == "const":
-                self.always(named[facts.collection], rows)
+                self.add_permanent_facts(named[facts.collection], rows)
             else:
-                self.given(named[facts.collection], rows, facts.at or 1)
-        translator = _Translator(role, program, named, self.cluster)
+                self.add_facts(named[facts.collection], rows, facts.at or 1)
+        translator = _RuleLocalizer(role, program, named, self.cluster)
         for rule in program.rules:
-            self.rule(translator.rule(rule))
+            self.add_rule(translator.translate_rule(rule))
         for collection in program.collections:
             if collection.kind == "table":
-                self.frame(role, collection, named[collection.name], program)
+                self.add_persistence_rule(role, collection, named[collection.name], program)
 
-    def collection(self, role: str, collection: ir.Collection, nodes: Sequence[str]) -> str:
+    def declare_collection(self, role: str, collection: ir.Collection, nodes: Sequence[str]) -> str:
         """Declare a collection; return its new name."""
         for column in collection.columns:
             if isinstance(column.type, ir.Lattice):
-                raise _refused(
+                raise _unsupported_error(
                     collection.span, f"the lattice column {collection.name}.{column.name}"
                 )
         if collection.fifo:
-            raise _refused(collection.span, f"the FIFO channel {collection.name}")
+            raise _unsupported_error(collection.span, f"the FIFO channel {collection.name}")
         name = collection.name
         if collection.kind == "channel":
             name = f"channel {collection.wire or name}"
@@ -113,13 +113,13 @@ class _Builder:
         self.collections[name] = ir.Collection(name, kind, columns, span=collection.span)
         if collection.kind == "roster":
             others = self.cluster.rosters[collection.role]
-            self.always(name, [(node, other) for node in nodes for other in others])
+            self.add_permanent_facts(name, [(node, other) for node in nodes for other in others])
         elif collection.kind == "periodic":
             for time in range(1, self.eot + 1):
-                self.given(name, [(node, time) for node in nodes], time)
+                self.add_facts(name, [(node, time) for node in nodes], time)
         return name
 
-    def rule(self, rule: ir.Rule) -> None:
+    def add_rule(self, rule: ir.Rule) -> None:
         """Add a rule.  A send with aggregates becomes two rules.
 
         Dedalus would aggregate over all senders together, but each node aggregates its own rows.
@@ -134,7 +134,9 @@ class _Builder:
         self.rules.append(replace(rule, head=totals, args=(_HERE, *rule.args[1:]), op="<="))
         self.rules.append(replace(rule, name=f"{rule.name} sent", args=(row[0], *row), body=body))
 
-    def frame(self, role: str, table: ir.Collection, name: str, program: ir.Program) -> None:
+    def add_persistence_rule(
+        self, role: str, table: ir.Collection, name: str, program: ir.Program
+    ) -> None:
         """Add the rule that keeps a table's rows, unless they are deleted or replaced."""
         operators = {rule.op for rule in program.rules if rule.head == table.name}
         row = (_HERE, *(ir.Var(column.name) for column in table.columns))
@@ -163,11 +165,11 @@ class _Builder:
 
     # ------------------------------------------------------------------ facts
 
-    def given(self, name: str, rows: Iterable[tuple[object, ...]], at: int) -> None:
+    def add_facts(self, name: str, rows: Iterable[tuple[object, ...]], at: int) -> None:
         """Add facts for one tick."""
         self.facts.append(ir.Facts(name, tuple(rows), at))
 
-    def always(
+    def add_permanent_facts(
         self,
         name: str,
         rows: Sequence[tuple[object, ...]],
@@ -177,14 +179,14 @@ class _Builder:
         if columns:
             self.collections[name] = ir.Collection(name, "scratch", columns)
         for time in range(1, self.eot + 1):
-            self.given(name, rows, time)
+            self.add_facts(name, rows, time)
 
-    def inserts(self, inserts: Sequence[Insert]) -> None:
+    def add_inserts(self, inserts: Sequence[Insert]) -> None:
         """Add the rows that clients insert, at the first tick."""
         for insert in inserts:
             if insert.collection != ir.CRASH:
                 rows = [(insert.node, *row) for row in insert.rows]
-                self.given(self.names[insert.node, insert.collection], rows, 1)
+                self.add_facts(self.names[insert.node, insert.collection], rows, 1)
 
 
 def _kind_of(program: ir.Program, collection: str) -> str:
@@ -194,7 +196,7 @@ def _kind_of(program: ir.Program, collection: str) -> str:
 
 
 @dataclass
-class _Translator:
+class _RuleLocalizer:
     """Adds the node to the rules of one role."""
 
     role: str
@@ -202,12 +204,12 @@ class _Translator:
     named: dict[str, str]
     cluster: SimulatedCluster
 
-    def rule(self, rule: ir.Rule) -> ir.Rule:
+    def translate_rule(self, rule: ir.Rule) -> ir.Rule:
         """Return the rule over all nodes of the role."""
         span = rule.span
         body: list[ir.Literal] = [ir.Atom(f"@{self.role}", (_HERE,), span=span)]
-        body += (self.literal(literal, span) for literal in rule.body)
-        args = tuple(self.head(arg, span) for arg in rule.args)
+        body += (self.translate_literal(literal, span) for literal in rule.body)
+        args = tuple(self.translate_head(arg, span) for arg in rule.args)
         head = self.named[rule.head]
         operator: ir.Operator = rule.op
         node: ir.HeadArg = _HERE
@@ -222,33 +224,33 @@ class _Translator:
         name = f"{self.role}.{rule.name}"
         return ir.Rule(name, head, (node, *args), operator, tuple(body), span=span)
 
-    def literal(self, literal: ir.Literal, span: ir.Span) -> ir.Literal:
+    def translate_literal(self, literal: ir.Literal, span: ir.Span) -> ir.Literal:
         if isinstance(literal, ir.Atom):
-            args = tuple(self.expression(arg, span) for arg in literal.args)
+            args = tuple(self.translate_expression(arg, span) for arg in literal.args)
             name = self.named[literal.collection]
             return ir.Atom(name, (_HERE, *args), literal.negated, literal.at, literal.span)
         if isinstance(literal, ir.Condition):
-            return ir.Condition(self.expression(literal.test, span), literal.span)
-        raise _refused(span, "`each`")
+            return ir.Condition(self.translate_expression(literal.test, span), literal.span)
+        raise _unsupported_error(span, "`each`")
 
-    def head(self, arg: ir.HeadArg, span: ir.Span) -> ir.HeadArg:
+    def translate_head(self, arg: ir.HeadArg, span: ir.Span) -> ir.HeadArg:
         if not isinstance(arg, ir.Aggregate):
-            return self.expression(arg, span)
+            return self.translate_expression(arg, span)
         if arg.name not in _AGGREGATES:
-            raise _refused(span, f"the aggregate {arg.name}")
-        value = None if arg.value is None else self.expression(arg.value, span)
+            raise _unsupported_error(span, f"the aggregate {arg.name}")
+        value = None if arg.value is None else self.translate_expression(arg.value, span)
         return ir.Aggregate(arg.name, value)
 
-    def expression(self, expression: ir.Expr, span: ir.Span) -> ir.Expr:
+    def translate_expression(self, expression: ir.Expr, span: ir.Span) -> ir.Expr:
         if isinstance(expression, ir.Var | ir.Wild | ir.Const):
             return expression
         if isinstance(expression, ir.Here):
             return _HERE
         if isinstance(expression, ir.Unary):
-            return ir.Unary(expression.op, self.expression(expression.operand, span))
+            return ir.Unary(expression.op, self.translate_expression(expression.operand, span))
         if isinstance(expression, ir.Binary) and expression.op != "|":
-            left = self.expression(expression.left, span)
-            return ir.Binary(expression.op, left, self.expression(expression.right, span))
+            left = self.translate_expression(expression.left, span)
+            return ir.Binary(expression.op, left, self.translate_expression(expression.right, span))
         if isinstance(expression, ir.Size) and isinstance(expression.of, str):
             roster = next(
                 collection
@@ -256,11 +258,11 @@ class _Translator:
                 if collection.name == expression.of
             )
             return ir.Const(len(self.cluster.rosters[roster.role]))
-        raise _refused(span, f"{type(expression).__name__.lower()} expressions")
+        raise _unsupported_error(span, f"{type(expression).__name__.lower()} expressions")
 
 
-def _refused(span: ir.Span, what: str) -> NotFollowed:
-    return NotFollowed(
+def _unsupported_error(span: ir.Span, what: str) -> LineageUnsupported:
+    return LineageUnsupported(
         span,
         f"fault injection cannot follow {what}",
         "use plain columns, or test the program with `bloomish sim` or `bloomish explore`",

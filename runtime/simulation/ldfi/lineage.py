@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from bloomish.runtime.simulation.ldfi.compiled_program import head_of
 from bloomish.runtime.simulation.ldfi.execution import FiredRule, RecordedRun
-from bloomish.runtime.simulation.ldfi.joins import Row, RuleMatch
+from bloomish.runtime.simulation.ldfi.rule_compiler import Row, RuleMatch
 
 
 class DerivedFact(NamedTuple):
@@ -37,14 +37,14 @@ class RunLineage:
         """Return every firing that derived the fact."""
         firings = self._firings.get(fact.time)
         if firings is None:
-            firings = self._firings[fact.time] = self._index(fact.time)
+            firings = self._firings[fact.time] = self._index_firings(fact.time)
         return firings.get((fact.collection, fact.row), ())
 
     def is_given(self, fact: DerivedFact) -> bool:
         """Return whether the program states the fact, or the simulator provides it."""
         return fact.row in self.run.ticks[fact.time].given.get(fact.collection, ())
 
-    def _index(self, time: int) -> dict[tuple[str, Row], list[Firing]]:
+    def _index_firings(self, time: int) -> dict[tuple[str, Row], list[Firing]]:
         firings: dict[tuple[str, Row], list[Firing]] = defaultdict(list)
         for fired in self.run.ticks[time].fired:
             if fired.rule.rule.op == "<=":

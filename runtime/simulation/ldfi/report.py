@@ -7,20 +7,20 @@ from typing import Any
 
 from bloomish.deprecated import json_keys
 from bloomish.ir.errors import pluralize
-from bloomish.runtime.simulation.coverage_report import idle_data, idle_lines
-from bloomish.runtime.simulation.ldfi.exhaustive import number_of_sets
+from bloomish.runtime.simulation.coverage_report import idle_rule_lines, idle_rules_data
+from bloomish.runtime.simulation.ldfi.exhaustive import count_fault_sets
 from bloomish.runtime.simulation.ldfi.explanation import Explanation, ExplanationLine
-from bloomish.runtime.simulation.ldfi.faults import FaultBounds, as_data, in_order
-from bloomish.runtime.simulation.ldfi.lineage import DerivedFact, RunLineage, subgoals
-from bloomish.runtime.simulation.ldfi.search import AttackResult
-from bloomish.runtime.simulation.ldfi.text import (
-    diagram,
+from bloomish.runtime.simulation.ldfi.faults import FaultBounds, as_data, sort_faults
+from bloomish.runtime.simulation.ldfi.formatting import (
+    message_diagram,
     message_list,
     sent_rows,
     show_fact,
     show_row,
 )
-from bloomish.runtime.simulation.world.stated import POST
+from bloomish.runtime.simulation.ldfi.lineage import DerivedFact, RunLineage, subgoals
+from bloomish.runtime.simulation.ldfi.search import FaultSearchResult
+from bloomish.runtime.simulation.world.property_collections import POST
 
 CERTIFIED = "certified"
 COUNTEREXAMPLE = "counterexample"
@@ -28,7 +28,7 @@ STOPPED = "stopped"
 UNTESTED = "untested"
 
 
-def word(result: AttackResult) -> str:
+def verdict_word(result: FaultSearchResult) -> str:
     """Return the result in one word."""
     if result.counterexample is not None:
         return COUNTEREXAMPLE
@@ -57,19 +57,19 @@ def bounds_data(bounds: FaultBounds) -> dict[str, Any]:
     }
 
 
-def as_text(result: AttackResult, replay: str) -> Iterator[str]:
+def as_text(result: FaultSearchResult, replay: str) -> Iterator[str]:
     """Yield the lines for the terminal; `replay` is the command that repeats the search."""
     counterexample = result.counterexample
     if counterexample is None:
-        yield f"{word(result)}: {bounds_text(result.bounds)}"
-        yield f"  {result.untested or _covered(result)}"
-        yield from idle_lines(result.idle)
+        yield f"{verdict_word(result)}: {bounds_text(result.bounds)}"
+        yield f"  {result.untested or _coverage_text(result)}"
+        yield from idle_rule_lines(result.idle)
         return
     yield f"{COUNTEREXAMPLE}: {bounds_text(result.bounds)}"
     yield f"  {pluralize(result.runs, 'run')}"
     yield ""
     yield "faults:" if counterexample.faults else "faults: none"
-    for fault in in_order(counterexample.faults):
+    for fault in sort_faults(counterexample.faults):
         yield f"  {fault}"
     yield ""
     yield "missing in post, although pre has the same row:"
@@ -77,11 +77,11 @@ def as_text(result: AttackResult, replay: str) -> Iterator[str]:
         yield f"  {show_row(POST, row)}"
     yield ""
     yield "why:"
-    for line in _explain(result):
+    for line in _explain_counterexample(result):
         yield f"  {'  ' * line.depth}{line.text}"
     yield ""
     yield "who sends to whom at each tick (✗ lost):"
-    for text in diagram(counterexample.run, result.bounds):
+    for text in message_diagram(counterexample.run, result.bounds):
         yield f"  {text}"
     yield ""
     yield "messages:"
@@ -91,32 +91,32 @@ def as_text(result: AttackResult, replay: str) -> Iterator[str]:
     yield f"replay: {replay}"
 
 
-def _covered(result: AttackResult) -> str:
-    number = number_of_sets(result.bounds)
+def _coverage_text(result: FaultSearchResult) -> str:
+    number = count_fault_sets(result.bounds)
     sets = pluralize(number, "set") if number < 10**15 else f"about 10^{len(str(number)) - 1} sets"
     covered = "" if result.complete else ", not all of them covered"
     return f"{sets} of faults{covered}, {pluralize(len(result.goals), 'row')} of post"
 
 
-def _explain(result: AttackResult) -> list[ExplanationLine]:
+def _explain_counterexample(result: FaultSearchResult) -> list[ExplanationLine]:
     counterexample = result.counterexample
     assert counterexample is not None
     explanation = Explanation(result.good, counterexample.run)
-    explanation.missing(DerivedFact(POST, counterexample.missed[0], result.bounds.eot))
+    explanation.explain_missing(DerivedFact(POST, counterexample.missed[0], result.bounds.eot))
     return explanation.lines
 
 
-def as_json(result: AttackResult, warnings: list[str]) -> dict[str, Any]:
+def as_json(result: FaultSearchResult, warnings: list[str]) -> dict[str, Any]:
     """Return the result for `--format json`."""
     counterexample = result.counterexample
     data: dict[str, Any] = {
-        "verdict": word(result),
+        "verdict": verdict_word(result),
         "bounds": bounds_data(result.bounds),
         "runs": result.runs,
         "steps": result.steps,
         "untested": result.untested,
-        "idle_rules": idle_data(result.idle),
-        "fault_sets": number_of_sets(result.bounds),
+        "idle_rules": idle_rules_data(result.idle),
+        "fault_sets": count_fault_sets(result.bounds),
         "post": [list(row) for row in result.goals],
         "faults": [],
         "missed": [],
@@ -127,7 +127,7 @@ def as_json(result: AttackResult, warnings: list[str]) -> dict[str, Any]:
         data["faults"] = as_data(counterexample.faults)
         data["missed"] = [list(row) for row in counterexample.missed]
         data["explanation"] = [
-            {"depth": line.depth, "text": line.text} for line in _explain(result)
+            {"depth": line.depth, "text": line.text} for line in _explain_counterexample(result)
         ]
         data["messages"] = [
             {
@@ -144,7 +144,7 @@ def as_json(result: AttackResult, warnings: list[str]) -> dict[str, Any]:
     return json_keys.of_lineage_search(data)
 
 
-def lineage_dot(result: AttackResult) -> Iterator[str]:
+def lineage_dot(result: FaultSearchResult) -> Iterator[str]:
     """Yield a Graphviz graph of how `post` was derived in the run without faults.
 
     The rows that are missing in the counterexample are red.
@@ -160,13 +160,13 @@ def lineage_dot(result: AttackResult) -> Iterator[str]:
         fact = pending.pop()
         missing = bad is not None and fact.row not in bad.rows(fact.collection, fact.time)
         colour = ' [color="red", fontcolor="red"]' if missing else ""
-        yield f"  {_quoted(show_fact(fact))}{colour};"
+        yield f"  {_quote_for_dot(show_fact(fact))}{colour};"
         for fired, time in lineage.firings(fact):
             for match in fired.members:
                 for goal in subgoals(fired, match, time):
                     label = "message" if fired.receiver not in (None, match.node) else ""
                     yield (
-                        f"  {_quoted(show_fact(goal))} -> {_quoted(show_fact(fact))}"
+                        f"  {_quote_for_dot(show_fact(goal))} -> {_quote_for_dot(show_fact(fact))}"
                         f' [label="{label}"];'
                     )
                     if goal not in seen:
@@ -175,6 +175,6 @@ def lineage_dot(result: AttackResult) -> Iterator[str]:
     yield "}"
 
 
-def _quoted(text: str) -> str:
+def _quote_for_dot(text: str) -> str:
     escaped = text.replace("\\", "\\\\").replace('"', '\\"')
     return f'"{escaped}"'

@@ -11,7 +11,7 @@ very many runs: one run does not say what would have existed in another.  So thi
 lineage of all runs at once:
 
 1. Run the program without faults.  Its *goals* are the rows of `post` at the end.
-2. Compute for every row that can exist a formula over the faults (`every_run.py`).
+2. Compute for every row that can exist a formula over the faults (`symbolic_execution.py`).
 3. For each goal, ask a solver for faults with which `pre` has the row and `post` has not.
 4. If there are some, leave out those that are not needed, and run the program with the rest.
 
@@ -32,21 +32,25 @@ from pysat.solvers import Solver
 from bloomish import ir
 from bloomish.ir.order import order_key
 from bloomish.runtime.simulation.coverage import IdleRule, idle_rules
+from bloomish.runtime.simulation.ldfi.boolean_circuit import FALSE
 from bloomish.runtime.simulation.ldfi.compiled_program import compile_program
-from bloomish.runtime.simulation.ldfi.every_run import EveryRun
 from bloomish.runtime.simulation.ldfi.execution import RecordedRun, execute
 from bloomish.runtime.simulation.ldfi.faults import (
     FaultBounds,
     FaultSet,
     InjectedFault,
     Progress,
-    in_order,
     no_progress,
+    sort_faults,
 )
-from bloomish.runtime.simulation.ldfi.gates import FALSE
-from bloomish.runtime.simulation.ldfi.joins import Row
-from bloomish.runtime.simulation.ldfi.specification import check_specification, vacuous, violations
-from bloomish.runtime.simulation.world.stated import POST, PRE
+from bloomish.runtime.simulation.ldfi.rule_compiler import Row
+from bloomish.runtime.simulation.ldfi.specification import (
+    check_specification,
+    vacuity_reason,
+    violations,
+)
+from bloomish.runtime.simulation.ldfi.symbolic_execution import SymbolicRun
+from bloomish.runtime.simulation.world.property_collections import POST, PRE
 
 _STEPS = 2_000
 """The number of steps between two reports of the solver."""
@@ -62,7 +66,7 @@ class Counterexample:
 
 
 @dataclass
-class AttackResult:
+class FaultSearchResult:
     """The result of a search.
 
     Without a counterexample, `complete` says whether all faults within the bounds are covered.
@@ -84,7 +88,7 @@ class AttackResult:
     warnings: list[str] = field(default_factory=list)
 
 
-class Attack:
+class FaultSearch:
     """The search for faults that break one program."""
 
     def __init__(
@@ -102,12 +106,12 @@ class Attack:
         self.progress = progress
         self.good = execute(self.code, bounds)
         goals = sorted(self.good.rows(POST, bounds.eot), key=order_key)
-        self.result = AttackResult(bounds, self.good, tuple(goals), runs=1)
-        self.result.untested = vacuous(goals, self.good.rows(PRE, bounds.eot))
+        self.result = FaultSearchResult(bounds, self.good, tuple(goals), runs=1)
+        self.result.untested = vacuity_reason(goals, self.good.rows(PRE, bounds.eot))
 
-    def search(self) -> AttackResult:
+    def search(self) -> FaultSearchResult:
         """Look for faults that break a goal."""
-        every = EveryRun(self.code, self.bounds, self.progress)
+        every = SymbolicRun(self.code, self.bounds, self.progress)
         self.result.idle = self.idle_rules(every.fired)
         pre, post = (every.rows(name, self.bounds.eot) for name in (PRE, POST))
         broken = {
@@ -119,7 +123,7 @@ class Attack:
             for number, literal in enumerate(broken.values(), start=1):
                 self.progress(f"row {number} of {len(broken)} of post")
                 if self.solve(solver, [literal]):
-                    broke = self.break_with(self.fewest(solver, literal, every))
+                    broke = self.try_faults(self.minimize_faults(solver, literal, every))
                     assert broke, "the formulas of all runs disagree with a run"
                     break
                 if not self.result.complete:
@@ -141,7 +145,7 @@ class Attack:
             and any(isinstance(part, ir.Atom) and part.collection in sent for part in rule.body)
         }
         names = frozenset((program.name, rule) for rule in fired | delivering)
-        return tuple(idle for idle in idle_rules((program,), names) if not idle.inserted)
+        return tuple(idle for idle in idle_rules((program,), names) if not idle.is_inserted)
 
     def solve(self, solver: Solver, assumptions: Iterable[int]) -> bool:
         """Return whether the solver has a solution.
@@ -162,19 +166,19 @@ class Attack:
                 return bool(found)
             self.progress(f"{self.result.steps - done:,} steps for this row")
 
-    def fewest(self, solver: Solver, goal: int, every: EveryRun) -> FaultSet:
+    def minimize_faults(self, solver: Solver, goal: int, every: SymbolicRun) -> FaultSet:
         """Return the faults of the solver's solution, without the faults that are not needed."""
-        faults = every.faults.chosen(solver.get_model())
+        faults = every.faults.faults_in_solution(solver.get_model())
         needed: set[InjectedFault] = set()
-        while others := [fault for fault in in_order(faults) if fault not in needed]:
-            fewer = every.faults.only(faults - {others[-1]})
+        while others := [fault for fault in sort_faults(faults) if fault not in needed]:
+            fewer = every.faults.no_other_faults(faults - {others[-1]})
             if solver.solve(assumptions=[goal, *fewer]):
-                faults = every.faults.chosen(solver.get_model())
+                faults = every.faults.faults_in_solution(solver.get_model())
             else:
                 needed.add(others[-1])
         return faults
 
-    def break_with(self, faults: FaultSet) -> bool:
+    def try_faults(self, faults: FaultSet) -> bool:
         """Run the program with these faults; keep the run if it breaks the specification."""
         self.result.runs += 1
         run = execute(self.code, self.bounds, faults, self.good)

@@ -12,9 +12,9 @@ from collections.abc import Collection
 from bloomish import ir
 from bloomish.ir.errors import ProgramError, pluralize
 from bloomish.runtime.simulation.ldfi.execution import RecordedRun
-from bloomish.runtime.simulation.ldfi.joins import Row
+from bloomish.runtime.simulation.ldfi.rule_compiler import Row
+from bloomish.runtime.simulation.world.property_collections import POST, PRE
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
-from bloomish.runtime.simulation.world.stated import POST, PRE
 
 
 def check_specification(program: ir.Program) -> None:
@@ -35,7 +35,7 @@ def check_specification(program: ir.Program) -> None:
         )
 
 
-def judged_by(cluster: SimulatedCluster) -> tuple[str, ...]:
+def specification_collections(cluster: SimulatedCluster) -> tuple[str, ...]:
     """Return the collections that decide whether a run is good.
 
     These are all `invariant` and `eventually` collections, and `post` if there is a `pre` too.
@@ -53,7 +53,7 @@ def judged_by(cluster: SimulatedCluster) -> tuple[str, ...]:
     return (*names, *((POST,) if len(specified) == 2 else ()))
 
 
-def vacuous(goals: Collection[object], pre: Collection[object]) -> str:
+def vacuity_reason(goals: Collection[object], pre: Collection[object]) -> str:
     """Return why the specification is vacuous, or "" if it is not.
 
     `goals` and `pre` are the rows of `post` and `pre` in the run without faults.

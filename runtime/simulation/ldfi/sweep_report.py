@@ -9,7 +9,8 @@ from bloomish.deprecated import json_keys
 from bloomish.ir.errors import pluralize
 from bloomish.ir.text import row_text
 from bloomish.runtime.simulation.coverage_report import coverage_data, coverage_lines
-from bloomish.runtime.simulation.ldfi.faults import as_data, in_order
+from bloomish.runtime.simulation.ldfi.fault_sweep import SweepResult
+from bloomish.runtime.simulation.ldfi.faults import as_data, sort_faults
 from bloomish.runtime.simulation.ldfi.report import (
     CERTIFIED,
     COUNTEREXAMPLE,
@@ -18,10 +19,9 @@ from bloomish.runtime.simulation.ldfi.report import (
     bounds_data,
     bounds_text,
 )
-from bloomish.runtime.simulation.ldfi.sweep import SweepResult
 
 
-def word(result: SweepResult) -> str:
+def verdict_word(result: SweepResult) -> str:
     """Return the result in one word."""
     if result.faults is not None:
         return COUNTEREXAMPLE
@@ -32,7 +32,7 @@ def word(result: SweepResult) -> str:
 
 def as_text(result: SweepResult, replay: str) -> Iterator[str]:
     """Yield the lines for the terminal."""
-    yield f"{word(result)}: {bounds_text(result.bounds)}"
+    yield f"{verdict_word(result)}: {bounds_text(result.bounds)}"
     states = pluralize(result.states, "state")
     yield f"  tried all faults: {states}; checked {', '.join(result.tried.properties)}"
     if result.faults is None:
@@ -40,7 +40,7 @@ def as_text(result: SweepResult, replay: str) -> Iterator[str]:
         return
     yield ""
     yield "faults:" if result.faults else "faults: none"
-    for fault in in_order(result.faults):
+    for fault in sort_faults(result.faults):
         yield f"  {fault}"
     yield ""
     yield "broken:"
@@ -59,7 +59,7 @@ def as_text(result: SweepResult, replay: str) -> Iterator[str]:
 def as_json(result: SweepResult, warnings: list[str]) -> dict[str, Any]:
     """Return the result for `--format json`."""
     data = {
-        "verdict": word(result),
+        "verdict": verdict_word(result),
         "bounds": bounds_data(result.bounds),
         **coverage_data(result.tried),
         "states": result.states,

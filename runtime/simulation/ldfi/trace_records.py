@@ -8,13 +8,13 @@ from bloomish import ir
 from bloomish.ir.text import row_text
 from bloomish.runtime.simulation.ldfi.execution import RecordedRun
 from bloomish.runtime.simulation.ldfi.faults import FaultBounds, crash_times
-from bloomish.runtime.simulation.ldfi.joins import Row
-from bloomish.runtime.simulation.ldfi.text import is_down, sent_rows
-from bloomish.runtime.simulation.world.stated import POST
+from bloomish.runtime.simulation.ldfi.formatting import is_down, sent_rows
+from bloomish.runtime.simulation.ldfi.rule_compiler import Row
+from bloomish.runtime.simulation.world.property_collections import POST
 from bloomish.runtime.trace.trace import EventRecord, Receive, Record, RunRecord, Send, TickRecord
 
 
-def records(
+def trace_records(
     run: RecordedRun, bounds: FaultBounds, target: str, missed: Sequence[Row] = ()
 ) -> Iterator[Record]:
     """Yield one record per node and tick, and one for each crash and lost message.
@@ -39,21 +39,21 @@ def records(
                 for key, rows in sent.items()
                 if (key[0], key[2]) == (time - 1, node) and run.arrives(key[1], node, time - 1)
             }
-            held, before = (_held(run, node, at) for at in (time, time - 1))
+            held, before = (_node_rows(run, node, at) for at in (time, time - 1))
             yield TickRecord(
                 node,
                 time,
                 float(time),
                 receives=[
-                    Receive(numbered[key], key[1], _by_collection(rows))
+                    Receive(numbered[key], key[1], _group_by_collection(rows))
                     for key, rows in sorted(came.items())
                 ],
                 sends=[
-                    Send(numbered[key], key[2], _by_collection(rows))
+                    Send(numbered[key], key[2], _group_by_collection(rows))
                     for key, rows in sorted(out.items())
                 ],
-                added=_by_collection([row for row in held if row not in before]),
-                removed=_by_collection([row for row in before if row not in held]),
+                added=_group_by_collection([row for row in held if row not in before]),
+                removed=_group_by_collection([row for row in before if row not in held]),
             )
             lost = [numbered[key] for key in sorted(out) if not run.arrives(node, key[2], time)]
             if lost:
@@ -63,7 +63,7 @@ def records(
         yield EventRecord("violated", "", float(bounds.eot), text, tick=bounds.eot)
 
 
-def _held(run: RecordedRun, node: str, time: int) -> dict[tuple[str, Row], None]:
+def _node_rows(run: RecordedRun, node: str, time: int) -> dict[tuple[str, Row], None]:
     """Return the rows of a node, each with its collection.
 
     The first column of each row is the node.
@@ -77,7 +77,7 @@ def _held(run: RecordedRun, node: str, time: int) -> dict[tuple[str, Row], None]
     }
 
 
-def _by_collection(
+def _group_by_collection(
     rows: list[tuple[str, tuple[object, ...]]],
 ) -> dict[str, list[tuple[object, ...]]]:
     found: dict[str, list[tuple[object, ...]]] = {}

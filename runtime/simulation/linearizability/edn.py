@@ -39,19 +39,19 @@ def read_edn(text: str) -> Iterator[tuple[int, Any]]:
 
     If one list encloses all values, yield its items.
     """
-    tokens = list(_tokens(text))
+    tokens = list(_tokenize(text))
     if tokens and tokens[0][1] in ("[", "("):
         if tokens[-1][1] != _CLOSING[tokens[0][1]]:
             raise InvalidEdn(tokens[0][0], "this list has no end")
         tokens = tokens[1:-1]
     rest = iter(tokens)
     for place, token in rest:
-        value = _value(place, token, rest)
+        value = _parse_value(place, token, rest)
         if value is not _SKIPPED:
             yield place, value
 
 
-def _tokens(text: str) -> Iterator[Token]:
+def _tokenize(text: str) -> Iterator[Token]:
     place = 0
     while place < len(text):
         found = _TOKEN.match(text, place)
@@ -62,9 +62,9 @@ def _tokens(text: str) -> Iterator[Token]:
         place = found.end()
 
 
-def _value(place: int, token: str, rest: Iterator[Token]) -> Any:
+def _parse_value(place: int, token: str, rest: Iterator[Token]) -> Any:
     if token in _CLOSING:
-        items = list(_items(place, token, rest))
+        items = list(_parse_items(place, token, rest))
         if token != "{":
             return items
         if len(items) % 2:
@@ -72,33 +72,33 @@ def _value(place: int, token: str, rest: Iterator[Token]) -> Any:
         pairs = zip(items[::2], items[1::2], strict=True)
         return {key if isinstance(key, str) else json.dumps(key): value for key, value in pairs}
     if token == "#_":
-        _next(place, rest)
+        _parse_tagged_value(place, rest)
         return _SKIPPED
     if token[0] == "#" and token[1:2] != "#":  # a tag
-        return _next(place, rest)
-    return _atom(place, token)
+        return _parse_tagged_value(place, rest)
+    return _parse_atom(place, token)
 
 
-def _next(place: int, rest: Iterator[Token]) -> Any:
+def _parse_tagged_value(place: int, rest: Iterator[Token]) -> Any:
     """Return the value after a tag."""
     for place, token in rest:
-        value = _value(place, token, rest)
+        value = _parse_value(place, token, rest)
         if value is not _SKIPPED:
             return value
     raise InvalidEdn(place, "nothing follows here")
 
 
-def _items(place: int, opening: str, rest: Iterator[Token]) -> Iterator[Any]:
+def _parse_items(place: int, opening: str, rest: Iterator[Token]) -> Iterator[Any]:
     for inner, token in rest:
         if token == _CLOSING[opening]:
             return
-        value = _value(inner, token, rest)
+        value = _parse_value(inner, token, rest)
         if value is not _SKIPPED:
             yield value
     raise InvalidEdn(place, f"this `{opening}` has no end")
 
 
-def _atom(place: int, token: str) -> Any:
+def _parse_atom(place: int, token: str) -> Any:
     if token in _WORDS:
         return _WORDS[token]
     if token[0] == '"':

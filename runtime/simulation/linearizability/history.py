@@ -28,7 +28,7 @@ from typing import Any, Literal, TextIO, get_args
 
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.text_decoding import STANDARD_INPUT, file_lines, input_lines
-from bloomish.runtime.simulation.linearizability.records import InvalidHistory, records
+from bloomish.runtime.simulation.linearizability.history_formats import InvalidHistory, read_records
 
 VERSION = 1
 EventType = Literal["invoke", "ok", "fail", "info"]
@@ -173,14 +173,14 @@ def parse_history(lines: Iterable[str], name: str = "history") -> History:
     latest: int | None = None
     jepsen = False
     clients: set[int | str] = set()
-    for number, fields in records(lines, name):
+    for number, fields in read_records(lines, name):
         if fields.get("type") == "history":
             if headed or events or notes:
                 raise InvalidHistory(name, number, "only the first line can have the type history")
-            header = _header(name, number, fields)
+            header = _parse_header(name, number, fields)
             headed = True
             continue
-        time = _whole(name, number, fields, "time", number)
+        time = _int_field(name, number, fields, "time", number)
         if latest is not None and time < latest:
             if "index" not in fields:
                 text = f"its time, {time}, is before that of the line above; sort by time"
@@ -189,21 +189,21 @@ def parse_history(lines: Iterable[str], name: str = "history") -> History:
         latest = time
         if fields.get("type") == "note":
             notes.append((number, HistoryNote(time, str(fields.get("text", "")))))
-        elif _injects_faults(fields, clients):
+        elif _is_nemesis_event(fields, clients):
             said = (fields.get(key) for key in ("process", "f", "value"))
             text = " ".join(str(part) for part in said if part is not None)
             notes.append((number, HistoryNote(time, text)))
         else:
             jepsen = jepsen or "index" in fields
-            events.append((number, _event(name, number, fields, time)))
+            events.append((number, _parse_event(name, number, fields, time)))
             clients.add(events[-1][1].process)
-    operations = pair_events(with_keys(events), name)
+    operations = pair_events(extract_keys(events), name)
     if jepsen:
         operations = map(_without_echo, operations)
     return History(tuple(operations), header, tuple(notes), name)
 
 
-def _injects_faults(fields: Mapping[str, Any], clients: Container[int | str]) -> bool:
+def _is_nemesis_event(fields: Mapping[str, Any], clients: Container[int | str]) -> bool:
     """Return whether an event comes from Jepsen's nemesis, or is an `info` of a non-client."""
     process = fields.get("process")
     if not isinstance(process, str) or process in clients:
@@ -211,7 +211,7 @@ def _injects_faults(fields: Mapping[str, Any], clients: Container[int | str]) ->
     return process.lstrip(":").lower() == "nemesis" or fields.get("type") == "info"
 
 
-def with_keys(events: list[tuple[int, HistoryEvent]]) -> list[tuple[int, HistoryEvent]]:
+def extract_keys(events: list[tuple[int, HistoryEvent]]) -> list[tuple[int, HistoryEvent]]:
     """If all events have [KEY, VALUE] pairs as values, move each KEY to the field `key`.
 
     Jepsen writes a history of several objects like this.  A read asks for no value, so its pair
@@ -236,7 +236,7 @@ def _without_echo(operation: ClientOperation) -> ClientOperation:
     return replace(operation, answer=None) if operation.echoes else operation
 
 
-def _header(name: str, line: int, fields: dict[str, Any]) -> HistoryHeader:
+def _parse_header(name: str, line: int, fields: dict[str, Any]) -> HistoryHeader:
     version = fields.pop("version", VERSION)
     if version != VERSION:
         raise InvalidHistory(
@@ -248,7 +248,9 @@ def _header(name: str, line: int, fields: dict[str, Any]) -> HistoryHeader:
     return HistoryHeader("" if model is None else str(model), initial, fields)
 
 
-def _whole(name: str, line: int, fields: Mapping[str, Any], key: str, default: int | None) -> int:
+def _int_field(
+    name: str, line: int, fields: Mapping[str, Any], key: str, default: int | None
+) -> int:
     value = fields.get(key, default)
     if type(value) is not int:
         raise InvalidHistory(
@@ -257,7 +259,7 @@ def _whole(name: str, line: int, fields: Mapping[str, Any], key: str, default: i
     return value
 
 
-def _event(name: str, line: int, fields: Mapping[str, Any], time: int) -> HistoryEvent:
+def _parse_event(name: str, line: int, fields: Mapping[str, Any], time: int) -> HistoryEvent:
     kind: Any = fields.get("type")
     f = fields.get("f")
     if kind not in TYPES:
@@ -268,7 +270,7 @@ def _event(name: str, line: int, fields: Mapping[str, Any], time: int) -> Histor
         raise InvalidHistory(name, line, "`f`, the name of the operation, is missing")
     process = fields.get("process")
     if not isinstance(process, str):
-        process = _whole(name, line, fields, "process", None)
+        process = _int_field(name, line, fields, "process", None)
     node = str(fields.get("node", ""))
     return HistoryEvent(time, process, kind, f, fields.get("key"), fields.get("value"), node=node)
 
@@ -327,10 +329,10 @@ def pair_events(
             ended[process] = line
         else:
             operations[number] = (begin, invocation, (line, event))
-    return (_operation(*operation) for operation in operations)
+    return (_make_operation(*operation) for operation in operations)
 
 
-def _operation(
+def _make_operation(
     begin: int, invocation: HistoryEvent, completion: tuple[int, HistoryEvent] | None
 ) -> ClientOperation:
     unknown = ClientOperation(

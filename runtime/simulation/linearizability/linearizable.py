@@ -64,7 +64,7 @@ class SearchBudget:
     def __post_init__(self) -> None:
         self._until = time.monotonic() + self.seconds
 
-    def spent(self) -> bool:
+    def count_and_check_limit(self) -> bool:
         """Count a state; return whether the limit has been reached."""
         self.visited += 1
         if self.visited % CLOCK_EVERY == 0 and time.monotonic() > self._until:
@@ -138,12 +138,13 @@ def linearizable(
     started = time.monotonic()
     budget = SearchBudget(states, seconds)
     keys = tuple(
-        _judge(key, operations, model, initial, budget) for key, operations in _by_key(history)
+        _check_key(key, operations, model, initial, budget)
+        for key, operations in _operations_by_key(history)
     )
     return HistoryJudgement(keys, budget.visited, time.monotonic() - started)
 
 
-def _by_key(history: History) -> Iterable[tuple[Any, Sequence[ClientOperation]]]:
+def _operations_by_key(history: History) -> Iterable[tuple[Any, Sequence[ClientOperation]]]:
     """Return the operations of each key; leave out those that were certainly not executed."""
     keys: dict[str, tuple[Any, list[ClientOperation]]] = {}
     for operation in history.operations:
@@ -153,7 +154,7 @@ def _by_key(history: History) -> Iterable[tuple[Any, Sequence[ClientOperation]]]
     return keys.values()
 
 
-def _judge(
+def _check_key(
     key: Any,
     operations: Sequence[ClientOperation],
     model: ObjectModel,
@@ -200,7 +201,7 @@ def _find_contradiction(
 
 
 @dataclass(slots=True)
-class _Frame:
+class _SearchFrame:
     """One level of the search: which operations are already in the order, and which can follow."""
 
     first: int
@@ -248,7 +249,7 @@ class OrderSearch:
         self.effects: list[Effect] = [effect for _, effect in ended + never_ended]
         self.order: tuple[ClientOperation, ...] = ()
         trusted = [operation for operation in self.completed if operation is not doubted]
-        self._possible = (model.possible or _anything)(trusted)
+        self._possible = (model.possible or _accept_any_state)(trusted)
         self._concurrent = _concurrent_operations(self.completed)
         begins = [operation.begin for operation in self.open]
         self._open_by = [bisect_left(begins, operation.end or 0) for operation in self.completed]
@@ -263,12 +264,12 @@ class OrderSearch:
             return "yes"
         operations = self.completed + self.open
         seen: dict[tuple[int, int, ObjectState], list[int]] = {}
-        stack = [self._frame(0, 0, 0, state, None)]
+        stack = [self._make_frame(0, 0, 0, state, None)]
         while stack:
             frame = stack[-1]
             choice = next(frame.choices, -1)
             if choice < 0:
-                self._note_dead_end(stack)
+                self._record_dead_end(stack)
                 stack.pop()
                 continue
             effect = self.effects[choice]
@@ -299,21 +300,23 @@ class OrderSearch:
             earlier = seen.setdefault((first, mask, after), [])
             if any(subset & used == subset for subset in earlier):
                 continue
-            if budget.spent():
+            if budget.count_and_check_limit():
                 return "unknown"
             earlier.append(used)
             if first > self._farthest:
                 self._farthest = first
                 self._dead_ends.clear()
-            stack.append(self._frame(first, mask, used, after, placed))
+            stack.append(self._make_frame(first, mask, used, after, placed))
         return "no"
 
-    def _frame(
+    def _make_frame(
         self, first: int, mask: int, used: int, state: ObjectState, placed: ClientOperation | None
-    ) -> _Frame:
-        return _Frame(first, mask, used, state, self._choices(first, mask, used), placed)
+    ) -> _SearchFrame:
+        return _SearchFrame(
+            first, mask, used, state, self._next_candidates(first, mask, used), placed
+        )
 
-    def _choices(self, first: int, mask: int, used: int) -> Iterator[int]:
+    def _next_candidates(self, first: int, mask: int, used: int) -> Iterator[int]:
         """Yield the operations that can come next.
 
         These are the operations that are not yet in the order, and that were invoked before the
@@ -327,7 +330,7 @@ class OrderSearch:
             if not used >> number & 1:
                 yield count + number
 
-    def _note_dead_end(self, stack: Sequence[_Frame]) -> None:
+    def _record_dead_end(self, stack: Sequence[_SearchFrame]) -> None:
         """Keep an order that cannot be completed, if it explains the most answers so far."""
         frame = stack[-1]
         if frame.first < self._farthest or frame.state in self._dead_ends:
@@ -353,7 +356,7 @@ def _is_answered(operation: ClientOperation, until: int | None) -> bool:
     return operation.end is not None and (until is None or operation.end <= until)
 
 
-def _anything(operations: Sequence[ClientOperation]) -> Callable[[Any], bool]:
+def _accept_any_state(operations: Sequence[ClientOperation]) -> Callable[[Any], bool]:
     return lambda state: True
 
 

@@ -68,7 +68,7 @@ class ObjectModel:
     show: Callable[[Any], str]
     """Returns a state as text."""
     possible: Callable[[Sequence[ClientOperation]], Callable[[Any], bool]] | None = None
-    """Returns a test that rules out states which contradict later answers; see `_prefixes`."""
+    """Returns a test that rules out states which contradict later answers; see `_prefix_test`."""
 
     def effect(self, operation: ClientOperation) -> Effect | None:
         """Return what an operation does; raise InvalidOperation if the object does not have it."""
@@ -98,11 +98,11 @@ def json_text(value: Any) -> str:
     return json.dumps(value, sort_keys=True, ensure_ascii=False)
 
 
-def _open(operation: ClientOperation) -> bool:
+def _is_open(operation: ClientOperation) -> bool:
     return operation.outcome == "open"
 
 
-def _succeeded(operation: ClientOperation) -> bool:
+def _has_succeeded(operation: ClientOperation) -> bool:
     """Return whether an operation that can fail has succeeded.
 
     It has if it answered `true`, nothing, or its own value.  It has not if it answered `false`.
@@ -114,11 +114,11 @@ def _succeeded(operation: ClientOperation) -> bool:
     raise ValueError
 
 
-def _reads(parsed: Callable[[Any], Any]) -> Callable[[ClientOperation], Effect | None]:
+def _read_model(parsed: Callable[[Any], Any]) -> Callable[[ClientOperation], Effect | None]:
     """Return the model of a read, whose answer must be equal to the state."""
 
     def read(operation: ClientOperation) -> Effect | None:
-        if _open(operation):
+        if _is_open(operation):
             return None
         seen = parsed(operation.answer)
         return _read_effect(lambda state: bool(state == seen), seen)
@@ -137,23 +137,26 @@ def _answered_state(operation: ClientOperation, parsed: Callable[[Any], Any]) ->
 # ----------------------------------------------------------------- register
 
 
-def _write(operation: ClientOperation) -> Effect:
+def _write_effect(operation: ClientOperation) -> Effect:
     new = json_text(operation.value)
     return Effect(lambda state: new, makes=new)
 
 
-def _cas(operation: ClientOperation) -> Effect:
+def _cas_effect(operation: ClientOperation) -> Effect:
     if not isinstance(operation.value, list | tuple):
         raise ValueError
     before, after = operation.value
     old, new = json_text(before), json_text(after)
-    if _succeeded(operation):
+    if _has_succeeded(operation):
         return Effect(lambda state: new if state == old else None, False, old, new)
     return _read_effect(lambda state: bool(state != old))
 
 
 REGISTER = ObjectModel(
-    "register", json_text, {"read": _reads(json_text), "write": _write, "cas": _cas}, str
+    "register",
+    json_text,
+    {"read": _read_model(json_text), "write": _write_effect, "cas": _cas_effect},
+    str,
 )
 
 
@@ -162,19 +165,19 @@ REGISTER = ObjectModel(
 UNCLAIMED = "null"
 
 
-def _claim(operation: ClientOperation) -> Effect:
+def _claim_effect(operation: ClientOperation) -> Effect:
     """Return the effect of a claim: the first wins for ever, and repeating it succeeds too."""
     mine = json_text(operation.value)
     if mine == UNCLAIMED:
         raise ValueError
-    if _open(operation):
+    if _is_open(operation):
         return Effect(lambda state: mine if state == UNCLAIMED else state)
-    if _succeeded(operation):
+    if _has_succeeded(operation):
         return Effect(lambda state: mine if state in (UNCLAIMED, mine) else None)
     return _read_effect(lambda state: state not in (UNCLAIMED, mine))
 
 
-ONCE = ObjectModel("once", json_text, {"claim": _claim, "read": _reads(json_text)}, str)
+ONCE = ObjectModel("once", json_text, {"claim": _claim_effect, "read": _read_model(json_text)}, str)
 
 
 # ----------------------------------------------------------------- lock
@@ -183,30 +186,30 @@ FREE = "null"
 # A state is (owner, the last fencing token).
 
 
-def _owner(operation: ClientOperation) -> str:
+def _lock_owner(operation: ClientOperation) -> str:
     return json_text(operation.process if operation.value is None else operation.value)
 
 
-def _acquire(operation: ClientOperation) -> Effect:
-    owner = _owner(operation)
+def _acquire_effect(operation: ClientOperation) -> Effect:
+    owner = _lock_owner(operation)
     token = operation.answer
     if type(token) is int:
         fenced = (owner, token)
         return Effect(lambda state: fenced if state[0] == FREE and token > state[1] else None)
-    if not _succeeded(operation):
+    if not _has_succeeded(operation):
         return _read_effect(lambda state: bool(state[0] != FREE))
     return Effect(lambda state: (owner, state[1]) if state[0] == FREE else None)
 
 
-def _release(operation: ClientOperation) -> Effect:
-    owner = _owner(operation)
-    if _succeeded(operation):
+def _release_effect(operation: ClientOperation) -> Effect:
+    owner = _lock_owner(operation)
+    if _has_succeeded(operation):
         return Effect(lambda state: (FREE, state[1]) if state[0] == owner else None)
     return _read_effect(lambda state: bool(state[0] != owner))
 
 
 def _read_owner(operation: ClientOperation) -> Effect | None:
-    if _open(operation):
+    if _is_open(operation):
         return None
     seen = json_text(operation.answer)
     return _read_effect(lambda state: bool(state[0] == seen))
@@ -215,7 +218,7 @@ def _read_owner(operation: ClientOperation) -> Effect | None:
 LOCK = ObjectModel(
     "lock",
     lambda initial: (json_text(initial), -1),
-    {"acquire": _acquire, "release": _release, "read": _read_owner},
+    {"acquire": _acquire_effect, "release": _release_effect, "read": _read_owner},
     lambda state: "free" if state[0] == FREE else f"held by {state[0]}",
 )
 
@@ -223,7 +226,7 @@ LOCK = ObjectModel(
 # ----------------------------------------------------------------- append-only
 
 
-def _items(values: Any) -> tuple[str, ...]:
+def _parse_items(values: Any) -> tuple[str, ...]:
     if values is None:
         return ()
     if not isinstance(values, list):
@@ -231,7 +234,7 @@ def _items(values: Any) -> tuple[str, ...]:
     return tuple(map(json_text, values))
 
 
-def _prefixes(
+def _prefix_test(
     parsed: Callable[[Any], Any],
 ) -> Callable[[Sequence[ClientOperation]], Callable[[Any], bool]]:
     """Return a test for the states of an object that only grows at its end.
@@ -259,7 +262,7 @@ def _prefixes(
 
 def _append_item(operation: ClientOperation) -> Effect:
     item = json_text(operation.value)
-    answered = _answered_state(operation, _items)
+    answered = _answered_state(operation, _parse_items)
 
     def append(state: tuple[str, ...]) -> tuple[str, ...] | None:
         after = (*state, item)
@@ -270,14 +273,14 @@ def _append_item(operation: ClientOperation) -> Effect:
 
 LIST = ObjectModel(
     "list",
-    _items,
-    {"append": _append_item, "read": _reads(_items)},
+    _parse_items,
+    {"append": _append_item, "read": _read_model(_parse_items)},
     lambda state: f"[{', '.join(state)}]",
-    _prefixes(_items),
+    _prefix_test(_parse_items),
 )
 
 
-def _word(value: Any) -> str:
+def _parse_text(value: Any) -> str:
     if value is None:
         return ""
     if not isinstance(value, str):
@@ -285,9 +288,9 @@ def _word(value: Any) -> str:
     return value
 
 
-def _append_word(operation: ClientOperation) -> Effect:
-    word = _word(operation.value)
-    answered = _answered_state(operation, _word)
+def _append_text(operation: ClientOperation) -> Effect:
+    word = _parse_text(operation.value)
+    answered = _answered_state(operation, _parse_text)
 
     def append(state: str) -> str | None:
         after = state + word
@@ -297,7 +300,11 @@ def _append_word(operation: ClientOperation) -> Effect:
 
 
 TEXT = ObjectModel(
-    "text", _word, {"append": _append_word, "read": _reads(_word)}, json_text, _prefixes(_word)
+    "text",
+    _parse_text,
+    {"append": _append_text, "read": _read_model(_parse_text)},
+    json_text,
+    _prefix_test(_parse_text),
 )
 
 
@@ -308,7 +315,7 @@ LARGE = 1e300
 """All numbers must be smaller, because Python cannot add an int to a float that is too large."""
 
 
-def _number(value: Any) -> int | float:
+def _parse_number(value: Any) -> int | float:
     if value is None:
         return 0
     if type(value) not in (int, float) or not abs(value) < LARGE:
@@ -317,8 +324,8 @@ def _number(value: Any) -> int | float:
 
 
 def _add_number(operation: ClientOperation) -> Effect:
-    amount = _number(operation.value)
-    answered = _answered_state(operation, _number)
+    amount = _parse_number(operation.value)
+    answered = _answered_state(operation, _parse_number)
 
     def add(state: int | float) -> int | float | None:
         after = state + amount
@@ -327,14 +334,16 @@ def _add_number(operation: ClientOperation) -> Effect:
     return Effect(add)
 
 
-COUNTER = ObjectModel("counter", _number, {"add": _add_number, "read": _reads(_number)}, str)
+COUNTER = ObjectModel(
+    "counter", _parse_number, {"add": _add_number, "read": _read_model(_parse_number)}, str
+)
 
 
 # ----------------------------------------------------------------- set
 
 
-def _members(values: Any) -> frozenset[str]:
-    return frozenset(_items(values))
+def _parse_members(values: Any) -> frozenset[str]:
+    return frozenset(_parse_items(values))
 
 
 def _add_member(operation: ClientOperation) -> Effect:
@@ -349,15 +358,15 @@ def _remove_member(operation: ClientOperation) -> Effect:
 
 SET = ObjectModel(
     "set",
-    _members,
-    {"add": _add_member, "remove": _remove_member, "read": _reads(_members)},
+    _parse_members,
+    {"add": _add_member, "remove": _remove_member, "read": _read_model(_parse_members)},
     lambda state: "{" + ", ".join(sorted(state)) + "}",
 )
 
 MODELS = {model.name: model for model in (REGISTER, ONCE, LOCK, LIST, TEXT, COUNTER, SET)}
 
 
-def fitting_model(operations: Sequence[ClientOperation]) -> str:
+def infer_model(operations: Sequence[ClientOperation]) -> str:
     """Return the only model that has all of these operations, or the register."""
     used = {operation.f for operation in operations}
     fitting = [name for name, model in MODELS.items() if used <= model.operations.keys()]

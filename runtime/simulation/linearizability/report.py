@@ -77,7 +77,7 @@ def _contradiction_lines(contradiction: Contradiction) -> Iterator[str]:
     elif len(contradiction.concurrent) > MOST_CONCURRENT:
         yield f"    and {len(contradiction.concurrent) - MOST_CONCURRENT} more"
     for end in contradiction.dead_ends:
-        yield f"  a valid order up to there leaves the state {_short(end.state)}:"
+        yield f"  a valid order up to there leaves the state {_abbreviate(end.state)}:"
         if end.placed > len(end.order):
             yield f"    ... ({end.placed - len(end.order):,} earlier operations)"
         for ordered_operation in end.order:
@@ -86,17 +86,17 @@ def _contradiction_lines(contradiction: Contradiction) -> Iterator[str]:
 
 def operation_text(operation: ClientOperation) -> str:
     """Return an operation with its process, its answer and its lines in the history."""
-    value = "" if operation.value is None else f" {_short(json_text(operation.value))}"
+    value = "" if operation.value is None else f" {_abbreviate(json_text(operation.value))}"
     if operation.outcome == "open":
         answer = "outcome unknown"
     elif operation.echoes or (operation.f != "read" and operation.answer is None):
         answer = "ok"
     else:
-        answer = _short(json_text(operation.answer))
+        answer = _abbreviate(json_text(operation.answer))
     return f"process {operation.process}: {operation.f}{value} -> {answer}  ({operation.lines})"
 
 
-def _short(value: str) -> str:
+def _abbreviate(value: str) -> str:
     """Leave out the middle of a long value; its end shows what was appended last."""
     if len(value) <= LONGEST_VALUE:
         return value

@@ -16,12 +16,17 @@ from typing import Any
 
 from bloomish.runtime.network.framing import MessageKind, unpack
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.simulation.maelstrom.bodies import ABORTED, MALFORMED, BadRequest, Bodies
+from bloomish.runtime.simulation.maelstrom.message_bodies import (
+    ABORTED,
+    MALFORMED,
+    BadRequest,
+    BodyCodec,
+)
 from bloomish.runtime.simulation.maelstrom.transport import Send
 
-PATIENCE = 4.5
+REQUEST_TIMEOUT = 4.5
 """Seconds in which a request can be answered.  Clients wait for 5."""
-STORE_PATIENCE = 0.7
+STORE_REQUEST_TIMEOUT = 0.7
 """The same limit for a store, because clients of the workload lin-kv wait for only 1 second."""
 STORE = frozenset({"write", "cas"})
 """A program with one of these requests is a store."""
@@ -37,12 +42,14 @@ class MaelstromClients:
     initial_bytes = 0
     reads_batches = False
 
-    def __init__(self, node: Node, bodies: Bodies, send: Send) -> None:
+    def __init__(self, node: Node, bodies: BodyCodec, send: Send) -> None:
         self.holds: set[str] = set()
         self._node = node
         self._bodies = bodies
         self._send = send
-        self._patience = PATIENCE if STORE.isdisjoint(bodies.inputs) else STORE_PATIENCE
+        self._patience = (
+            REQUEST_TIMEOUT if STORE.isdisjoint(bodies.inputs) else STORE_REQUEST_TIMEOUT
+        )
         self._waiting: dict[Request, float] = {}
         """The deadline of each request, the oldest request first."""
         self._inserts: dict[int, Request] = {}
@@ -55,18 +62,18 @@ class MaelstromClients:
             self._watched[self._ask("watch", output)] = output
 
     @property
-    def waiting(self) -> bool:
+    def has_waiting_request(self) -> bool:
         """Whether a request can still be answered."""
-        self._forget_late()
+        self._expire_requests()
         return bool(self._waiting)
 
     def request(self, client: str, body: Mapping[str, Any], arrived: float) -> None:
         """Insert the row of a request that arrived at this time."""
-        self._forget_late()
+        self._expire_requests()
         request = (client, body.get("msg_id", 0))
         self._waiting[request] = arrived + self._patience
         try:
-            collection, row = self._bodies.row(client, body)
+            collection, row = self._bodies.request_to_row(client, body)
         except BadRequest as fault:
             self._refuse(request, fault.code, str(fault))
             return
@@ -81,14 +88,14 @@ class MaelstromClients:
         self._node.clients.request(self, (MessageKind.REQUEST, number, verb, arguments))
         return number
 
-    def _forget_late(self) -> None:
+    def _expire_requests(self) -> None:
         now = asyncio.get_running_loop().time()
         while self._waiting and (oldest := next(iter(self._waiting.items())))[1] < now:
             del self._waiting[oldest[0]]
 
     def _answer(self, request: Request, body: dict[str, Any]) -> None:
         """Answer a request, once, and only while its client waits."""
-        self._forget_late()
+        self._expire_requests()
         if self._waiting.pop(request, None) is not None:
             self._send(request[0], body)
 

@@ -16,7 +16,7 @@ from itertools import count
 from typing import Any
 
 from bloomish.notation.elaborate import Compiled
-from bloomish.runtime.simulation.maelstrom.member import Member
+from bloomish.runtime.simulation.maelstrom.maelstrom_node import MaelstromNode
 
 Message = Mapping[str, Any]
 
@@ -25,7 +25,7 @@ DEFINITE = (1, 10, 11, 12, 14, 20, 21, 22, 30)
 """Error codes which promise that a request has no effect."""
 
 
-class RequestFailed(Exception):
+class ErrorReply(Exception):
     """A node has answered with an error."""
 
     def __init__(self, body: Message) -> None:
@@ -33,12 +33,12 @@ class RequestFailed(Exception):
         self.body = body
 
     @property
-    def definite(self) -> bool:
+    def is_definite(self) -> bool:
         """Whether the request has certainly had no effect."""
         return self.body["code"] in DEFINITE
 
 
-class Network:
+class MaelstromNetwork:
     """The nodes, the clients, and what is between them."""
 
     def __init__(
@@ -58,9 +58,9 @@ class Network:
         self.stopped: list[str] = []
         self.cut: frozenset[tuple[str, str]] = frozenset()
         """Pairs of sender and receiver between which messages get lost."""
-        self._clients: dict[str, Client] = {}
+        self._clients: dict[str, MaelstromClient] = {}
         self._names = count()
-        self._members = {node: Member(self._write) for node in self.nodes}
+        self._members = {node: MaelstromNode(self._write) for node in self.nodes}
         self._running = [
             asyncio.ensure_future(
                 member.run(compiled, evaluator=evaluator, seed=seed, on_stop=self.stopped.append)
@@ -70,7 +70,7 @@ class Network:
 
     async def start(self) -> None:
         """Tell all nodes their names, and wait until they are ready."""
-        client = self.client()
+        client = self.new_client()
         await asyncio.gather(
             *self._running,
             *(
@@ -79,13 +79,13 @@ class Network:
             ),
         )
 
-    def client(self) -> Client:
+    def new_client(self) -> MaelstromClient:
         """Return a new client."""
-        client = Client(self, f"c{next(self._names)}")
+        client = MaelstromClient(self, f"c{next(self._names)}")
         self._clients[client.name] = client
         return client
 
-    def leave(self, client: Client) -> None:
+    def remove_client(self, client: MaelstromClient) -> None:
         """Remove a client."""
         del self._clients[client.name]
 
@@ -103,7 +103,7 @@ class Network:
             self.messages += 1
             asyncio.get_running_loop().call_later(self.latency(), self._deliver, message)
         elif receiver in self._clients:
-            self._clients[receiver].answered(message["body"])
+            self._clients[receiver].on_answer(message["body"])
         else:
             self.deaf.add(sender)
 
@@ -112,10 +112,10 @@ class Network:
             self._members[message["dest"]].receive([message])
 
 
-class Client:
+class MaelstromClient:
     """A client, which can ask any node."""
 
-    def __init__(self, network: Network, name: str) -> None:
+    def __init__(self, network: MaelstromNetwork, name: str) -> None:
         self.name = name
         self._network = network
         self._numbers = count(1)
@@ -135,13 +135,13 @@ class Client:
                 answered: Message = await answer
                 return answered
         except TimeoutError:
-            self._network.leave(self)
+            self._network.remove_client(self)
             raise
 
-    def answered(self, body: Message) -> None:
+    def on_answer(self, body: Message) -> None:
         """Take an answer.  Each request gets only one."""
         answer = self._asked.pop(body["in_reply_to"])
         if body["type"] == "error":
-            answer.set_exception(RequestFailed(body))
+            answer.set_exception(ErrorReply(body))
         else:
             answer.set_result(body)

@@ -9,8 +9,8 @@ from statistics import median
 from typing import Any
 
 from bloomish.runtime.simulation.linearizability.history import ClientOperation
-from bloomish.runtime.simulation.maelstrom.checks import each_kind_succeeds
-from bloomish.runtime.simulation.maelstrom.run import Run
+from bloomish.runtime.simulation.maelstrom.run import RunRecording
+from bloomish.runtime.simulation.maelstrom.workload_checks import check_each_kind_succeeds
 from bloomish.runtime.simulation.maelstrom.workloads import Workload
 
 
@@ -28,12 +28,12 @@ class PhaseReport:
     """Messages between nodes per request."""
 
 
-def problems(done: Run, workload: Workload) -> list[str]:
+def find_problems(done: RunRecording, workload: Workload) -> list[str]:
     """Return a text for each problem of the run."""
-    return [*done.problems, *each_kind_succeeds(done), *workload.check(done)]
+    return [*done.problems, *check_each_kind_succeeds(done), *workload.check(done)]
 
 
-def phase_reports(done: Run) -> Iterator[PhaseReport]:
+def phase_reports(done: RunRecording) -> Iterator[PhaseReport]:
     """Yield a report on each phase."""
     operations = done.operations
     ends = [0, *(phase.end for phase in done.phases)]
@@ -54,7 +54,7 @@ def phase_reports(done: Run) -> Iterator[PhaseReport]:
         )
 
 
-def seconds_until_known(done: Run) -> Sequence[float]:
+def broadcast_latencies(done: RunRecording) -> Sequence[float]:
     """Return how long each broadcast before the first network cut took to reach all nodes.
 
     This is the time from the broadcast's answer to the last read that lacks its message.
@@ -70,22 +70,22 @@ def seconds_until_known(done: Run) -> Sequence[float]:
 
     reads = [
         (operation.began, set(operation.answer["messages"]))
-        for operation in within(done.answered("read"))
+        for operation in within(done.successful_operations("read"))
     ]
     latencies = []
-    for sent in within(done.answered("broadcast")):
+    for sent in within(done.successful_operations("broadcast")):
         missing = [began for began, known in reads if sent.value["message"] not in known]
         latencies.append(max(0, max(missing, default=0) - (sent.ended or 0)) / 1e9)
     return latencies
 
 
-def as_data(done: Run, workload: Workload) -> dict[str, Any]:
+def as_data(done: RunRecording, workload: Workload) -> dict[str, Any]:
     """Return the whole report as data."""
     data: dict[str, Any] = {
-        "problems": problems(done, workload),
+        "problems": find_problems(done, workload),
         "phases": [vars(phase) for phase in phase_reports(done)],
     }
-    if done.answered("broadcast"):
-        latencies = seconds_until_known(done)
+    if done.successful_operations("broadcast"):
+        latencies = broadcast_latencies(done)
         data["known_after"] = {"median": median(latencies), "longest": max(latencies)}
     return data

@@ -14,7 +14,12 @@ from bloomish.runtime.simulation.linearizability.history import (
     HistoryEvent,
     pair_events,
 )
-from bloomish.runtime.simulation.maelstrom.network import Client, Message, Network, RequestFailed
+from bloomish.runtime.simulation.maelstrom.network import (
+    ErrorReply,
+    MaelstromClient,
+    MaelstromNetwork,
+    Message,
+)
 from bloomish.runtime.simulation.maelstrom.virtual_time import run_in_virtual_time
 
 CutKind = Literal["one", "minority", "ring"]
@@ -28,7 +33,7 @@ NextRequest = Callable[[random.Random, int, Sequence[Message]], Message]
 
 
 @dataclass(frozen=True)
-class Clients:
+class ClientBehavior:
     """What the clients of a workload do."""
 
     request: NextRequest
@@ -41,7 +46,7 @@ class Clients:
 
 
 @dataclass(frozen=True)
-class Settings:
+class RunSettings:
     """The size of a test, and the speed of its clients and its network."""
 
     nodes: int = 5
@@ -71,7 +76,7 @@ class Phase:
 
 
 @dataclass
-class Run:
+class RunRecording:
     """The record of a whole test."""
 
     events: list[HistoryEvent] = field(default_factory=list)
@@ -86,56 +91,58 @@ class Run:
         """All operations but the final ones, with whole bodies as values and answers."""
         return list(pair_events(enumerate(self.events, start=1)))
 
-    def of(self, kind: str) -> list[ClientOperation]:
+    def operations_of(self, kind: str) -> list[ClientOperation]:
         """Return all operations of one kind."""
         return [operation for operation in self.operations if operation.f == kind]
 
-    def answered(self, kind: str) -> list[ClientOperation]:
+    def successful_operations(self, kind: str) -> list[ClientOperation]:
         """Return the operations of one kind that have succeeded."""
-        return [operation for operation in self.of(kind) if operation.outcome == "ok"]
+        return [operation for operation in self.operations_of(kind) if operation.outcome == "ok"]
 
 
-def run(compiled: Compiled, clients: Clients, settings: Settings) -> Run:
+def run_workload(
+    compiled: Compiled, clients: ClientBehavior, settings: RunSettings
+) -> RunRecording:
     """Let clients use the nodes of a program, in virtual time."""
 
-    async def main() -> Run:
-        return await _Runner(compiled, clients, settings).run()
+    async def main() -> RunRecording:
+        return await _WorkloadRunner(compiled, clients, settings).run()
 
     return run_in_virtual_time(main())
 
 
-class _Runner:
-    def __init__(self, compiled: Compiled, clients: Clients, settings: Settings) -> None:
+class _WorkloadRunner:
+    def __init__(self, compiled: Compiled, clients: ClientBehavior, settings: RunSettings) -> None:
         self._clients = clients
         self._settings = settings
         self._chance = random.Random(settings.seed)
-        self._network = Network(
-            compiled, settings.nodes, self._latency, settings.seed, settings.evaluator
+        self._network = MaelstromNetwork(
+            compiled, settings.nodes, self._draw_latency, settings.seed, settings.evaluator
         )
-        self._done = Run()
+        self._done = RunRecording()
         self._requests = 0
         self._processes = settings.nodes
         """Number of process names that are in use."""
         self._over = False
 
-    def _latency(self) -> float:
+    def _draw_latency(self) -> float:
         mean = self._settings.latency
         return self._chance.expovariate(1 / mean) if self._settings.varying else mean
 
-    async def run(self) -> Run:
+    async def run(self) -> RunRecording:
         settings = self._settings
         network = self._network
         done = self._done
         await network.start()
         if self._clients.topology:
-            await self._tell_topology()
-        using = [asyncio.create_task(self._use(node)) for node in range(settings.nodes)]
-        await self._pass("whole")
+            await self._send_topology()
+        using = [asyncio.create_task(self._run_client(node)) for node in range(settings.nodes)]
+        await self._run_phase("whole")
         for kind in settings.cuts:
-            network.cut = _cut(kind, self._chance.sample(network.nodes, settings.nodes))
-            await self._pass("cut")
+            network.cut = _cut_links(kind, self._chance.sample(network.nodes, settings.nodes))
+            await self._run_phase("cut")
             network.cut = frozenset()
-            await self._pass("healed")
+            await self._run_phase("healed")
         self._over = True
         await asyncio.gather(*using)
         await asyncio.sleep(SETTLED)
@@ -145,15 +152,15 @@ class _Runner:
         done.problems += [f"{node} has answered a client that had left" for node in network.deaf]
         return done
 
-    async def _tell_topology(self) -> None:
+    async def _send_topology(self) -> None:
         nodes = self._network.nodes
         others = {node: [other for other in nodes if other != node] for node in nodes}
         request = {"type": "topology", "topology": others}
-        asked = (self._ask(self._network.client(), node, request) for node in nodes)
+        asked = (self._ask(self._network.new_client(), node, request) for node in nodes)
         if any(outcome != "ok" for outcome, _ in await asyncio.gather(*asked)):
             self._done.problems.append("a node does not answer `topology` with `topology_ok`")
 
-    async def _pass(self, name: str) -> None:
+    async def _run_phase(self, name: str) -> None:
         """Sleep for the length of one phase, and then record that phase."""
         before = self._network.messages
         await asyncio.sleep(self._settings.seconds)
@@ -161,20 +168,20 @@ class _Runner:
 
     async def _ask_all(self, request: Message) -> None:
         for node in self._network.nodes:
-            outcome, answer = await self._ask(self._network.client(), node, request)
+            outcome, answer = await self._ask(self._network.new_client(), node, request)
             if outcome == "ok":
                 self._done.final.append(answer)
             else:
                 self._done.problems.append(f"{node} does not answer the last request")
 
-    async def _use(self, number: int) -> None:
+    async def _run_client(self, number: int) -> None:
         """Send requests to one node until all phases are over.
 
         After an unknown outcome, a new client takes over.
         """
         settings = self._settings
         chance = self._chance
-        client = self._network.client()
+        client = self._network.new_client()
         process = number
         answers: list[Message] = []
         while True:
@@ -190,18 +197,18 @@ class _Runner:
             if outcome == "ok":
                 answers.append(answer)
             elif outcome == "info":
-                client = self._network.client()
+                client = self._network.new_client()
                 process = self._processes
                 answers = []
                 self._processes += 1
 
-    async def _ask(self, client: Client, node: str, request: Message) -> tuple[Any, Any]:
+    async def _ask(self, client: MaelstromClient, node: str, request: Message) -> tuple[Any, Any]:
         try:
             return "ok", await client.ask(node, request, self._clients.patience)
         except TimeoutError:
             return "info", None
-        except RequestFailed as failure:
-            return ("fail" if failure.definite else "info"), failure.body
+        except ErrorReply as failure:
+            return ("fail" if failure.is_definite else "info"), failure.body
 
     def _record(self, process: int, kind: Any, request: Message, value: Any, node: str) -> None:
         f = request["type"]
@@ -209,7 +216,7 @@ class _Runner:
         self._done.events.append(HistoryEvent(_now(), process, kind, f, key, value, node=node))
 
 
-def _cut(kind: CutKind, nodes: Sequence[str]) -> frozenset[tuple[str, str]]:
+def _cut_links(kind: CutKind, nodes: Sequence[str]) -> frozenset[tuple[str, str]]:
     """Return the pairs of nodes between which messages get lost.  `nodes` are in random order."""
     places = range(len(nodes))
     if kind == "ring":

@@ -72,7 +72,7 @@ class MaelstromPeer:
             message["echo"] = clock + now - arrived
         self._send(self._peer, message)
 
-    def arrived(self, message: Mapping[str, Any]) -> None:
+    def on_message(self, message: Mapping[str, Any]) -> None:
         """Pass on a frame of the peer, and measure the round trip."""
         now = _clock()
         self.received += 1

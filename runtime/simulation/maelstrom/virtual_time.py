@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 Result = TypeVar("Result")
 
 
-class _Jumping(selectors.DefaultSelector):
+class _TimeSkippingSelector(selectors.DefaultSelector):
     """Lets the clock jump instead of waiting."""
 
     now = 0.0
@@ -28,7 +28,7 @@ class VirtualTimeLoop(asyncio.SelectorEventLoop):
     """An event loop for simulations.  A minute takes as long as its callbacks."""
 
     def __init__(self) -> None:
-        self._jumping = _Jumping()
+        self._jumping = _TimeSkippingSelector()
         super().__init__(self._jumping)
 
     def time(self) -> float:

@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.simulation.maelstrom import checks
-from bloomish.runtime.simulation.maelstrom.checks import Check
+from bloomish.runtime.simulation.maelstrom import workload_checks
 from bloomish.runtime.simulation.maelstrom.network import Message
-from bloomish.runtime.simulation.maelstrom.run import Clients
+from bloomish.runtime.simulation.maelstrom.run import ClientBehavior
+from bloomish.runtime.simulation.maelstrom.workload_checks import Check
 
 READ = {"type": "read"}
 
@@ -19,19 +19,19 @@ READ = {"type": "read"}
 class Workload:
     """What clients ask, and what must be true of the answers."""
 
-    clients: Clients
+    clients: ClientBehavior
     check: Check
 
 
-def _echo(chance: random.Random, number: int, answers: Sequence[Message]) -> Message:
+def _echo_request(chance: random.Random, number: int, answers: Sequence[Message]) -> Message:
     return {"type": "echo", "echo": f"Please echo {number}"}
 
 
-def _generate(chance: random.Random, number: int, answers: Sequence[Message]) -> Message:
+def _generate_request(chance: random.Random, number: int, answers: Sequence[Message]) -> Message:
     return {"type": "generate"}
 
 
-def _adding(kind: str, field: str, values: Sequence[int] = ()) -> Clients:
+def _read_or_add_clients(kind: str, field: str, values: Sequence[int] = ()) -> ClientBehavior:
     """Return clients that either read or add a value.
 
     The value is one of `values`. If there are none, it is a new number each time.
@@ -42,10 +42,10 @@ def _adding(kind: str, field: str, values: Sequence[int] = ()) -> Clients:
             return READ
         return {"type": kind, field: chance.choice(values) if values else number}
 
-    return Clients(request, READ)
+    return ClientBehavior(request, READ)
 
 
-def _kafka(chance: random.Random, number: int, answers: Sequence[Message]) -> Message:
+def _kafka_request(chance: random.Random, number: int, answers: Sequence[Message]) -> Message:
     """Return a random request. A poll continues after the offsets that earlier polls returned."""
     following = dict.fromkeys("abc", 0)
     for answer in answers:
@@ -62,7 +62,7 @@ def _kafka(chance: random.Random, number: int, answers: Sequence[Message]) -> Me
             return {"type": "list_committed_offsets", "keys": ["a", "b"]}
 
 
-def _registers(chance: random.Random, number: int, answers: Sequence[Message]) -> Message:
+def _register_request(chance: random.Random, number: int, answers: Sequence[Message]) -> Message:
     """Return a random read, write or cas.
 
     The key changes every 100 requests, because long histories take long to check.
@@ -78,7 +78,7 @@ def _registers(chance: random.Random, number: int, answers: Sequence[Message]) -
             return {"type": "cas", "key": key, "from": chance.randrange(5), "to": value}
 
 
-def _transactions(write: str) -> Clients:
+def _transaction_clients(write: str) -> ClientBehavior:
     """Return clients that read and write a few keys at once."""
 
     def request(chance: random.Random, number: int, answers: Sequence[Message]) -> Message:
@@ -89,25 +89,39 @@ def _transactions(write: str) -> Clients:
             steps.append([write, key, 10 * number + step] if writes else ["r", key, None])
         return {"type": "txn", "txn": steps}
 
-    return Clients(request)
+    return ClientBehavior(request)
 
 
 WORKLOADS = {
-    "echo": Workload(Clients(_echo), checks.echoes),
-    "unique-ids": Workload(Clients(_generate), checks.unique_ids),
+    "echo": Workload(ClientBehavior(_echo_request), workload_checks.check_echoes),
+    "unique-ids": Workload(ClientBehavior(_generate_request), workload_checks.check_unique_ids),
     "broadcast": Workload(
-        replace(_adding("broadcast", "message"), topology=True),
-        checks.keeps_elements("broadcast", "message", "messages"),
+        replace(_read_or_add_clients("broadcast", "message"), topology=True),
+        workload_checks.set_check("broadcast", "message", "messages"),
     ),
-    "g-set": Workload(_adding("add", "element"), checks.keeps_elements("add", "element", "value")),
-    "g-counter": Workload(_adding("add", "delta", range(5)), checks.right_sum),
-    "pn-counter": Workload(_adding("add", "delta", range(-5, 6)), checks.right_sum),
+    "g-set": Workload(
+        _read_or_add_clients("add", "element"), workload_checks.set_check("add", "element", "value")
+    ),
+    "g-counter": Workload(
+        _read_or_add_clients("add", "delta", range(5)), workload_checks.check_sum
+    ),
+    "pn-counter": Workload(
+        _read_or_add_clients("add", "delta", range(-5, 6)), workload_checks.check_sum
+    ),
     "kafka": Workload(
-        Clients(_kafka, {"type": "poll", "offsets": dict.fromkeys("abc", 0)}), checks.same_logs
+        ClientBehavior(_kafka_request, {"type": "poll", "offsets": dict.fromkeys("abc", 0)}),
+        workload_checks.check_logs_agree,
     ),
-    "lin-kv": Workload(Clients(_registers, patience=1.0), checks.linearizable_registers),
-    "txn-list-append": Workload(_transactions("append"), checks.strictly_serializable),
-    "txn-rw-register": Workload(_transactions("w"), checks.strictly_serializable),
+    "lin-kv": Workload(
+        ClientBehavior(_register_request, patience=1.0),
+        workload_checks.check_linearizable_registers,
+    ),
+    "txn-list-append": Workload(
+        _transaction_clients("append"), workload_checks.check_strictly_serializable
+    ),
+    "txn-rw-register": Workload(
+        _transaction_clients("w"), workload_checks.check_strictly_serializable
+    ),
 }
 
 

@@ -98,7 +98,7 @@ def draw_faults(
     for kind in kinds:
         for _ in range(chance.randint(0, getattr(rates, kind))):
             start = chance.randrange(horizon)
-            end = 0 if kind == "crash" else _end(chance, start, horizon)
+            end = 0 if kind == "crash" else _draw_end_time(chance, start, horizon)
             faults.append(NodeFault(kind, chance.choice(nodes), start, end))
     for _ in range(chance.randint(0, rates.skew)):
         amount = chance.randint(-2 * SECOND, 2 * SECOND)
@@ -112,18 +112,20 @@ def draw_faults(
             left = tuple(node for node in nodes if node in group)
             right = tuple(node for node in nodes if node not in group)
             start = chance.randrange(horizon)
-            faults.append(LinkFault("partition", left, right, start, _end(chance, start, horizon)))
+            faults.append(
+                LinkFault("partition", left, right, start, _draw_end_time(chance, start, horizon))
+            )
         for _ in range(chance.randint(0, rates.oneway)):
             sender, receiver = chance.sample(list(nodes), 2)
             start = chance.randrange(horizon)
-            end = _end(chance, start, horizon)
+            end = _draw_end_time(chance, start, horizon)
             faults.append(LinkFault("oneway", (sender,), (receiver,), start, end))
     if error := round(rates.clock_error * SECOND):
         faults += [NodeFault("skew", node, amount=chance.randint(-error, error)) for node in nodes]
     for _ in range(chance.randint(0, rates.wrong_clock)):
         start = chance.randrange(horizon)
         amount = chance.choice((-8, 1, 8, 48)) * 3600 * SECOND
-        end = _end(chance, start, horizon)
+        end = _draw_end_time(chance, start, horizon)
         for node in chance.sample(list(nodes), chance.choice((1, len(nodes)))):
             faults += [
                 NodeFault("jump", node, start, 0, amount),
@@ -132,5 +134,5 @@ def draw_faults(
     return faults
 
 
-def _end(chance: random.Random, start: int, horizon: int) -> int:
+def _draw_end_time(chance: random.Random, start: int, horizon: int) -> int:
     return start + chance.randint(SECOND // 100, horizon // 3)

@@ -11,23 +11,23 @@ from bloomish.analysis.progress import show_progress
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import row_text
 from bloomish.runtime.inspect.why.explanation_tree import render_lines
-from bloomish.runtime.simulation.coordinated.waits import needless_waits
+from bloomish.runtime.simulation.coordinated.liveness_checks import needless_waits
 from bloomish.runtime.simulation.coverage import (
     Coverage,
     Fired,
-    coverage,
-    with_operations,
-    with_original,
+    add_equivalence_property,
+    add_operation_properties,
+    compute_coverage,
 )
-from bloomish.runtime.simulation.random.runs import (
+from bloomish.runtime.simulation.random.delta_debugging import shrink
+from bloomish.runtime.simulation.random.seeded_run import (
     SimulationResult,
     SimulationSettings,
     inserts_of_seed,
     rules_that_never_rest,
     run_seed,
 )
-from bloomish.runtime.simulation.random.shrink import shrink
-from bloomish.runtime.simulation.recorded import recording, run_of
+from bloomish.runtime.simulation.trace_loading import record_simulation, run_from_records
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, FaultSchedule
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.workload import Insert
@@ -65,7 +65,7 @@ def run_seeds(
     last = outcomes[-1]
     faults = last.schedule
     if last.violations and schedule is None:
-        faults, last = _shrunk(settings, last)
+        faults, last = _shrink_schedule(settings, last)
     doubts = [*dict.fromkeys(doubt for outcome in outcomes for doubt in outcome.doubts)]
     if not last.violations:
         for wait, choice in needless_waits(settings.cluster):
@@ -75,11 +75,11 @@ def run_seeds(
                 violation = Violation(*wait[:4], last.time, wait.text)
                 last = replace(last, violations=(*last.violations, violation))
                 faults = ()
-    report = _report(settings, outcomes, last, faults, seconds) | {"warnings": doubts}
-    return Summary(report, _tried(settings.cluster, outcomes), last, faults)
+    report = _build_report(settings, outcomes, last, faults, seconds) | {"warnings": doubts}
+    return Summary(report, _total_coverage(settings.cluster, outcomes), last, faults)
 
 
-def _shrunk(
+def _shrink_schedule(
     settings: SimulationSettings, failed: SimulationResult
 ) -> tuple[FaultSchedule, SimulationResult]:
     """Return the smallest schedule that violates the first property, and its run."""
@@ -96,7 +96,7 @@ def _shrunk(
     return schedule, run_seed(settings, failed.seed, schedule)
 
 
-def _report(
+def _build_report(
     settings: SimulationSettings,
     outcomes: Sequence[SimulationResult],
     last: SimulationResult,
@@ -136,18 +136,20 @@ def _report(
             _insert_text(insert) for insert in inserts_of_seed(settings, last.seed)
         ]
         report["calls"] = [call for verdict in last.services for call in verdict.calls]
-        report["derivation"] = _derivation(settings, last, shrunk)
+        report["derivation"] = _explain_violation(settings, last, shrunk)
     return report
 
 
-def _derivation(
+def _explain_violation(
     settings: SimulationSettings, failed: SimulationResult, schedule: FaultSchedule
 ) -> list[str]:
     """Explain why the first violated invariant has its row, or why an `eventually` is empty."""
     first = failed.violations[0]
     if first.kind not in ("invariant violated:", "never came:"):
         return []
-    run = run_of(settings.cluster, recording(settings, failed.seed, schedule), failed.seed)
+    run = run_from_records(
+        settings.cluster, record_simulation(settings, failed.seed, schedule), failed.seed
+    )
     try:
         steps = run.why_at_time(first.node, first.time / SECOND, first.collection, first.row)
     except BloomishError:  # a table is too large for a trace
@@ -155,19 +157,21 @@ def _derivation(
     return [str(line) for line in render_lines(steps, DERIVATION_LINES)]
 
 
-def _tried(cluster: SimulatedCluster, outcomes: Sequence[SimulationResult]) -> Coverage:
+def _total_coverage(cluster: SimulatedCluster, outcomes: Sequence[SimulationResult]) -> Coverage:
     """Return the coverage of all runs together."""
     fired = Fired().union(*(outcome.fired for outcome in outcomes))
     compared = frozenset[str]().union(*(outcome.compared for outcome in outcomes))
     programs = replace(
         cluster, members=tuple(member for member in cluster.members if not member.program.service)
     )
-    tried = coverage(programs, fired, any(outcome.kept_promise for outcome in outcomes), compared)
+    tried = compute_coverage(
+        programs, fired, any(outcome.kept_promise for outcome in outcomes), compared
+    )
     if cluster.batch or (cluster.original is not None and cluster.original.is_changed):
-        tried = with_original(tried, any(outcome.was_compared for outcome in outcomes))
+        tried = add_equivalence_property(tried, any(outcome.was_compared for outcome in outcomes))
     for verdicts in zip(*(outcome.services for outcome in outcomes), strict=True):
         succeeded = frozenset[str]().union(*(verdict.succeeded for verdict in verdicts))
-        tried = with_operations(tried, verdicts[0].operations, succeeded)
+        tried = add_operation_properties(tried, verdicts[0].operations, succeeded)
     return tried
 
 

@@ -38,19 +38,22 @@ from bloomish.runtime.inspect.why.explanation_tree import render_lines
 from bloomish.runtime.inspect.why.question import answer_question, parse_question
 from bloomish.runtime.inspect.why.row_patterns import WorkBudget
 from bloomish.runtime.inspect.why.state import DerivableState, InMemorySource
-from bloomish.runtime.simulation.coordinated.load import coordinated_and_judged, load_judged
-from bloomish.runtime.simulation.coordinated.world import JudgedWorld
-from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults, parse_rates
-from bloomish.runtime.simulation.random.promises import promised_rows
-from bloomish.runtime.simulation.random.properties import (
-    compare_replicas,
-    run_until_quiet,
-    unmet_at_end,
+from bloomish.runtime.simulation.coordinated.checked_world import JudgedWorld
+from bloomish.runtime.simulation.coordinated.load import (
+    coordinate_with_original,
+    load_with_original,
 )
-from bloomish.runtime.simulation.random.runs import FAULTY_TIME, TICKS
-from bloomish.runtime.simulation.random.shrink import shrink
+from bloomish.runtime.simulation.random.delta_debugging import shrink
+from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults, parse_rates
+from bloomish.runtime.simulation.random.final_properties import (
+    compare_replicas,
+    final_violations,
+    run_until_quiet,
+)
+from bloomish.runtime.simulation.random.pre_post import promised_rows
+from bloomish.runtime.simulation.random.seeded_run import FAULTY_TIME, TICKS
 from bloomish.runtime.simulation.services.world import ServiceWorld
-from bloomish.runtime.simulation.world.agreement import with_converged
+from bloomish.runtime.simulation.world.convergence import with_converged
 from bloomish.runtime.simulation.world.fault_schedule import (
     SECOND,
     FaultSchedule,
@@ -185,7 +188,7 @@ class SimulatedRun:
         """Raise AssertionError if a property that the program states does not hold."""
         if self._healed and isinstance(self.world, JudgedWorld):
             self.world.judge_at_rest()
-        unmet = unmet_at_end(self.world, promised_rows(self.world)) if self._healed else []
+        unmet = final_violations(self.world, promised_rows(self.world)) if self._healed else []
         if self.world.services and not all(verdict.decided for verdict in self.world.verdicts()):
             raise AssertionError("the run has too many calls at once to be judged")
         if self._healed:
@@ -238,7 +241,7 @@ def simulate(
         @functools.wraps(test)
         def run_all_seeds(*args: Any, **kwargs: Any) -> None:
             __tracebackhide__ = True
-            simulated = _cluster(target, coordinate, mechanism, shards)
+            simulated = _load_cluster(target, coordinate, mechanism, shards)
             simulated = with_claims(with_converged(simulated, converged), evaluator)
             rates = parse_rates(faults)
 
@@ -263,7 +266,7 @@ def simulate(
             for seed in seeds_to_try:
                 failure, world = attempt(seed, repeated)
                 if failure is not None:
-                    raise _shrunk_failure(attempt, seed, failure, world) from failure
+                    raise _shrink_failure(attempt, seed, failure, world) from failure
 
         # pytest must not take `run` for a fixture.
         run_all_seeds.__signature__ = signature.replace(  # type: ignore[attr-defined]
@@ -274,17 +277,17 @@ def simulate(
     return decorate
 
 
-def _shrunk_failure(
+def _shrink_failure(
     attempt: Attempt, seed: int, failure: Exception, world: World
 ) -> AssertionError:
     """Return the failure with the fewest faults, and the line that repeats it."""
 
     def fails(candidate: Sequence[ScheduledFault]) -> bool:
-        return _is_same(failure, attempt(seed, tuple(candidate))[0])
+        return _is_same_failure(failure, attempt(seed, tuple(candidate))[0])
 
     faults = tuple(shrink(world.schedule(), fails))
     last = attempt(seed, faults)[0]
-    if not _is_same(failure, last):
+    if not _is_same_failure(failure, last):
         last = failure
     text = format_schedule(faults)
     return AssertionError(
@@ -294,29 +297,29 @@ def _shrunk_failure(
     )
 
 
-def _is_same(first: Exception, other: Exception | None) -> bool:
+def _is_same_failure(first: Exception, other: Exception | None) -> bool:
     """Return whether the other failure breaks the same property, or was raised at the same place.
 
     If the first failure broke several properties, the first of them counts.
     """
     if isinstance(first, BrokenProperties):
         return isinstance(other, BrokenProperties) and first.properties[0] in other.properties
-    return type(first) is type(other) and _place(first) == _place(other)
+    return type(first) is type(other) and _failure_location(first) == _failure_location(other)
 
 
-def _place(failure: Exception | None) -> list[tuple[str, int | None]]:
+def _failure_location(failure: Exception | None) -> list[tuple[str, int | None]]:
     """Return the files and lines that led to the exception."""
     frames = traceback.extract_tb(failure.__traceback__ if failure else None)
     return [(frame.filename, frame.lineno) for frame in frames]
 
 
-def _cluster(target: Any, coordinate: bool, mechanism: str, shards: int) -> SimulatedCluster:
+def _load_cluster(target: Any, coordinate: bool, mechanism: str, shards: int) -> SimulatedCluster:
     name = "cluster" if isinstance(target, Cluster) else getattr(target, "__name__", str(target))
     spec = TargetSpec(name, coordinate, mechanism, shards)
     if not isinstance(target, (Cluster, ProgramMeta)):
-        return load_judged(spec)
+        return load_with_original(spec)
     if coordinate:
-        return coordinated_and_judged(target, spec)
+        return coordinate_with_original(target, spec)
     if isinstance(target, ProgramMeta):
         return cluster_of_target(Target(spec, (compiled(target),)))
     programs = {id(role.program): compiled(role.program) for role in target.roles.values()}

@@ -27,16 +27,20 @@ from bloomish.runtime.client.service.call_encoding import (
 )
 from bloomish.runtime.client.service.tokens import NEW, Token
 from bloomish.runtime.operate.edits.editor import PackedChange
-from bloomish.runtime.simulation.services.history import Exchange, Finding, RecordedAnswer
-from bloomish.runtime.simulation.services.invent import Inventor
-from bloomish.runtime.simulation.services.machine import Call, Machine
-from bloomish.runtime.simulation.services.replicas import Replicas
+from bloomish.runtime.simulation.services.call_generator import CallGenerator
+from bloomish.runtime.simulation.services.call_history import (
+    ClientCall,
+    RecordedAnswer,
+    ServiceViolation,
+)
+from bloomish.runtime.simulation.services.reference_machine import Machine, MachineCall
+from bloomish.runtime.simulation.services.replica_observer import ReplicaObserver
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
 
 TIMEOUT = 10 * SECOND
 """For how long a client tries one call."""
-PATIENCE = (SECOND // 4, SECOND // 2, SECOND, 6 * SECOND)
+REPLY_TIMEOUTS = (SECOND // 4, SECOND // 2, SECOND, 6 * SECOND)
 """How long a client may wait for a reply.  Only the longest wait can show that a session is
 lost."""
 PAUSE = SECOND // 10
@@ -56,7 +60,7 @@ class SimulatedCall:
     """A call that is under way, or has ended."""
 
     world: World
-    exchange: Exchange
+    exchange: ClientCall
     attempts: CallAttempts
     deadline: int
     ended: Callable[[], None]
@@ -73,7 +77,7 @@ class SimulatedCall:
         return self.outcome
 
 
-def answer_of(machine: Machine, call: Call, outcome: object) -> RecordedAnswer | None:
+def recorded_answer(machine: Machine, call: MachineCall, outcome: object) -> RecordedAnswer | None:
     """Return what a client was told, given what its call returned or raised."""
     match outcome:
         case Ok(_, rows, token):
@@ -86,34 +90,34 @@ def answer_of(machine: Machine, call: Call, outcome: object) -> RecordedAnswer |
     return None
 
 
-def _carried(type_: ir.Type, carriers: Mapping[str, ir.Type]) -> ir.Type:
+def _client_type(type_: ir.Type, carriers: Mapping[str, ir.Type]) -> ir.Type:
     """Return a type as a client knows it, with each user lattice replaced by its carrier type."""
     match type_:
         case ir.TupleOf(items):
-            return replace(type_, items=tuple(_carried(item, carriers) for item in items))
+            return replace(type_, items=tuple(_client_type(item, carriers) for item in items))
         case ir.Lattice(name) if name in carriers:
-            return _carried(carriers[name], carriers)
+            return _client_type(carriers[name], carriers)
         case ir.Lattice(name, args):
-            return ir.Lattice(name, tuple(_carried(arg, carriers) for arg in args))
+            return ir.Lattice(name, tuple(_client_type(arg, carriers) for arg in args))
     return type_
 
 
-class Clients:
+class SimulatedClients:
     """All clients of one service."""
 
-    def __init__(self, replicas: Replicas) -> None:
+    def __init__(self, replicas: ReplicaObserver) -> None:
         self.replicas = replicas
         self._world = replicas.world
         self._machine = replicas.machine
         self._chance = random.Random(f"clients/{self._world.seed}")
-        self._inventor = Inventor(self._machine, self._chance)
+        self._inventor = CallGenerator(self._machine, self._chance)
         program = self._world.cluster.member(replicas.nodes[0]).program
         carriers = {lattice.name: lattice.carrier for lattice in program.lattices}
         self._collections = {
             collection.name: CollectionInfo(
                 collection.kind,
                 tuple(
-                    replace(column, type=_carried(column.type, carriers))
+                    replace(column, type=_client_type(column.type, carriers))
                     for column in collection.columns
                 ),
             )
@@ -125,17 +129,17 @@ class Clients:
         self._tokens: dict[str, Token] = {}
         self._has_lost: set[str] = set()
         self._busy: set[str] = set()
-        self._patience: Sequence[int] = PATIENCE
-        self.timed_out: list[Exchange] = []
+        self._patience: Sequence[int] = REPLY_TIMEOUTS
+        self.timed_out: list[ClientCall] = []
         """The calls of clients that timed out without an answer."""
         self._numbers = count(1)
         self._waiting: dict[str, SimulatedCall] = {}
-        self._owed: dict[str, tuple[str, int, Call]] = {}
+        self._owed: dict[str, tuple[str, int, MachineCall]] = {}
         """The requests without a reply, each with its node and the incarnation of that node."""
         self._read: dict[tuple[str, str], int] = {}
         self._rushes = RUSHES
         self._escrow = program.service.escrow if program.service else ()
-        self._repeatable: list[tuple[Call, str]] = []
+        self._repeatable: list[tuple[MachineCall, str]] = []
         self.last_call = 0
         """When a client began the last call."""
         self.under_way = 0
@@ -177,7 +181,7 @@ class Clients:
         token = self._tokens.get(session, NEW)
         sent = "" if signature.is_query else id
         attempts = CallAttempts(signature, arguments, token, sent, key is not None, latest, after)
-        call = self._machine.call_of(name, (*arguments, after and after.values[-1]), id, 0.0)
+        call = self._machine.decode_call(name, (*arguments, after and after.values[-1]), id, 0.0)
         attempts.limit = limit
         call = replace(call, limit=limit)
         self.under_way = self.under_way + 1
@@ -190,13 +194,13 @@ class Clients:
             self._busy.remove(session)
             ended()
 
-        return self._begin(Exchange(session, call, 0, node, latest), attempts, end)
+        return self._begin_call(ClientCall(session, call, 0, node, latest), attempts, end)
 
     def repeat(
         self,
         session: str | None,
         node: str,
-        call: Call,
+        call: MachineCall,
         named: dict[str, Any],
         ended: Callable[[], None] = lambda: None,
     ) -> SimulatedCall:
@@ -217,7 +221,7 @@ class Clients:
         sent = tuple(PackedChange.from_change(change).wire_form() for change in changes)
         edit = Edit(WRITE, version, Note("", "", "", ""), sent, ())
         id = f"edit {next(self._numbers)}"
-        call = self._machine.call_of(EDIT, DatedEdit(0, edit), id, 0.0)
+        call = self._machine.decode_call(EDIT, DatedEdit(0, edit), id, 0.0)
         self.under_way = self.under_way + 1
         self.last_call = self._world.now
 
@@ -225,9 +229,9 @@ class Clients:
             self.under_way -= 1
 
         attempts = CallAttempts(self._signature(EDIT), (edit,), NEW, id)
-        return self._begin(Exchange(id, call, 0, node), attempts, end)
+        return self._begin_call(ClientCall(id, call, 0, node), attempts, end)
 
-    def _another_node(self, exchange: Exchange) -> str:
+    def _another_node(self, exchange: ClientCall) -> str:
         """Return where a call is tried next.  No node forwards an edit to another group."""
         if exchange.call.operation != EDIT:
             return self._chance.choice(self.replicas.nodes)
@@ -235,10 +239,10 @@ class Clients:
             next(group for group in self.replicas.groups if exchange.node in group)
         )
 
-    def _begin(
-        self, asked: Exchange, attempts: CallAttempts, end: Callable[[], None]
+    def _begin_call(
+        self, asked: ClientCall, attempts: CallAttempts, end: Callable[[], None]
     ) -> SimulatedCall:
-        asked.begin = self.replicas.event()
+        asked.begin = self.replicas.next_event_number()
         asked.lost_session = asked.session in self._has_lost
         self._has_lost.discard(asked.session)
         self.replicas.asked[asked.call.id] = asked.call
@@ -253,7 +257,7 @@ class Clients:
         if world.now >= call.deadline:
             error = OutcomeUnknown if call.attempts.unanswered else NodeUnavailable
             self.timed_out += [exchange] * (exchange.call.operation in self.names)
-            self._end(call, error(f"{exchange.call} has no answer"))
+            self._end_call(call, error(f"{exchange.call} has no answer"))
         elif not world.nodes[node].up:
             world.at(world.now + PAUSE, self._attempt, call, self._another_node(exchange))
         else:
@@ -263,26 +267,30 @@ class Clients:
             self._owed[call.request] = node, world.nodes[node].incarnation, exchange.call
             row = tuple(call.attempts.row(call.request))
             world.insert(node, call.attempts.input, [row])
-            world.at(world.now + self._chance.choice(self._patience), self._no_reply, call.request)
+            world.at(
+                world.now + self._chance.choice(self._patience),
+                self._on_reply_timeout,
+                call.request,
+            )
 
-    def _no_reply(self, request: str) -> None:
+    def _on_reply_timeout(self, request: str) -> None:
         if (call := self._waiting.pop(request, None)) is not None:
             call.attempts.record_no_reply()
             self._attempt(call, self._another_node(call.exchange))
 
-    def _end(self, call: SimulatedCall, outcome: Ok[Any] | RequestFailed) -> None:
+    def _end_call(self, call: SimulatedCall, outcome: Ok[Any] | RequestFailed) -> None:
         exchange = call.exchange
         call.outcome = outcome
-        exchange.end = self.replicas.event()
+        exchange.end = self.replicas.next_event_number()
         exchange.logged = self.replicas.agreed
         exchange.abandoned = call.attempts.unanswered
-        exchange.answer = answer_of(self._machine, exchange.call, outcome)
+        exchange.answer = recorded_answer(self._machine, exchange.call, outcome)
         if isinstance(outcome, (Ok, Refused, Failed, SessionLost)):
             self._tokens[exchange.session] = outcome.token
         if isinstance(outcome, SessionLost):
             self._has_lost.add(exchange.session)
         if exchange.answer is not None:
-            self._inventor.remember(exchange.answer.rows)
+            self._inventor.remember_values(exchange.answer.rows)
         call.ended()
 
     # ---------------------------------------------------------------- what a node has output
@@ -293,23 +301,25 @@ class Clients:
         self._read[node, output] = len(rows)
         return rows[start:]
 
-    def ticked(self, node: str) -> None:
+    def on_tick(self, node: str) -> None:
         """Handle the outputs of a node's last tick."""
-        self.replicas.ticked(node)
+        self.replicas.on_tick(node)
         replies = self._new_rows(node, REPLY)
-        early = self.replicas.answered_early(node) if replies else set()
+        early = self.replicas.record_early_answers(node) if replies else set()
         for reply in replies:
             if self._machine.partition and reply[0].partition(" ")[0] in self._world.nodes:
                 continue  # the reply is for the node that forwarded the request
             if self._owed.pop(reply[0], None) is None:
-                self.replicas.findings.append(Finding("a second reply", f"{node} gave {reply}"))
+                self.replicas.findings.append(
+                    ServiceViolation("a second reply", f"{node} gave {reply}")
+                )
             if (call := self._waiting.pop(reply[0], None)) is not None:
-                self._replied(call, reply, early)
+                self._on_reply(call, reply, early)
         for key, task, row in self._new_rows(node, f"{SERVING}.work"):
             done = self._world.now + self._chance.randrange(SECOND // 5)
-            self._world.at(done, self._worked, node, key, task, row)
+            self._world.at(done, self._simulate_task_attempt, node, key, task, row)
 
-    def unsettled(self) -> str:
+    def unfinished_call(self) -> str:
         """Return a call that has not ended, or a request to which a running node owes a reply."""
         for name, incarnation, call in self._owed.values():
             node = self._world.nodes[name]
@@ -317,7 +327,7 @@ class Clients:
                 return f"{name} has not replied to {call}"
         return "a call has not ended" if self.under_way else ""
 
-    def _replied(self, call: SimulatedCall, reply: Sequence[Any], early: set[str]) -> None:
+    def _on_reply(self, call: SimulatedCall, reply: Sequence[Any], early: set[str]) -> None:
         exchange = call.exchange
         try:
             outcome: Ok[Any] | RequestFailed | None = call.attempts.answer(reply)
@@ -327,10 +337,10 @@ class Clients:
             self._world.at(self._world.now + PAUSE, self._attempt, call, exchange.node)
             return
         if call.attempts.signature.is_query or exchange.call.id in early:
-            exchange.sight = self.replicas.sight(exchange.node)
-        self._end(call, outcome)
+            exchange.sight = self.replicas.replica_view(exchange.node)
+        self._end_call(call, outcome)
 
-    def _worked(self, node: str, key: str, task: str, row: tuple[Any, ...]) -> None:
+    def _simulate_task_attempt(self, node: str, key: str, task: str, row: tuple[Any, ...]) -> None:
         """Simulate one attempt of a task: report either an invented result or a failure."""
         schema = self._machine.schemas[task]
         declared = self._machine.operations[task]
@@ -342,7 +352,7 @@ class Clients:
             errors = [(key, f"invented error {number}") for number in range(times)]
             self._world.insert(node, f"{SERVING}.failed_attempt", errors)
 
-        if 0 < declared.attempts <= MOST_ATTEMPTS and self._is_doomed(key):
+        if 0 < declared.attempts <= MOST_ATTEMPTS and self._always_fails(key):
             # Fail many attempts at once, because no run is long enough for the pauses between them.
             return fail(max(1, declared.attempts - 1))
         row, last = (row, self._inventor.value(schema.types[-1])) if declared.function else row
@@ -354,45 +364,47 @@ class Clients:
             return fail(1) if declared.attempts else end()
         signature = self._signature(result_input(task))
         attempts = CallAttempts(signature, signature.canonical_arguments(args, {}), NEW, key, True)
-        self._begin(
-            Exchange(f"task {next(self._numbers)}", Call(task, args, key), 0, node), attempts, end
+        self._begin_call(
+            ClientCall(f"task {next(self._numbers)}", MachineCall(task, args, key), 0, node),
+            attempts,
+            end,
         )
 
-    def _is_doomed(self, key: str) -> bool:
+    def _always_fails(self, key: str) -> bool:
         return random.Random(f"{key}/{self._world.seed}").random() < DOOMED
 
-    def try_again(self) -> None:
+    def retry_timed_out(self) -> None:
         """Repeat each call that has timed out, with the longest wait for a reply."""
         timed_out, self.timed_out = self.timed_out, []
-        self._patience = PATIENCE[-1:]
+        self._patience = REPLY_TIMEOUTS[-1:]
         for exchange in timed_out:
             self.repeat(None, exchange.node, exchange.call, {"latest": exchange.latest})
 
     # ---------------------------------------------------------------- invented calls
 
-    def invent(self, calls: int, seconds: float) -> None:
+    def generate_calls(self, calls: int, seconds: float) -> None:
         """Let several sessions make this many calls, within about this time if all goes well."""
         for number in range(SESSIONS):
             if own := len(range(number, calls, SESSIONS)):
                 self.under_way += 1
                 session = f"client {next(self._numbers)}"
                 node = self.replicas.nodes[number % len(self.replicas.nodes)]
-                self._think(session, node, own, round(seconds * SECOND / own))
+                self._schedule_next_call(session, node, own, round(seconds * SECOND / own))
 
-    def _think(self, session: str, node: str, left: int, pause: int) -> None:
+    def _schedule_next_call(self, session: str, node: str, left: int, pause: int) -> None:
         if not left:
             self.under_way -= 1
             return
         # Sessions often act at the same moment, so that their calls race.
         time = (self._world.now + self._chance.randrange(2 * pause + 1)) // PAUSE * PAUSE
-        self._world.at(max(time, self._world.now), self._act, session, node, left, pause)
+        self._world.at(max(time, self._world.now), self._make_call, session, node, left, pause)
 
-    def _act(self, session: str, node: str, left: int, pause: int) -> None:
+    def _make_call(self, session: str, node: str, left: int, pause: int) -> None:
         chance = self._chance
         replicas = self.replicas
         node = chance.choice(replicas.nodes) if chance.random() < 0.4 else node
         call = self._inventor.call(
-            replicas.view(node), self._world.nodes[node].clock(self._world.now)
+            replicas.query_state(node), self._world.nodes[node].clock(self._world.now)
         )
         named: dict[str, Any] = {}
         racing = [
@@ -403,7 +415,7 @@ class Clients:
         if racing and chance.random() < 0.3:
             call = chance.choice(racing)
         if call is None:
-            return self._think(session, node, 0, pause)
+            return self._schedule_next_call(session, node, 0, pause)
         if self._machine.operations[call.operation].kind == "query":
             named["latest"] = chance.random() < 0.3
         elif self._repeatable and chance.random() < 0.15:
@@ -413,19 +425,21 @@ class Clients:
             self._repeatable.append((call, named["idempotency_key"]))
 
         def ended() -> None:
-            self._think(session, node, left - 1, pause)
+            self._schedule_next_call(session, node, left - 1, pause)
             if isinstance(made.outcome, Ok):
-                self._turn_page(call, node, made.outcome)
+                self._request_next_page(call, node, made.outcome)
             may_rush = self._rushes and call.operation in self._escrow
-            if may_rush and self._inventor.is_small(replicas.view(node), call, len(replicas.nodes)):
+            if may_rush and self._inventor.fits_escrow_share(
+                replicas.query_state(node), call, len(replicas.nodes)
+            ):
                 self._rushes -= 1
                 for place in (node, node, chance.choice(replicas.nodes)):
                     self.under_way += 1
-                    self._rush(call, place, RUSH)
+                    self._repeat_escrow_call(call, place, RUSH)
 
         made = self.repeat(session, node, call, named, ended)
 
-    def _turn_page(self, query: Call, node: str, page: Ok[Any]) -> None:
+    def _request_next_page(self, query: MachineCall, node: str, page: Ok[Any]) -> None:
         """Ask for the page after a full one."""
         if page.cursor is not None:
             signature = self._signature(query.operation)
@@ -433,7 +447,7 @@ class Clients:
             named = {signature.cursor_option: page.cursor, signature.limit_option: limit}
             self.repeat(None, node, query, named)
 
-    def _rush(self, call: Call, node: str, left: int) -> None:
+    def _repeat_escrow_call(self, call: MachineCall, node: str, left: int) -> None:
         """Repeat an escrow call while it succeeds, at most `left` times.
 
         This makes the replicas grant, use up and recall rights.
@@ -442,7 +456,7 @@ class Clients:
         def ended() -> None:
             if isinstance(made.outcome, Ok) and left > 1:
                 time = (self._world.now // PAUSE + self._chance.choice((1, 1, 2, 4))) * PAUSE
-                self._world.at(time, self._rush, call, node, left - 1)
+                self._world.at(time, self._repeat_escrow_call, call, node, left - 1)
             else:
                 self.under_way -= 1
 

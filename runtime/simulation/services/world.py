@@ -8,18 +8,18 @@ from typing import TYPE_CHECKING
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.evaluate.evaluator import RejectedRow, Tick
-from bloomish.runtime.simulation.services.edits import Operator
-from bloomish.runtime.simulation.services.history import Finding
-from bloomish.runtime.simulation.services.judge import Verdict, judge
-from bloomish.runtime.simulation.services.machine import Machine
+from bloomish.runtime.simulation.services.call_history import ServiceViolation
+from bloomish.runtime.simulation.services.history_checker import HistoryVerdict, check_history
+from bloomish.runtime.simulation.services.operator_edits import SimulatedOperator
+from bloomish.runtime.simulation.services.reference_machine import Machine
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, NodeFault
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
 from bloomish.runtime.simulation.world.world import Violation, World
 
 if TYPE_CHECKING:
-    from bloomish.runtime.simulation.services.clients import Clients
-    from bloomish.runtime.simulation.services.replicas import Replicas
+    from bloomish.runtime.simulation.services.clients import SimulatedClients
+    from bloomish.runtime.simulation.services.replica_observer import ReplicaObserver
 
 STEP = SECOND // 4
 """How often the operator looks at the replicas."""
@@ -47,23 +47,23 @@ class ServiceWorld(World):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        self.services: list[Clients] = []
+        self.services: list[SimulatedClients] = []
         self._healed_at = 0
-        self._clients: dict[str, Clients] = {}
+        self._clients: dict[str, SimulatedClients] = {}
         for groups in services_of(self.cluster):
             # Imported late: these modules load the protocol of services, which other simulations do
             # not need.
-            from bloomish.runtime.simulation.services.clients import Clients
-            from bloomish.runtime.simulation.services.groups import Groups
-            from bloomish.runtime.simulation.services.replicas import Replicas
+            from bloomish.runtime.simulation.services.clients import SimulatedClients
+            from bloomish.runtime.simulation.services.partition_groups import PartitionGroups
+            from bloomish.runtime.simulation.services.replica_observer import ReplicaObserver
 
             member = self.cluster.member(groups[0][0])
             machine = Machine(member.program, member.externals)
-            watcher = Groups if machine.partition else Replicas
-            clients = Clients(watcher(self, groups, machine))
+            watcher = PartitionGroups if machine.partition else ReplicaObserver
+            clients = SimulatedClients(watcher(self, groups, machine))
             self.services.append(clients)
             self._clients |= dict.fromkeys(clients.replicas.nodes, clients)
-            self.at(STEP, self._operate, clients.replicas)
+            self.at(STEP, self._repair_periodically, clients.replicas)
 
     def invent(self, each: int, seconds: float, edits: int = 0) -> None:
         """Let clients call for about this long: on average `each` times for each operation.
@@ -71,24 +71,24 @@ class ServiceWorld(World):
         Meanwhile, an operator makes `edits` edits.
         """
         for clients in self.services:
-            clients.invent(each * max(len(clients.names), FEWEST), seconds)
-            Operator(clients).invent(edits, seconds)
+            clients.generate_calls(each * max(len(clients.names), FEWEST), seconds)
+            SimulatedOperator(clients).generate_edits(edits, seconds)
 
-    def clients_of(self, node: str) -> Clients:
+    def clients_of(self, node: str) -> SimulatedClients:
         """Return the clients of the service that a node runs."""
         if self.cluster.member(node).node not in self._clients:
             raise BloomishError(f"{node} runs no service", cure="give it rows with `insert`")
         return self._clients[node]
 
-    def _ticked(self, node: SimulatedNode, tick: Tick, rejected: Sequence[RejectedRow]) -> None:
+    def _on_tick(self, node: SimulatedNode, tick: Tick, rejected: Sequence[RejectedRow]) -> None:
         if node.name in self._clients:
-            self._clients[node.name].ticked(node.name)
+            self._clients[node.name].on_tick(node.name)
 
-    def _operate(self, replicas: Replicas) -> None:
-        replicas.operate()
-        self.at(self.now + STEP, self._operate, replicas)
+    def _repair_periodically(self, replicas: ReplicaObserver) -> None:
+        replicas.repair_membership()
+        self.at(self.now + STEP, self._repair_periodically, replicas)
 
-    def _must_recover(self, replicas: Replicas) -> bool:
+    def _must_recover(self, replicas: ReplicaObserver) -> bool:
         """Return whether a majority of each group has kept its disks."""
         faults = (fault for fault in self.planned if isinstance(fault, NodeFault))
         gone = {fault.node for fault in faults if fault.kind in ("crash", "losedisk")}
@@ -99,7 +99,7 @@ class ServiceWorld(World):
             self._healed_at = self.now
         super().heal()
 
-    def settle(self, clients: Clients) -> str:
+    def settle(self, clients: SimulatedClients) -> str:
         """Run a healed world until all calls have ended and are in the log.
 
         Return a description of unfinished work, or "" if there is none.
@@ -108,7 +108,7 @@ class ServiceWorld(World):
         may_recover = self._must_recover(replicas)
         position = 0
         while True:
-            left = clients.unsettled() or replicas.unsettled(position)
+            left = clients.unfinished_call() or replicas.unsettled_reason(position)
             if not left and not position and replicas.history.log:
                 position = max(replicas.history.log)  # timers may keep the log growing
                 continue
@@ -117,25 +117,25 @@ class ServiceWorld(World):
                 return left
             self.run(self.now + STEP)
 
-    def verdicts(self) -> list[Verdict]:
+    def verdicts(self) -> list[HistoryVerdict]:
         """End all faults, let the services come to rest, and judge each of them."""
         self.heal()
-        return [self._verdict(clients) for clients in self.services]
+        return [self._check_service(clients) for clients in self.services]
 
-    def _verdict(self, clients: Clients) -> Verdict:
+    def _check_service(self, clients: SimulatedClients) -> HistoryVerdict:
         replicas = clients.replicas
         left = self.settle(clients)
         if not left and clients.timed_out and self._must_recover(replicas):
-            clients.try_again()
+            clients.retry_timed_out()
             left = self.settle(clients)
             replicas.findings += [
-                Finding("a call hangs", str(exchange)) for exchange in clients.timed_out
+                ServiceViolation("a call hangs", str(exchange)) for exchange in clients.timed_out
             ]
-        replicas.finish(at_rest=not left)
-        verdict = judge(replicas.machine, replicas.history)
+        replicas.finish_history(at_rest=not left)
+        verdict = check_history(replicas.machine, replicas.history)
         findings = [*replicas.findings, *verdict.findings]
         if self._must_recover(replicas) and not self.violations:
-            findings += [Finding("never came to rest", left)] if left else []
+            findings += [ServiceViolation("never came to rest", left)] if left else []
         found = [
             Violation(f"{finding.promise}:", "", "", None, self.now, finding.text)
             for finding in findings

@@ -18,10 +18,10 @@ class Measured:
 
     def lines(self) -> list[str]:
         """Return the table as text, and a line for each claim."""
-        cells = [list(map(_text, row)) for row in (self.columns, *self.rows)]
+        cells = [list(map(_format_value, row)) for row in (self.columns, *self.rows)]
         claims = (f"{'yes' if so else 'NO'}: {claim}" for claim, so in self.claims.items())
         return [*aligned_table_lines(cells, underlined=True), "", *claims]
 
 
-def _text(value: object) -> str:
+def _format_value(value: object) -> str:
     return f"{value:,.3g}" if isinstance(value, float) else str(value)

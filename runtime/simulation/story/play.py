@@ -10,14 +10,14 @@ from bloomish.checks.ephemeral_collections import output_views
 from bloomish.ir.text import row_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults
-from bloomish.runtime.simulation.random.promises import promised_rows
-from bloomish.runtime.simulation.random.properties import (
+from bloomish.runtime.simulation.random.final_properties import (
     compare_replicas,
+    final_violations,
     run_until_quiet,
-    unmet_at_end,
 )
-from bloomish.runtime.simulation.random.runs import FAULTY_TIME, TICKS, SimulationSettings
-from bloomish.runtime.simulation.story.story import Step, Story
+from bloomish.runtime.simulation.random.pre_post import promised_rows
+from bloomish.runtime.simulation.random.seeded_run import FAULTY_TIME, TICKS, SimulationSettings
+from bloomish.runtime.simulation.story.story import Story, StoryLine
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, MessageFault
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.trace_recorder import TraceRecorder
@@ -62,7 +62,10 @@ def play(
         recorder = TraceRecorder()
         drawn = draw_faults(story.rates, cluster.nodes, FAULTY_TIME, seed)
         world = World(cluster, seed, story.rates, [*story.faults, *drawn], evaluator, recorder)
-        failures = (*_play(story, world), *(_rejections(world) if strict else ()))
+        failures = (
+            *_play_in_world(story, world),
+            *(_rejected_row_failures(world) if strict else ()),
+        )
         if failures:
             break
     return Played(seed, failures, recorder.records, world)
@@ -79,7 +82,7 @@ def with_story(settings: SimulationSettings, story: Story) -> SimulationSettings
         for step in steps
         for node in step.nodes
     ]
-    end = max([FAULTY_TIME, *(step.time for step in steps), *_ends_of_faults(story)])
+    end = max([FAULTY_TIME, *(step.time for step in steps), *_fault_end_times(story)])
     first = replace(
         settings,
         rates=story.rates,
@@ -91,19 +94,19 @@ def with_story(settings: SimulationSettings, story: Story) -> SimulationSettings
     return replace(settings, first=first)
 
 
-def _ends_of_faults(story: Story) -> list[int]:
+def _fault_end_times(story: Story) -> list[int]:
     return [
         max(fault.start, fault.end) for fault in story.faults if not isinstance(fault, MessageFault)
     ]
 
 
-def _play(story: Story, world: World) -> Iterator[Failure]:
+def _play_in_world(story: Story, world: World) -> Iterator[Failure]:
     for step in story.steps:
         if not step.at_end:
             world.run(step.time, TICKS)
-            yield from _take(step, world)
+            yield from _perform_step(step, world)
     random_end = 0 if story.rates == FaultRates() else FAULTY_TIME
-    world.run(max([world.now, random_end, *_ends_of_faults(story)]), TICKS)
+    world.run(max([world.now, random_end, *_fault_end_times(story)]), TICKS)
     world.heal()
     if any(world.cluster.collections("periodic")):
         world.run(world.now + SETTLED, TICKS)
@@ -111,8 +114,8 @@ def _play(story: Story, world: World) -> Iterator[Failure]:
         run_until_quiet(world, TICKS)
     for step in story.steps:
         if step.at_end:
-            yield from _take(step, world)
-    unmet = unmet_at_end(world, promised_rows(world))
+            yield from _perform_step(step, world)
+    unmet = final_violations(world, promised_rows(world))
     differ = compare_replicas(world, TICKS).violations
     world.record_violations([*unmet, *differ])
     seen: set[object] = set()
@@ -122,13 +125,13 @@ def _play(story: Story, world: World) -> Iterator[Failure]:
             yield Failure(violation.collection or violation.kind, str(violation))
 
 
-def _rejections(world: World) -> Iterator[Failure]:
+def _rejected_row_failures(world: World) -> Iterator[Failure]:
     for node in world.nodes.values():
         for row in list(node.rejected_rows.rows)[:1]:
             yield Failure("", f"{node.name} rejected a row: {row.reason}")
 
 
-def _take(step: Step, world: World) -> Iterator[Failure]:
+def _perform_step(step: StoryLine, world: World) -> Iterator[Failure]:
     """Insert the row of a step, or yield a failure for each node that does not show it."""
     if not step.verb:
         for node in step.nodes:
@@ -139,16 +142,16 @@ def _take(step: Step, world: World) -> Iterator[Failure]:
     for node in running:
         rows = shown_rows(world, node, step.collection)
         if step.holds(rows):
-            world.recorder.happened(step.verb, node, world.now, step.text)
+            world.recorder.record_event(step.verb, node, world.now, step.text)
         else:
-            failure = differs(step, node, rows)
-            world.recorder.happened("violated", node, world.now, failure.text)
+            failure = mismatch_failure(step, node, rows)
+            world.recorder.record_event("violated", node, world.now, failure.text)
             yield failure
     if not running:
         yield Failure(step.collection, f"{step}: no such node is running", step.line)
 
 
-def differs(step: Step, node: str, rows: Sequence[Row]) -> Failure:
+def mismatch_failure(step: StoryLine, node: str, rows: Sequence[Row]) -> Failure:
     """Return the failure of a node that holds `rows`, and should hold something else."""
     likeness = max(map(step.likeness, rows), default=0)
     closest = [row for row in rows if step.likeness(row) == likeness]
@@ -162,12 +165,12 @@ def differs(step: Step, node: str, rows: Sequence[Row]) -> Failure:
 
 def shown_rows(world: World, node: str, collection: str) -> list[Row]:
     """Return a collection's current rows at a node, or all rows so far if they are events."""
-    if hands_over(world.cluster.member(node).program, collection):
+    if is_event_collection(world.cluster.member(node).program, collection):
         return world.outputs(node, collection)
     return world.rows(node, collection)
 
 
-def hands_over(program: ir.Program, collection: str) -> bool:
+def is_event_collection(program: ir.Program, collection: str) -> bool:
     """Return whether the rows of a collection are events that are gone after their tick."""
     kind = next(
         declaration.kind for declaration in program.collections if declaration.name == collection

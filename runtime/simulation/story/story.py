@@ -52,7 +52,7 @@ Verb = Literal["", "shows", "shows no"]
 
 
 @dataclass(frozen=True)
-class Step:
+class StoryLine:
     """One line of a story: a row that users insert, or one that nodes must or must not show."""
 
     line: int
@@ -92,7 +92,7 @@ class Story:
     """A story for one cluster."""
 
     title: str
-    steps: tuple[Step, ...]
+    steps: tuple[StoryLine, ...]
     """The steps, sorted by time."""
     faults: FaultSchedule
     rates: FaultRates = FaultRates()
@@ -126,7 +126,7 @@ def read_story(path: Path, cluster: SimulatedCluster) -> Story:
 def parse_story(text: str, name: str, cluster: SimulatedCluster) -> Story:
     """Read a story; raise BloomishError with the line if something is wrong with it."""
     title: list[str] = []
-    steps: list[Step] = []
+    steps: list[StoryLine] = []
     faults: list[str] = []
     rates = FaultRates()
     seeds = 1
@@ -155,7 +155,7 @@ def parse_story(text: str, name: str, cluster: SimulatedCluster) -> Story:
                 fault = " ".join([*words[:2], timed[1], *words[2:]])
                 faults += map(str, parse_schedule(fault, cluster.nodes))
             else:
-                steps.append(_step(number, timed[1], timed[2], cluster))
+                steps.append(_parse_line(number, timed[1], timed[2], cluster))
         except BloomishError as wrong:
             raise BloomishError(f"{name}:{number}: {wrong}") from None
     steps.sort(key=lambda step: step.time)
@@ -163,7 +163,7 @@ def parse_story(text: str, name: str, cluster: SimulatedCluster) -> Story:
     return Story(" ".join(title), tuple(steps), schedule, rates, seeds)
 
 
-def _step(line: int, time: str, text: str, cluster: SimulatedCluster) -> Step:
+def _parse_line(line: int, time: str, text: str, cluster: SimulatedCluster) -> StoryLine:
     found = _STEP.fullmatch(text)
     if found is None:
         raise BloomishError(
@@ -184,8 +184,8 @@ def _step(line: int, time: str, text: str, cluster: SimulatedCluster) -> Step:
     name, values = parse_row(row)
     if not verb and _lacks_request(cluster.member(nodes[0]), name, values):
         values = [f"line {line}", *values]
-    conformed = _conform(cluster.member(nodes[0]), name, values, not verb)
-    return Step(line, at, nodes, cast(Verb, verb), row, name, conformed)
+    conformed = _conform_row(cluster.member(nodes[0]), name, values, not verb)
+    return StoryLine(line, at, nodes, cast(Verb, verb), row, name, conformed)
 
 
 def parse_row(text: str) -> tuple[str, Sequence[Any]]:
@@ -219,7 +219,7 @@ def _lacks_request(member: ClusterMember, name: str, values: Sequence[Any]) -> b
     return first is not None and (first.name, first.type) == ("request", ir.Plain("str"))
 
 
-def _conform(member: ClusterMember, name: str, values: Sequence[Any], inserts: bool) -> Row:
+def _conform_row(member: ClusterMember, name: str, values: Sequence[Any], inserts: bool) -> Row:
     """Return the values as a row of the collection; raise BloomishError if they do not fit."""
     program = member.program
     known = {collection.name: collection for collection in program.collections}

@@ -28,7 +28,7 @@ def transcript(records: Iterable[Record], cluster: SimulatedCluster) -> Iterator
             began = record.time
             continue
         if isinstance(record, TickRecord):
-            texts = list(_tick(record, kinds))
+            texts = list(_tick_lines(record, kinds))
             shown |= {(record.node, text) for text in texts}
         else:
             text = f"{record.what} {record.text}".strip()
@@ -38,7 +38,7 @@ def transcript(records: Iterable[Record], cluster: SimulatedCluster) -> Iterator
         yield from (f"{record.time - began:8.3f}  {record.node:<{wide}}  {text}" for text in texts)
 
 
-def _tick(record: TickRecord, kinds: Mapping[tuple[str, str], ir.Kind]) -> Iterator[str]:
+def _tick_lines(record: TickRecord, kinds: Mapping[tuple[str, str], ir.Kind]) -> Iterator[str]:
     def some(rows: Rows, *wanted: ir.Kind) -> Iterator[str]:
         for name, held in rows.items():
             if kinds.get((record.node, name)) in wanted:

@@ -18,13 +18,13 @@ from bloomish.runtime.client.client import NodeUnavailable, RemoteNode, RowsReje
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.simulation.linearizability.history import EventType, HistoryEvent, HistoryNote
 from bloomish.runtime.simulation.torture.load_generator import LoadGenerator, PlannedOperation
-from bloomish.runtime.simulation.torture.operations import NAMES, OperationsSection
+from bloomish.runtime.simulation.torture.ops_file import NAMES, OperationsSection
 
 RETRY = 0.05
 """Seconds to wait before connecting again to a node that should be running."""
 
 
-class OutcomeUnknown(Exception):
+class UnknownOutcome(Exception):
     """The outcome of an operation is unknown; the text says why."""
 
 
@@ -38,11 +38,11 @@ class HistoryRecorder:
 
     lines: list[HistoryEvent | HistoryNote] = field(default_factory=list)
 
-    def note(self, text: str) -> None:
+    def add_note(self, text: str) -> None:
         """Add a remark, such as the beginning of a fault."""
         self.lines.append(HistoryNote(time.monotonic_ns(), text))
 
-    def event(
+    def add_event(
         self,
         process: int,
         type_: EventType,
@@ -89,22 +89,22 @@ class SharedConnection:
                     self._connection = connection
                     self._connected.set()
                     async with asyncio.TaskGroup() as group:
-                        group.create_task(_until_gone(connection))
+                        group.create_task(_raise_on_disconnect(connection))
                         for name, watch in zip(self._outputs, watches, strict=True):
-                            group.create_task(self._hand_out(name, watch))
+                            group.create_task(self._dispatch_answers(name, watch))
             except* NodeUnavailable as gone:
                 # The process has died, but the cluster may not have noticed yet.
-                self._disconnected(str(gone.exceptions[0]))
+                self._on_disconnect(str(gone.exceptions[0]))
                 await asyncio.sleep(RETRY)
 
-    def _disconnected(self, why: str) -> None:
+    def _on_disconnect(self, why: str) -> None:
         self._connection = None
         self._connected.clear()
         for pending in self._pending.values():
             if not pending.answer.done():
-                pending.answer.set_exception(OutcomeUnknown(why))
+                pending.answer.set_exception(UnknownOutcome(why))
 
-    async def _hand_out(self, output: str, watch: Watch[Any]) -> None:
+    async def _dispatch_answers(self, output: str, watch: Watch[Any]) -> None:
         async for row in watch:
             for pending in tuple(self._pending.values()):
                 for pattern in pending.section.mappings[pending.f].answers:
@@ -114,7 +114,7 @@ class SharedConnection:
                     if answer is not None:
                         pending.answer.set_result(answer[0])
 
-    async def connected(self) -> None:
+    async def wait_until_connected(self) -> None:
         """Wait until the node can be asked."""
         await self._connected.wait()
 
@@ -135,16 +135,16 @@ class SharedConnection:
         except RowsRejected as fault:
             raise NotExecuted(str(fault)) from None
         except NodeUnavailable as fault:
-            raise OutcomeUnknown(str(fault)) from None
+            raise UnknownOutcome(str(fault)) from None
         except TimeoutError:
-            raise OutcomeUnknown(f"no answer within {patience:g} s") from None
+            raise UnknownOutcome(f"no answer within {patience:g} s") from None
         finally:
             del self._pending[number]
             if answer.done() and not answer.cancelled():
                 answer.exception()  # an exception that nobody looks at would be logged
 
 
-async def _until_gone(connection: RemoteNode) -> None:
+async def _raise_on_disconnect(connection: RemoteNode) -> None:
     """Raise NodeUnavailable when the connection ends, because answers may be lost with it."""
     raise NodeUnavailable(await connection.gone())
 
@@ -168,7 +168,7 @@ class TortureClient:
         process = next(self.numbers)
         count = 0
         while not stopped.is_set():
-            await self.connection.connected()
+            await self.connection.wait_until_connected()
             count += 1
             if not await self._do_operation(process, count):
                 process = next(self.numbers)
@@ -182,18 +182,18 @@ class TortureClient:
         names = dict.fromkeys(NAMES) | dict(operation.names)
         names |= {"process": process, "number": count, "id": next(self.ids), "node": node}
         names["key"] = operation.key
-        self.recorder.event(process, "invoke", operation, operation.value, node)
+        self.recorder.add_event(process, "invoke", operation, operation.value, node)
         begun = time.monotonic_ns()
         try:
             answer = await self.connection.ask(load.section, operation.f, names, self.patience)
-        except OutcomeUnknown as why:
-            self.recorder.event(process, "info", operation, None, node, str(why))
-            load.lost(process, operation)
+        except UnknownOutcome as why:
+            self.recorder.add_event(process, "info", operation, None, node, str(why))
+            load.record_unknown_outcome(process, operation)
             return False
         except NotExecuted as why:
-            self.recorder.event(process, "fail", operation, None, node, str(why))
+            self.recorder.add_event(process, "fail", operation, None, node, str(why))
             return True
-        self.recorder.event(process, "ok", operation, answer, node)
-        load.learned(process, operation, answer)
+        self.recorder.add_event(process, "ok", operation, answer, node)
+        load.record_answer(process, operation, answer)
         self.answered(self, begun)
         return True

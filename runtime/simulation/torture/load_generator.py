@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from bloomish.runtime.simulation.torture.operations import OperationsSection
+from bloomish.runtime.simulation.torture.ops_file import OperationsSection
 
 READS = 0.4
 """The share of reads among the operations."""
@@ -77,7 +77,7 @@ class LoadGenerator:
         """Return the next operation of a process."""
         operations = self.section.mappings
         if "release" in operations and process in self._held:
-            return self._lock("release", self._held[process], process)
+            return self._plan_lock_operation("release", self._held[process], process)
         position = self.chance.randrange(self.keys)
         if self._uses[position] >= self.per_key or self._keys[position] in self._never_released:
             self._replace_key(position)
@@ -90,7 +90,7 @@ class LoadGenerator:
         else:
             f = self.chance.choice([name for name in operations if name != "read"])
         if f in ("acquire", "release"):
-            return self._lock("acquire", key, process)
+            return self._plan_lock_operation("acquire", key, process)
         if f == "read":
             return PlannedOperation(f, key, None, {})
         if f == "cas" and key in self._last_values:
@@ -105,7 +105,7 @@ class LoadGenerator:
             return PlannedOperation(f, key, [initial, value], {"old": initial, "new": value})
         return PlannedOperation(f, key, value, {"value": value})
 
-    def _lock(self, f: str, key: str, process: int) -> PlannedOperation:
+    def _plan_lock_operation(self, f: str, key: str, process: int) -> PlannedOperation:
         owner = self.section.value_type()(process)
         return PlannedOperation(f, key, owner, {"owner": owner, "value": owner})
 
@@ -117,7 +117,7 @@ class LoadGenerator:
             return self._written
         return f"{self._written} "
 
-    def learned(self, process: int, operation: PlannedOperation, answer: Any) -> None:
+    def record_answer(self, process: int, operation: PlannedOperation, answer: Any) -> None:
         """Take note of an answer."""
         self._answered_keys.add(operation.key)
         if operation.f == "read":
@@ -133,7 +133,7 @@ class LoadGenerator:
         elif operation.f == "release":
             self._held.pop(process, None)
 
-    def lost(self, process: int, operation: PlannedOperation) -> None:
+    def record_unknown_outcome(self, process: int, operation: PlannedOperation) -> None:
         """Take note that the outcome of an operation is unknown."""
         self._held.pop(process, None)
         if self.section.model == "lock" and operation.key in self._keys:

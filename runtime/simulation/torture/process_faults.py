@@ -90,7 +90,7 @@ def draw_process_faults(
     return tuple(faults)
 
 
-def is_possible(fault: ScheduledFault) -> bool:
+def is_possible_on_processes(fault: ScheduledFault) -> bool:
     """Return whether a fault can happen to real processes, not only in the simulator."""
     return isinstance(fault, LinkFault) or (
         isinstance(fault, NodeFault) and fault.kind in ("restart", "crash", "pause")
@@ -100,7 +100,7 @@ def is_possible(fault: ScheduledFault) -> bool:
 def check_schedule(schedule: FaultSchedule) -> None:
     """Raise BloomishError if a fault is possible only in the simulator."""
     for fault in schedule:
-        if not is_possible(fault):
+        if not is_possible_on_processes(fault):
             raise BloomishError(
                 f"`{fault}` works only in the simulator; "
                 f"real processes can have {', '.join(KINDS)}, crash"
@@ -108,13 +108,13 @@ def check_schedule(schedule: FaultSchedule) -> None:
 
 
 @dataclass(frozen=True)
-class AttackedCluster:
+class FaultableCluster:
     """Real processes, and the proxies between them."""
 
     processes: RunningCluster
     network: ProxyNetwork
 
-    async def begin(self, fault: LinkFault | NodeFault) -> None:
+    async def begin_fault(self, fault: LinkFault | NodeFault) -> None:
         """Cut the network, or pause or kill the process of a node."""
         if isinstance(fault, LinkFault):
             self.network.cut(fault)
@@ -124,7 +124,7 @@ class AttackedCluster:
             self.processes.kill(fault.node)
             await self.processes.wait_for("dead", fault.node)
 
-    async def end(self, fault: LinkFault | NodeFault) -> None:
+    async def end_fault(self, fault: LinkFault | NodeFault) -> None:
         """Heal the network, let a paused node go on, or start a killed node again."""
         if isinstance(fault, LinkFault):
             self.network.heal(fault)
@@ -143,7 +143,7 @@ class AttackedCluster:
                 return await self.processes.primary_of(node)
         return groups[node][0]
 
-    async def between_processes(self, fault: LinkFault) -> LinkFault:
+    async def as_process_cut(self, fault: LinkFault) -> LinkFault:
         """Return a cut between nodes as one between processes.
 
         A group on the left has only its primary there, which so is cut off from its members, too.
@@ -168,9 +168,9 @@ class AttackedCluster:
 
 
 @asynccontextmanager
-async def launch_for_attack(
+async def launch_behind_proxies(
     declared: Roles, log: Path, **options: Any
-) -> AsyncIterator[AttackedCluster]:
+) -> AsyncIterator[FaultableCluster]:
     """Start a cluster behind proxies.  The nodes print to `log`; `options` go to `launch`."""
     with log.open("ab") as file:
         async with (
@@ -180,15 +180,15 @@ async def launch_for_attack(
                 report=lambda text: None,  # the caller reports `unintended_deaths`
                 check=False,
                 launcher=LocalProcesses(file.fileno()),
-                routes=network.seen,
+                routes=network.directory_for,
                 **options,
             ) as processes,
         ):
-            yield AttackedCluster(processes, network)
+            yield FaultableCluster(processes, network)
 
 
 async def inject_faults(
-    schedule: FaultSchedule, cluster: AttackedCluster, note: Callable[[str], None]
+    schedule: FaultSchedule, cluster: FaultableCluster, note: Callable[[str], None]
 ) -> None:
     """Let the faults happen; their times count from now.
 
@@ -203,11 +203,11 @@ async def inject_faults(
 
     async def on_links(fault: LinkFault) -> None:
         await until(fault.start)
-        fault = await cluster.between_processes(fault)
-        await cluster.begin(fault)
+        fault = await cluster.as_process_cut(fault)
+        await cluster.begin_fault(fault)
         note(f"{fault.kind} {fault.groups} begins")
         await until(fault.end)
-        await cluster.end(fault)
+        await cluster.end_fault(fault)
         note(f"{fault.kind} {fault.groups} ends")
 
     async def on_node(fault: NodeFault) -> None:
@@ -217,16 +217,16 @@ async def inject_faults(
             if fault.node not in cluster.processes.running:
                 return  # the node has crashed for good
             note(f"{fault.node} is {'paused' if fault.kind == 'pause' else 'killed'}")
-            await cluster.begin(fault)
+            await cluster.begin_fault(fault)
             if fault.kind == "crash":
                 return
             try:
                 await until(fault.end)
             except BaseException:
                 if fault.kind == "pause":  # a paused process would not react to the request to stop
-                    await cluster.end(fault)
+                    await cluster.end_fault(fault)
                 raise
-            await cluster.end(fault)
+            await cluster.end_fault(fault)
             note(f"{fault.node} {'goes on' if fault.kind == 'pause' else 'is back'}")
 
     async with asyncio.TaskGroup() as group:

@@ -44,7 +44,7 @@ class ProxyNetwork:
         name = server.sockets[0].getsockname()
         self._proxies[sender, receiver] = (str(name[0]), int(name[1]))
 
-    def seen(self, node: str, directory: Directory) -> Directory:
+    def directory_for(self, node: str, directory: Directory) -> Directory:
         """Return the directory for one node: its own real address, and proxies for the others."""
         self.directory = directory
         places = {
@@ -53,29 +53,29 @@ class ProxyNetwork:
         }
         return Directory(directory.cluster, places)
 
-    def passes(self, sender: str, receiver: str) -> bool:
+    def is_link_up(self, sender: str, receiver: str) -> bool:
         """Return whether bytes from the sender reach the receiver now."""
         return not any(fault.blocks(sender, receiver) for fault in self.cuts)
 
     def cut(self, fault: LinkFault) -> None:
         """Begin a cut."""
         self.cuts.append(fault)
-        self._changed()
+        self._update_connections()
 
     def heal(self, fault: LinkFault) -> None:
         """End a cut; others may still separate the same nodes."""
         self.cuts.remove(fault)
-        self._changed()
+        self._update_connections()
 
-    def _changed(self) -> None:
+    def _update_connections(self) -> None:
         for connection in tuple(self._connections):
-            connection.changed()
+            connection.update_sides()
 
-    def joined(self, connection: _ProxiedConnection) -> None:
+    def add_connection(self, connection: _ProxiedConnection) -> None:
         """Add a connection that a node has opened."""
         self._connections.add(connection)
 
-    def left(self, connection: _ProxiedConnection) -> None:
+    def remove_connection(self, connection: _ProxiedConnection) -> None:
         """Remove a connection whose two sides are closed."""
         self._connections.discard(connection)
 
@@ -102,7 +102,7 @@ class ProxyNetwork:
         await self.close()
 
 
-class _Side(asyncio.Protocol):
+class _ProxySide(asyncio.Protocol):
     """One side of a proxied connection: it receives what `source` writes for `target`."""
 
     transport: asyncio.Transport
@@ -118,14 +118,14 @@ class _Side(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
         self.transport = transport
-        asyncio.get_running_loop().call_soon(self._begin)
+        asyncio.get_running_loop().call_soon(self._pause_initially)
 
-    def _begin(self) -> None:
+    def _pause_initially(self) -> None:
         """Stop reading.  Python 3.11.2 undoes a pause that comes within `connection_made`."""
         self.made = True
         if not self.transport.is_closing():
             self.transport.pause_reading()
-        self.connection.changed()
+        self.connection.update_sides()
 
     def data_received(self, data: bytes) -> None:
         other = self.connection.other_side(self).transport
@@ -134,22 +134,22 @@ class _Side(asyncio.Protocol):
 
     def pause_writing(self) -> None:
         self.writable = False
-        self.connection.changed()
+        self.connection.update_sides()
 
     def resume_writing(self) -> None:
         self.writable = True
-        self.connection.changed()
+        self.connection.update_sides()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self.gone = True
-        self.connection.changed()
+        self.connection.update_sides()
 
-    def flow(self, other: _Side) -> None:
+    def flow(self, other: _ProxySide) -> None:
         """Read from this side only while its data can reach the `other` side.
 
         If this side is closed, close the other side as soon as no cut separates them.
         """
-        passes = self.connection.network.passes(self.source, self.target)
+        passes = self.connection.network.is_link_up(self.source, self.target)
         if self.made and not self.gone:
             reading = passes and other.made and not other.gone and other.writable
             if reading != self.transport.is_reading():
@@ -163,31 +163,36 @@ class _ProxiedConnection:
 
     def __init__(self, network: ProxyNetwork, sender: str, receiver: str) -> None:
         self.network = network
-        self.near = _Side(self, sender, receiver)
-        self.far = _Side(self, receiver, sender)
+        self.near = _ProxySide(self, sender, receiver)
+        self.far = _ProxySide(self, receiver, sender)
         self._connecting: asyncio.Task[None] | None = None
-        network.joined(self)
+        network.add_connection(self)
 
-    def other_side(self, side: _Side) -> _Side:
+    def other_side(self, side: _ProxySide) -> _ProxySide:
         return self.far if side is self.near else self.near
 
-    def changed(self) -> None:
+    def update_sides(self) -> None:
         """Update both sides after a change of the connection.
 
         For example, a cut begins or ends, a side closes, or a buffer fills or drains.
         """
-        if self._connecting is None and self.near.made and not self.near.gone and self._both_ways():
+        if (
+            self._connecting is None
+            and self.near.made
+            and not self.near.gone
+            and self._is_open_both_ways()
+        ):
             self._connecting = asyncio.get_running_loop().create_task(self._connect())
         self.near.flow(self.far)
         self.far.flow(self.near)
         over = self.far.gone or not (self.far.made or self._is_connecting())
         if self.near.gone and over:
-            self.network.left(self)
+            self.network.remove_connection(self)
 
-    def _both_ways(self) -> bool:
+    def _is_open_both_ways(self) -> bool:
         """Return whether both directions are open, which a new connection needs."""
         ends = (self.near.source, self.near.target)
-        return self.network.passes(*ends) and self.network.passes(*reversed(ends))
+        return self.network.is_link_up(*ends) and self.network.is_link_up(*reversed(ends))
 
     def _is_connecting(self) -> bool:
         return self._connecting is not None and not self._connecting.done()

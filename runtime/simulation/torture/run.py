@@ -39,8 +39,11 @@ from bloomish.runtime.simulation.torture.clients import (
     TortureClient,
 )
 from bloomish.runtime.simulation.torture.load_generator import LoadGenerator
-from bloomish.runtime.simulation.torture.operations import OperationsSection
-from bloomish.runtime.simulation.torture.process_faults import AttackedCluster, launch_for_attack
+from bloomish.runtime.simulation.torture.ops_file import OperationsSection
+from bloomish.runtime.simulation.torture.process_faults import (
+    FaultableCluster,
+    launch_behind_proxies,
+)
 from bloomish.runtime.simulation.world.fault_schedule import FaultSchedule, format_schedule
 from bloomish.targets.roles import NoSuchRole, Roles, TargetRole
 
@@ -111,7 +114,7 @@ class TortureResult:
         return 3 if "unknown" in verdicts or self.untested or self.undecided else 0
 
 
-def resized(declared: Roles, sizes: Mapping[str, int]) -> Roles:
+def resize_cluster(declared: Roles, sizes: Mapping[str, int]) -> Roles:
     """Return the same cluster with other numbers of nodes."""
     for name in sizes:
         if name not in declared.rosters:
@@ -133,7 +136,7 @@ def resized(declared: Roles, sizes: Mapping[str, int]) -> Roles:
     return replace(declared, roles=made, rosters=rosters)
 
 
-def attacked(settings: TortureSettings) -> tuple[str, ...]:
+def fault_targets(settings: TortureSettings) -> tuple[str, ...]:
     """Return the nodes that may be killed and paused.
 
     Prefer nodes that no client is connected to, so that clients can go on.  They also go on at a
@@ -144,14 +147,14 @@ def attacked(settings: TortureSettings) -> tuple[str, ...]:
     return tuple(node for role in others or settings.declared.roles for node in role.nodes)
 
 
-def planned(settings: TortureSettings, seed: int) -> FaultSchedule:
+def planned_faults(settings: TortureSettings, seed: int) -> FaultSchedule:
     """Return the faults of the run with this seed."""
     if settings.schedule is not None:
         return settings.schedule
     until = settings.seconds * UNDER_FAULTS
     return process_faults.draw_process_faults(
         seed,
-        attacked(settings),
+        fault_targets(settings),
         settings.declared.nodes,
         until,
         settings.kinds,
@@ -159,7 +162,7 @@ def planned(settings: TortureSettings, seed: int) -> FaultSchedule:
     )
 
 
-Work = Callable[[TortureResult, AttackedCluster], Awaitable[None]]
+Work = Callable[[TortureResult, FaultableCluster], Awaitable[None]]
 """Lets clients work while it injects the faults."""
 
 
@@ -170,13 +173,14 @@ async def run_torture(
 
     `work` replaces the clients of the sections.
     """
-    outcome = TortureResult(seed, planned(settings, seed))
+    outcome = TortureResult(seed, planned_faults(settings, seed))
     recorders = [HistoryRecorder() for _ in settings.sections]
     kept = settings.folder or Path(tempfile.mkdtemp(prefix="bloomish-torture-"))
     kept.mkdir(parents=True, exist_ok=True)
-    log = _file(kept, settings, seed, "nodes", "log")
+    log = _artifact_path(kept, settings, seed, "nodes", "log")
     histories = [
-        _file(kept, settings, seed, section.model, "jsonl") for section in settings.sections
+        _artifact_path(kept, settings, seed, section.model, "jsonl")
+        for section in settings.sections
     ]
     for path in histories:
         require_replaceable(path, "history", file_prefix_test(b'{"type": "history"'))
@@ -192,9 +196,9 @@ async def run_torture(
         raise
     started = time.monotonic()
     for section, recorder in zip(settings.sections, recorders, strict=True):
-        _judge(settings, section, recorder, outcome)
+        _check_history(settings, section, recorder, outcome)
     outcome.seconds += time.monotonic() - started
-    _keep(settings, outcome, recorders, kept)
+    _save_artifacts(settings, outcome, recorders, kept)
     return outcome
 
 
@@ -202,7 +206,7 @@ async def _run(
     settings: TortureSettings, seed: int, outcome: TortureResult, work: Work, data: str, log: Path
 ) -> None:
     try:
-        async with launch_for_attack(
+        async with launch_behind_proxies(
             settings.declared, log, evaluator=settings.evaluator, seed=seed, data=data
         ) as cluster:
             await work(outcome, cluster)
@@ -216,7 +220,7 @@ async def _run_clients(
     seed: int,
     recorders: Sequence[HistoryRecorder],
     outcome: TortureResult,
-    cluster: AttackedCluster,
+    cluster: FaultableCluster,
 ) -> None:
     """Let clients work while faults happen, and until each has an answer after the last fault."""
     loop = asyncio.get_running_loop()
@@ -234,9 +238,9 @@ async def _run_clients(
 
     def note(text: str) -> None:
         for recorder in recorders:
-            recorder.note(text)
+            recorder.add_note(text)
 
-    clients, connections = _clients(settings, seed, recorders, cluster.processes, answered)
+    clients, connections = _make_clients(settings, seed, recorders, cluster.processes, answered)
     staying = [asyncio.ensure_future(connection.keep_connected()) for connection in connections]
     working = [asyncio.ensure_future(client.run(stopped)) for client in clients]
     try:
@@ -266,7 +270,7 @@ async def _run_clients(
             raise result
 
 
-def _clients(
+def _make_clients(
     settings: TortureSettings,
     seed: int,
     recorders: Sequence[HistoryRecorder],
@@ -303,7 +307,7 @@ def _clients(
     return clients, list(connections.values())
 
 
-async def _check_nodes(outcome: TortureResult, cluster: AttackedCluster) -> None:
+async def _check_nodes(outcome: TortureResult, cluster: FaultableCluster) -> None:
     """Add the problems that the nodes have counted, and deaths that were not intended."""
     for name, status in (await cluster.processes.status()).items():
         for what in ("violations", "rows_rejected", "rows_refused", "frames_refused"):
@@ -313,7 +317,7 @@ async def _check_nodes(outcome: TortureResult, cluster: AttackedCluster) -> None
     outcome.problems += cluster.unintended_deaths
 
 
-def _judge(
+def _check_history(
     settings: TortureSettings,
     section: OperationsSection,
     recorder: HistoryRecorder,
@@ -342,14 +346,14 @@ def _judge(
         outcome.problems.append(f"history of the {section.model}, {fault}")
 
 
-def _keep(
+def _save_artifacts(
     settings: TortureSettings,
     outcome: TortureResult,
     recorders: Sequence[HistoryRecorder],
     kept: Path,
 ) -> None:
     """Write the files of the run; without a folder, only if something went wrong."""
-    log = _file(kept, settings, outcome.seed, "nodes", "log")
+    log = _artifact_path(kept, settings, outcome.seed, "nodes", "log")
     if settings.folder is None and not outcome.status:
         log.unlink()
         kept.rmdir()
@@ -361,7 +365,7 @@ def _keep(
             "seed": outcome.seed,
             "faults": format_schedule(outcome.schedule),
         }
-        path = _file(kept, settings, outcome.seed, section.model, "jsonl")
+        path = _artifact_path(kept, settings, outcome.seed, section.model, "jsonl")
         text = io.StringIO()
         file = HistoryFile(text, HistoryHeader(section.model, section.initial, about))
         for line in recorder.lines:
@@ -370,5 +374,7 @@ def _keep(
         outcome.histories[section.model] = path
 
 
-def _file(folder: Path, settings: TortureSettings, seed: int, what: str, kind: str) -> Path:
+def _artifact_path(
+    folder: Path, settings: TortureSettings, seed: int, what: str, kind: str
+) -> Path:
     return folder / f"{len(settings.declared.nodes)}-nodes-seed-{seed}-{what}.{kind}"

@@ -1,1 +1,33 @@
-"""The simulated network, clock and nodes."""
+"""The simulated network, clock and nodes, and the rows that a simulation inserts.
+
+One run:
+
+- `world.py`: the events of one run, under virtual time.
+- `simulated_cluster.py`: the program of each node.
+- `dedalus_node.py`: the part of a Dedalus program that one node runs.
+- `simulated_node.py`: one node, with a virtual clock.
+- `simulated_disk.py`: a disk that loses what was not synced.
+- `simulated_group.py`: the disk of a `replicated` node, with real failovers.
+- `virtual_network.py`: delays, duplicates and loses messages.
+- `fault_schedule.py`: the faults of a run, as text.
+- `checksum_exchange.py`: compares the checksums of replicas in virtual time.
+- `trace_recorder.py`: records a run as a trace.
+
+Properties:
+
+- `property_collections.py`: the collections that state properties.
+- `convergence.py`: whether all replicas hold the same rows at rest.
+- `coverage_probes.py`: rules that show whether a run has tested an invariant.
+- `determinism_check.py`: detects a function that gives two results for the same arguments.
+- `program_slicing.py`: the part of a cluster that some collections depend on.
+
+Generated input:
+
+- `workload.py`: what clients insert in a run.
+- `value_generation.py`: values of every column type.
+- `compared_constants.py`: the constants that a program compares its rows with.
+- `value_names.py`: names generated values after their columns.
+- `event_times.py`: event times and watermarks for streams.
+- `scenarios.py`: inputs that look like ordinary use.
+- `input_variations.py`: inputs for rules behind a limit, a quorum or a window.
+"""

@@ -18,7 +18,7 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.walk import walk
 from bloomish.readers.dedalus.translate import is_arrival_rule, is_clock_rule
-from bloomish.runtime.simulation.world.stated import POST, PRE, read_only_by
+from bloomish.runtime.simulation.world.property_collections import POST, PRE, read_only_by
 
 Place = tuple[str, int]
 """A collection, and the number of one of its columns."""
@@ -54,8 +54,11 @@ def mentioned_nodes(program: ir.Program) -> tuple[str, ...]:
         if collection.name not in specification
     }
     places |= {("crash", 1), ("clock", 1)}
-    rules = [list(_cells(rule)) for rule in program.rules]
-    while more := {place for cells in rules for place in _copied(cells, places)} - places:
+    rules = [list(_argument_columns(rule)) for rule in program.rules]
+    while (
+        more := {place for cells in rules for place in _columns_sharing_variable(cells, places)}
+        - places
+    ):
         places |= more
     facts = (
         ((fact.collection, column), value)
@@ -70,14 +73,16 @@ def mentioned_nodes(program: ir.Program) -> tuple[str, ...]:
     return tuple(dict.fromkeys(value for value in found if isinstance(value, str)))
 
 
-def _cells(rule: ir.Rule) -> Iterator[tuple[Place, ir.HeadArg]]:
+def _argument_columns(rule: ir.Rule) -> Iterator[tuple[Place, ir.HeadArg]]:
     """Yield the arguments of a rule with the columns in which they stand."""
     atoms = [(part.collection, part.args) for part in rule.body if isinstance(part, ir.Atom)]
     for name, args in ((rule.head, rule.args), *atoms):
         yield from (((name, column), arg) for column, arg in enumerate(args))
 
 
-def _copied(cells: Sequence[tuple[Place, ir.HeadArg]], places: Set[Place]) -> Iterator[Place]:
+def _columns_sharing_variable(
+    cells: Sequence[tuple[Place, ir.HeadArg]], places: Set[Place]
+) -> Iterator[Place]:
     """Yield the columns that hold the same variable as one of the columns `places`."""
     nodes = {arg for place, arg in cells if place in places and isinstance(arg, ir.Var)}
     return (place for place, arg in cells if arg in nodes)
@@ -90,11 +95,11 @@ def program_at_node(program: ir.Program, node: str, nodes: Sequence[str]) -> ir.
         rows = tuple(row for row in group.rows if not row or row[0] == node or row[0] not in nodes)
         if rows:
             facts.append(replace(group, rows=rows))
-    rules = tuple(_at_this_node(rule, program) for rule in program.rules)
+    rules = tuple(_restrict_to_this_node(rule, program) for rule in program.rules)
     return replace(program, facts=tuple(facts), rules=rules)
 
 
-def _at_this_node(rule: ir.Rule, program: ir.Program) -> ir.Rule:
+def _restrict_to_this_node(rule: ir.Rule, program: ir.Program) -> ir.Rule:
     """Add the condition `location == here`, unless the rule can match only rows of this node."""
     first = next((part for part in rule.body if isinstance(part, ir.Atom)), None)
     if is_arrival_rule(rule) or is_clock_rule(rule):

@@ -45,7 +45,7 @@ class MessageFault:
     """The additional time of `duplicate` and `delay`."""
 
     def __str__(self) -> str:
-        extra = f" {_signed(self.extra)}" if self.kind in ("duplicate", "delay") else ""
+        extra = f" {_format_signed(self.extra)}" if self.kind in ("duplicate", "delay") else ""
         return f"{self.kind} {self.sender}>{self.receiver}#{self.number}{extra}"
 
 
@@ -63,11 +63,11 @@ class NodeFault:
     def __str__(self) -> str:
         parts = [self.kind, self.node]
         if self.kind in ("restart", "losedisk", "pause"):
-            parts.append(f"{_seconds(self.start)}-{_seconds(self.end)}")
+            parts.append(f"{_format_seconds(self.start)}-{_format_seconds(self.end)}")
         elif self.kind != "skew":
-            parts.append(_seconds(self.start))
+            parts.append(_format_seconds(self.start))
         if self.kind in ("skew", "jump"):
-            parts.append(_signed(self.amount))
+            parts.append(_format_signed(self.amount))
         return " ".join(parts)
 
 
@@ -85,7 +85,9 @@ class LinkFault:
     end: int
 
     def __str__(self) -> str:
-        return f"{self.kind} {self.groups} {_seconds(self.start)}-{_seconds(self.end)}"
+        return (
+            f"{self.kind} {self.groups} {_format_seconds(self.start)}-{_format_seconds(self.end)}"
+        )
 
     @property
     def groups(self) -> str:
@@ -156,27 +158,29 @@ def _build_fault(target: str, parts: tuple[str, ...]) -> tuple[ScheduledFault, S
     """Return the fault and the nodes that it names; `parts` are the groups of its pattern."""
     kind: Any = parts[0]  # the pattern admits only the right kinds
     if target == "message":
-        extra = _micros(parts[4]) if len(parts) > 4 else 0
+        extra = _parse_micros(parts[4]) if len(parts) > 4 else 0
         return MessageFault(kind, parts[1], parts[2], int(parts[3]), extra), parts[1:3]
     if target == "link":
         left, right = tuple(parts[1].split(",")), tuple(parts[2].split(","))
-        return LinkFault(kind, left, right, _micros(parts[3]), _micros(parts[4])), left + right
+        return LinkFault(
+            kind, left, right, _parse_micros(parts[3]), _parse_micros(parts[4])
+        ), left + right
     node = parts[1]
     if target == "skew":
-        return NodeFault(kind, node, amount=_micros(parts[2])), (node,)
+        return NodeFault(kind, node, amount=_parse_micros(parts[2])), (node,)
     if target == "jump":
-        return NodeFault(kind, node, _micros(parts[2]), 0, _micros(parts[3])), (node,)
-    start, end = _micros(parts[2]), _micros(parts[3]) if len(parts) > 3 else 0
+        return NodeFault(kind, node, _parse_micros(parts[2]), 0, _parse_micros(parts[3])), (node,)
+    start, end = _parse_micros(parts[2]), _parse_micros(parts[3]) if len(parts) > 3 else 0
     return NodeFault(kind, node, start, end), (node,)
 
 
-def _micros(text: str) -> int:
+def _parse_micros(text: str) -> int:
     return round(float(text) * SECOND)
 
 
-def _seconds(micros: int) -> str:
+def _format_seconds(micros: int) -> str:
     return f"{micros / SECOND:.6f}".rstrip("0").rstrip(".")
 
 
-def _signed(micros: int) -> str:
-    return ("-" if micros < 0 else "+") + _seconds(abs(micros))
+def _format_signed(micros: int) -> str:
+    return ("-" if micros < 0 else "+") + _format_seconds(abs(micros))

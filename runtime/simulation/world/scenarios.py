@@ -12,14 +12,14 @@ from itertools import chain, combinations, count, islice, permutations, zip_long
 from typing import NamedTuple, TypeVar
 
 from bloomish import ir
-from bloomish.runtime.simulation.world.made_up import (
+from bloomish.runtime.simulation.world.input_variations import count_thresholds
+from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
+from bloomish.runtime.simulation.world.value_generation import (
     PlainValues,
     constants_of_type,
     numbered_values,
-    own_value,
+    unique_value,
 )
-from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
-from bloomish.runtime.simulation.world.variations import counted_limits
 from bloomish.runtime.simulation.world.workload import Insert, RowMaker, external_collections
 
 CONSTANTS = 3
@@ -29,10 +29,10 @@ AMOUNT = 10
 T = TypeVar("T")
 
 
-class Request(NamedTuple):
+class RequestTemplate(NamedTuple):
     """A row that is not made yet: its input, the number of each value, and which node gets it."""
 
-    input: Input
+    input: ScenarioInput
     values: tuple[int, ...]
     node: int = 0
 
@@ -40,14 +40,14 @@ class Request(NamedTuple):
 class Scenario(NamedTuple):
     """Requests that come one after the other, and then one or two that are put to the test."""
 
-    setup: tuple[Request, ...]
-    tested: tuple[Request, ...]
+    setup: tuple[RequestTemplate, ...]
+    tested: tuple[RequestTemplate, ...]
     is_update: bool = False
     """Whether a tested request gives a new value to the key of an earlier one."""
 
     def inserts(self) -> list[Insert] | None:
         """Return the rows, or None if a column does not accept its value."""
-        of_input: Counter[Input] = Counter()
+        of_input: Counter[ScenarioInput] = Counter()
         inserts = []
         for number, request in enumerate((*self.setup, *self.tested), 1):
             of_input[request.input] += 1
@@ -56,7 +56,7 @@ class Scenario(NamedTuple):
         return made if len({*made}) == len(inserts) else None
 
 
-class Input:
+class ScenarioInput:
     """One input, or one channel from outside, at all nodes that have it."""
 
     def __init__(self, cluster: SimulatedCluster, makers: Sequence[RowMaker]) -> None:
@@ -73,16 +73,16 @@ class Input:
         ]
         self._amounts = {place[2] for place in places if nouns.is_amount(*place)}
         self._row_ids = {place[2] for place in places if nouns.is_row_id(*place)}
-        self._groups = [nouns.group(*place) for place in places]
+        self._groups = [nouns.group_key(*place) for place in places]
         fixed = {*self._maker.ids, *self._row_ids, *([0] if collection.kind == "channel" else [])}
         self._free = [column for column in range(len(places)) if column not in fixed]
 
-    def kinds(self) -> list[Request]:
+    def request_variants(self) -> list[RequestTemplate]:
         """Return the plainest request, and those that have other constants of the rules."""
         first = tuple(
             self._groups[:position].count(group) for position, group in enumerate(self._groups)
         )
-        known = {column: self._known(column) for column in self._free}
+        known = {column: self._count_constants(column) for column in self._free}
         unknown = tuple(value + known.get(column, 0) for column, value in enumerate(first))
         others = (
             (*first[:column], value, *first[column + 1 :])
@@ -90,9 +90,11 @@ class Input:
             for column in self._free
             if (value := known[column] - rank) > 0
         )
-        return [Request(self, values) for values in dict.fromkeys((first, unknown, *others))]
+        return [
+            RequestTemplate(self, values) for values in dict.fromkeys((first, unknown, *others))
+        ]
 
-    def rivals(self, request: Request) -> list[Request]:
+    def conflicting_requests(self, request: RequestTemplate) -> list[RequestTemplate]:
         """Return requests at another node that agree with `request` in one column, or in more."""
         free = {*self._free}
         changes = (
@@ -101,12 +103,14 @@ class Input:
             set[int](),
         )
         return [
-            *dict.fromkeys(self.changed(request, change)._replace(node=1) for change in changes)
+            *dict.fromkeys(
+                self.vary_request(request, change)._replace(node=1) for change in changes
+            )
         ]
 
-    def changed(
-        self, request: Request, columns: Iterable[int] | None = None, by: int = 1
-    ) -> Request:
+    def vary_request(
+        self, request: RequestTemplate, columns: Iterable[int] | None = None, by: int = 1
+    ) -> RequestTemplate:
         """Return a request with other values in some columns, by default in all.
 
         A source and a target trade places.
@@ -118,23 +122,25 @@ class Input:
             values[column] = values[column] ^ 1 if is_paired else values[column] + by
         return request._replace(values=tuple(values))
 
-    def successors(self, request: Request) -> list[Request]:
+    def updates_of(self, request: RequestTemplate) -> list[RequestTemplate]:
         """Return the requests that give the key of `request` one other value."""
-        return [self.changed(request, [column]) for column in self._free[1:]]
+        return [self.vary_request(request, [column]) for column in self._free[1:]]
 
-    def crowds(self, request: Request, size: int) -> Iterator[list[Request]]:
+    def contending_requests(
+        self, request: RequestTemplate, size: int
+    ) -> Iterator[list[RequestTemplate]]:
         """For each column, yield `size` requests that agree only in it; then some that differ."""
         for shared in (*self._free, None):
             others = [column for column in self._free if column != shared]
-            yield [self.changed(request, others, by) for by in range(size)]
+            yield [self.vary_request(request, others, by) for by in range(size)]
 
-    def insert(self, request: Request, number: int, own_number: int) -> Insert | None:
+    def insert(self, request: RequestTemplate, number: int, own_number: int) -> Insert | None:
         """Make the row of the `number`-th request, which is the `own_number`-th of this input."""
         maker = self._makers[request.node % len(self._makers)]
         # A row with little more than an id, such as `pay(id, amount)`, refers to another input.
         own_number = own_number if len(self._free) < 2 else number
-        row = maker.row(
-            own_value(maker.nouns[column], own_number)
+        row = maker.make_row(
+            unique_value(maker.nouns[column], own_number)
             if column in self._row_ids
             else self._value(column, value)
             for column, value in enumerate(request.values)
@@ -143,7 +149,7 @@ class Input:
             return None
         return Insert(0, maker.member.node, maker.collection.name, (maker.with_id(row, number),))
 
-    def _known(self, column: int) -> int:
+    def _count_constants(self, column: int) -> int:
         """Count the constants that come before the made-up values of a column."""
         type_ = self._columns[column].type
         if not isinstance(type_, ir.Plain):
@@ -190,30 +196,37 @@ def scenarios(cluster: SimulatedCluster) -> Iterator[Scenario]:
     for member, collection in external_collections(cluster):
         key = member.program.name, collection.name
         makers.setdefault(key, []).append(RowMaker(cluster, member, collection))
-    inputs = [Input(cluster, alike_makers) for alike_makers in makers.values()]
-    limits = counted_limits(member.program for member in cluster.members)
+    inputs = [ScenarioInput(cluster, alike_makers) for alike_makers in makers.values()]
+    limits = count_thresholds(member.program for member in cluster.members)
     kinds = [
         *(
             family
             for input_ in inputs
-            for family in (_pairs(inputs, input_, input_), _alone(inputs, input_))
+            for family in (
+                _pair_scenarios(inputs, input_, input_),
+                _single_request_scenarios(inputs, input_),
+            )
         ),
-        *(_pairs(inputs, *two) for two in combinations(inputs, 2)),
-        _in_turns(_updates(*two) for two in permutations(inputs, 2)),
-        *(_at_a_limit(inputs, input_, limits) for input_ in inputs if limits),
+        *(_pair_scenarios(inputs, *two) for two in combinations(inputs, 2)),
+        _interleave(_update_scenarios(*two) for two in permutations(inputs, 2)),
+        *(_limit_scenarios(inputs, input_, limits) for input_ in inputs if limits),
     ]
-    return _in_turns(kinds)
+    return _interleave(kinds)
 
 
-def _alone(inputs: Sequence[Input], own: Input) -> Iterator[Scenario]:
-    for setup in _setups(inputs, [own]):
-        yield from (Scenario(setup, (request,)) for request in own.kinds())
+def _single_request_scenarios(
+    inputs: Sequence[ScenarioInput], own: ScenarioInput
+) -> Iterator[Scenario]:
+    for setup in _setup_requests(inputs, [own]):
+        yield from (Scenario(setup, (request,)) for request in own.request_variants())
 
 
-def _pairs(inputs: Sequence[Input], input_: Input, other: Input) -> Iterator[Scenario]:
-    def of(first: Request, second: Request) -> Iterator[Scenario]:
-        rivals = other.rivals(second)
-        for setup in _setups(inputs, [input_, other]):
+def _pair_scenarios(
+    inputs: Sequence[ScenarioInput], input_: ScenarioInput, other: ScenarioInput
+) -> Iterator[Scenario]:
+    def of(first: RequestTemplate, second: RequestTemplate) -> Iterator[Scenario]:
+        rivals = other.conflicting_requests(second)
+        for setup in _setup_requests(inputs, [input_, other]):
             ordered_rivals = rivals if input_ is other else rivals[::-1]
             for rival in ordered_rivals:
                 yield Scenario(setup, (first, rival))
@@ -221,38 +234,44 @@ def _pairs(inputs: Sequence[Input], input_: Input, other: Input) -> Iterator[Sce
                     yield Scenario(setup, (first, rival._replace(node=0)))
 
     pairs = (
-        (a, b) for m, a in enumerate(input_.kinds()) for b in other.kinds()[m * (input_ is other) :]
+        (a, b)
+        for m, a in enumerate(input_.request_variants())
+        for b in other.request_variants()[m * (input_ is other) :]
     )
     plainest, *more = (of(*pair) for pair in pairs)
-    return _in_turns([plainest, _in_turns(more)])
+    return _interleave([plainest, _interleave(more)])
 
 
-def _updates(writer: Input, other: Input) -> Iterator[Scenario]:
+def _update_scenarios(writer: ScenarioInput, other: ScenarioInput) -> Iterator[Scenario]:
     """Yield scenarios in which a value is replaced while another request is under way."""
-    old = writer.kinds()[0]
-    for new in writer.successors(old)[-1:]:
-        yield Scenario((old,), (other.kinds()[0], new), is_update=True)
+    old = writer.request_variants()[0]
+    for new in writer.updates_of(old)[-1:]:
+        yield Scenario((old,), (other.request_variants()[0], new), is_update=True)
 
 
-def _at_a_limit(inputs: Sequence[Input], own: Input, limits: Sequence[int]) -> Iterator[Scenario]:
+def _limit_scenarios(
+    inputs: Sequence[ScenarioInput], own: ScenarioInput, limits: Sequence[int]
+) -> Iterator[Scenario]:
     """Yield scenarios in which there is room for only one of the last two requests."""
     for limit in limits:
-        for *before, first, second in own.crowds(own.kinds()[0], limit + 1):
-            for setup in _setups(inputs, [own])[:2]:
+        for *before, first, second in own.contending_requests(own.request_variants()[0], limit + 1):
+            for setup in _setup_requests(inputs, [own])[:2]:
                 yield Scenario((*setup, *before), (first, second._replace(node=1)))
 
 
-def _setups(inputs: Sequence[Input], tested: Sequence[Input]) -> list[tuple[Request, ...]]:
+def _setup_requests(
+    inputs: Sequence[ScenarioInput], tested: Sequence[ScenarioInput]
+) -> list[tuple[RequestTemplate, ...]]:
     """Return the rows that may have to come first.  Authors declare `open` before `transfer`."""
     earlier = inputs[: max(map(inputs.index, tested))]
-    firsts = {input_: input_.kinds()[0] for input_ in inputs}
-    setups: list[tuple[Request, ...]] = []
+    firsts = {input_: input_.request_variants()[0] for input_ in inputs}
+    setups: list[tuple[RequestTemplate, ...]] = []
     for inputs_before in (earlier[:1], earlier):
         setups.append(
             tuple(
                 row
                 for input_ in inputs_before
-                for row in (firsts[input_], input_.changed(firsts[input_]))
+                for row in (firsts[input_], input_.vary_request(firsts[input_]))
             )
         )
         setups.append(tuple(firsts[input_] for input_ in inputs_before))
@@ -261,5 +280,5 @@ def _setups(inputs: Sequence[Input], tested: Sequence[Input]) -> list[tuple[Requ
     return [*dict.fromkeys(setups)]
 
 
-def _in_turns(lists: Iterable[Iterator[T]]) -> Iterator[T]:
+def _interleave(lists: Iterable[Iterator[T]]) -> Iterator[T]:
     return (item for items in zip_longest(*lists) for item in items if item is not None)

@@ -22,19 +22,19 @@ from bloomish.runtime.node.group.keeper_program import require_replicable
 from bloomish.runtime.node.replica.sender_sessions import add_session_inputs
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 from bloomish.runtime.node.step.suspended_views import SuspendedViews
-from bloomish.runtime.simulation.claims.judge import Judge
-from bloomish.runtime.simulation.claims.observing import ObservingEvaluator
-from bloomish.runtime.simulation.coordinated.batch import Batch
-from bloomish.runtime.simulation.coordinated.original import Original
-from bloomish.runtime.simulation.world.constants import Constants
+from bloomish.runtime.simulation.claims.claim_checker import ClaimChecker
+from bloomish.runtime.simulation.claims.observing_evaluator import ObservingEvaluator
+from bloomish.runtime.simulation.coordinated.batch_oracle import BatchOracle
+from bloomish.runtime.simulation.coordinated.original_program import OriginalCluster
+from bloomish.runtime.simulation.world.compared_constants import Constants
+from bloomish.runtime.simulation.world.coverage_probes import add_probes
 from bloomish.runtime.simulation.world.dedalus_node import (
     check_nodes,
     mentioned_nodes,
     program_at_node,
 )
-from bloomish.runtime.simulation.world.nouns import Nouns
-from bloomish.runtime.simulation.world.probes import with_probes
-from bloomish.runtime.simulation.world.two_results import ResultWatcher
+from bloomish.runtime.simulation.world.determinism_check import DeterminismChecker
+from bloomish.runtime.simulation.world.value_names import ValueNames
 from bloomish.targets.load import Target
 from bloomish.targets.roles import Roles, roles
 from bloomish.targets.spec import TargetSpec
@@ -67,13 +67,13 @@ class SimulatedCluster:
     database: ir.Program | None = None
     """The Dedalus program of all nodes together."""
     declared: Roles | None = None
-    judge: Judge | None = None
+    judge: ClaimChecker | None = None
     """Evaluates the claims about the cluster; None if runs test no claims. See `with_claims`."""
-    original: Original | None = None
+    original: OriginalCluster | None = None
     """The program before its coordination was inserted, if runs are compared with it."""
     plain: SimulatedCluster | None = None
     """The nodes of the `original`."""
-    batch: Batch | None = None
+    batch: BatchOracle | None = None
     """For a program with windows or rounds: the batch computation with which runs are compared."""
 
     @property
@@ -84,15 +84,15 @@ class SimulatedCluster:
     @cached_property
     def constants(self) -> Constants:
         """The constants of all programs, by the columns that may hold them."""
-        return Constants(self._as_written)
+        return Constants(self._source_programs)
 
     @cached_property
-    def nouns(self) -> Nouns:
+    def nouns(self) -> ValueNames:
         """The names for made-up values, by the columns that may hold them."""
-        return Nouns(self._as_written)
+        return ValueNames(self._source_programs)
 
     @property
-    def _as_written(self) -> list[ir.Program]:
+    def _source_programs(self) -> list[ir.Program]:
         """The programs without their inserted coordination, where that is known."""
         if self.batch is not None:
             return [*self.batch.before.values()]
@@ -117,8 +117,8 @@ class SimulatedCluster:
         With `as_node`, it has all rules that a real node adds.  Only a `Core` can serve these.
         """
         key = id(member.program)
-        program = self._as_nodes[key][0] if as_node else self._probed[key]
-        externals = self.results.watching(member.program, member.externals)
+        program = self._runtime_programs[key][0] if as_node else self._probed_programs[key]
+        externals = self.results.wrap_externals(member.program, member.externals)
         if self.judge is not None:
             observed = self.judge.claims.observed
             source = Compiled(program, externals)
@@ -135,27 +135,27 @@ class SimulatedCluster:
 
     def suspended_views(self, member: ClusterMember) -> SuspendedViews:
         """Return the views that a node may suspend, if its evaluator was made `as_node`."""
-        return self._as_nodes[id(member.program)][1]
+        return self._runtime_programs[id(member.program)][1]
 
     @cached_property
-    def _as_nodes(self) -> Mapping[int, tuple[ir.Program, SuspendedViews]]:
+    def _runtime_programs(self) -> Mapping[int, tuple[ir.Program, SuspendedViews]]:
         """The programs with the rules of a real node, by the `id` of each original program."""
         programs = {id(member.program): member.program for member in self.members}
-        return {key: _as_node(program) for key, program in programs.items()}
+        return {key: _runtime_program(program) for key, program in programs.items()}
 
     @cached_property
-    def _probed(self) -> Mapping[int, ir.Program]:
+    def _probed_programs(self) -> Mapping[int, ir.Program]:
         """The programs with their probes, by the `id` of each original program."""
         programs = {id(member.program): member.program for member in self.members}
-        return {key: _as_simulated(program) for key, program in programs.items()}
+        return {key: _simulation_program(program) for key, program in programs.items()}
 
     @cached_property
-    def results(self) -> ResultWatcher:
+    def results(self) -> DeterminismChecker:
         """Records what the user's functions return in the current run.
 
         There is one watcher for all runs, because the runs share their plans.
         """
-        return ResultWatcher()
+        return DeterminismChecker()
 
     @cached_property
     def plans(self) -> PlanCache:
@@ -185,23 +185,23 @@ class SimulatedCluster:
 
 
 @once_per_program
-def _as_simulated(program: ir.Program) -> ir.Program:
+def _simulation_program(program: ir.Program) -> ir.Program:
     """Return a program with its probes.
 
     The result is cached, so that clusters of one program share a plan.
     """
-    return add_session_inputs(with_probes(program))
+    return add_session_inputs(add_probes(program))
 
 
 @once_per_program
-def _as_node(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
+def _runtime_program(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
     """Return a program with its probes and the rules of a real node.
 
     No real node runs a Dedalus program.
     """
     if program.notation == "dedalus":
-        return _as_simulated(program), SuspendedViews()
-    return add_runtime_rules(with_probes(program))
+        return _simulation_program(program), SuspendedViews()
+    return add_runtime_rules(add_probes(program))
 
 
 def load_cluster(
@@ -230,7 +230,7 @@ def cluster_of_target(
         program = compiled.program
         if program.notation == "dedalus":
             return _cluster_of_dedalus(str(target.spec), program, nodes)
-        if nodes := _names(program, nodes, several):
+        if nodes := _node_names(program, nodes, several):
             rosters = {
                 collection.role: tuple(nodes)
                 for collection in program.collections
@@ -267,10 +267,10 @@ def with_claims(cluster: SimulatedCluster, evaluator: str = "auto") -> Simulated
         logger.warning("the claims are not tested, because they need the reference evaluator")
         return cluster
     programs = {role.name: Compiled(role.program, role.externals) for role in declared.roles}
-    return replace(cluster, judge=Judge(claims, programs, cluster.rosters))
+    return replace(cluster, judge=ClaimChecker(claims, programs, cluster.rosters))
 
 
-def _names(program: ir.Program, given: Sequence[str], several: int) -> Sequence[str]:
+def _node_names(program: ir.Program, given: Sequence[str], several: int) -> Sequence[str]:
     """Return the names of a program's nodes; `given` has names, or a number of nodes."""
     if not given and any(collection.kind == "roster" for collection in program.collections):
         given = (str(several),)

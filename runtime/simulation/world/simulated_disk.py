@@ -46,7 +46,7 @@ class SimulatedDisk:
             table.update(dict.fromkeys(added))
         return self._tables
 
-    def stored(self, program: ir.Program) -> dict[str, list[Row]]:
+    def stored_rows(self, program: ir.Program) -> dict[str, list[Row]]:
         """Return the stored rows that a node with this program loads at its start."""
         durable = (
             collection.name

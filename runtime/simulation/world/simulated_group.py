@@ -43,7 +43,7 @@ STEPS = 3_000
 """The keepers get this many steps for each thing that they must do."""
 
 
-class World(Protocol):
+class KeeperWorld(Protocol):
     """What a group needs of the simulated world in which its keepers run."""
 
     now: int
@@ -68,7 +68,7 @@ def survives_a_fault(member: ClusterMember) -> bool:
     return member.group_size >= 3
 
 
-def _keepers(node: ClusterMember) -> SimulatedCluster:
+def _keeper_cluster(node: ClusterMember) -> SimulatedCluster:
     keeper = keeper_program_for(Version(node.program, node.externals))
     names = tuple(f"{ROLE}-{number}" for number in range(node.group_size))
     members = tuple(ClusterMember(name, keeper.program, keeper.externals) for name in names)
@@ -79,7 +79,7 @@ class SimulatedGroup(SimulatedDisk):
     """The group of one node.  `world_of` starts the world of its keepers."""
 
     def __init__(
-        self, node: ClusterMember, seed: int, world_of: Callable[[SimulatedCluster], World]
+        self, node: ClusterMember, seed: int, world_of: Callable[[SimulatedCluster], KeeperWorld]
     ) -> None:
         super().__init__()
         self._node = node
@@ -87,7 +87,7 @@ class SimulatedGroup(SimulatedDisk):
         self._chance = random.Random(f"group/{node.node}/{seed}")
         self._unsent: Writes = []
         """The synced writes that the keepers have not got yet."""
-        self._reign: tuple[World, str, GroupDisk] | None = None
+        self._reign: tuple[KeeperWorld, str, GroupDisk] | None = None
         """The keepers, their primary, and its disk."""
 
     def sync(self) -> None:
@@ -95,12 +95,12 @@ class SimulatedGroup(SimulatedDisk):
         self._unsent += self._written
         super().sync()
 
-    def stored(self, program: ir.Program) -> dict[str, list[Row]]:
+    def stored_rows(self, program: ir.Program) -> dict[str, list[Row]]:
         """Let the primary fail.  Return the rows with which the next one starts the node."""
         if self._reign is None:
             key = ("keepers", self._node.group_size)
-            world = self._world_of(once_per_key(program, key, partial(_keepers, self._node)))
-            self._reign = self._claim(world, [*world.nodes])
+            world = self._world_of(once_per_key(program, key, partial(_keeper_cluster, self._node)))
+            self._reign = self._claim_reign(world, [*world.nodes])
         world, old, disk = self._reign
         writes, self._unsent = self._unsent, []
         middle = self._chance.randint(0, len(writes))
@@ -108,45 +108,47 @@ class SimulatedGroup(SimulatedDisk):
             for packed in half:
                 disk.apply(packed)
             disk.start_commit()
-            _until(world, lambda: disk.on_log_applied(_head(world, old)))
+            _run_until(world, lambda: disk.on_log_applied(_log_head(world, old)))
 
         others = tuple(name for name in world.nodes if name != old)
         world.network.partitions.append(cut := LinkFault("partition", (old,), others, 0, 1 << 60))
-        self._reign = _, new, next_disk = self._claim(world, others)
+        self._reign = _, new, next_disk = self._claim_reign(world, others)
         everything = tuple(
             (key, GONE, b"") for key, piece, _ in world.rows(old, STORED) if not piece
         )
         world.insert(old, COMMIT, [(disk.reign, disk.commands + 1, everything, True)])
         world.network.partitions.remove(cut)
-        _until(world, lambda: _head(world, old) == _head(world, new))
-        empty: dict[str, list[Row]] = {name: [] for name in super().stored(program)}
+        _run_until(world, lambda: _log_head(world, old) == _log_head(world, new))
+        empty: dict[str, list[Row]] = {name: [] for name in super().stored_rows(program)}
         return empty | {name: list(rows) for name, rows in (next_disk.rows() or {}).items()}
 
-    def _claim(self, world: World, able: Sequence[str]) -> tuple[World, str, GroupDisk]:
+    def _claim_reign(
+        self, world: KeeperWorld, able: Sequence[str]
+    ) -> tuple[KeeperWorld, str, GroupDisk]:
         """Let the member claim whom the rules ask for it.  Return the new reign."""
-        _until(world, lambda: any(world.rows(name, VACANCY) for name in able))
+        _run_until(world, lambda: any(world.rows(name, VACANCY) for name in able))
         name = next(name for name in able if world.rows(name, VACANCY))
         ((reign,),) = world.rows(name, VACANCY)
         life = f"{name} {world.now}"
         world.insert(name, CLAIM, [(reign, life, 0)])
-        _until(world, lambda: _head(world, name).life == life)
+        _run_until(world, lambda: _log_head(world, name).life == life)
         version = Version(self._node.program, self._node.externals)
         stored = world.rows(name, STORED)
         disk = GroupDisk(
             version,
             decode_cells(stored),
-            _head(world, name).reign,
+            _log_head(world, name).reign,
             lambda row: world.insert(name, COMMIT, [row]),
             Path(name),
         )
         return world, name, disk
 
 
-def _head(world: World, name: str) -> LogHead:
+def _log_head(world: KeeperWorld, name: str) -> LogHead:
     return LogHead.from_keeper(world.nodes[name].evaluator)
 
 
-def _until(world: World, is_done: Callable[[], bool]) -> None:
+def _run_until(world: KeeperWorld, is_done: Callable[[], bool]) -> None:
     for _ in range(STEPS):
         if is_done():
             return

@@ -23,7 +23,7 @@ from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk, Tabl
 from bloomish.runtime.trace.keys import TEST_KEY
 
 
-def kind_of_core(evaluator: Evaluator) -> Callable[..., Core]:
+def core_class(evaluator: Evaluator) -> Callable[..., Core]:
     """Return the class of the core that decides for a real node with this evaluator."""
     if evaluator.name != "engine":
         return Core
@@ -80,14 +80,14 @@ class SimulatedNode:
         self.ever_suspended: dict[str, TickFailed] = {}
         """The views that the node has suspended at some time, each with its first failure."""
         self._fresh = self.evaluator.snapshot()
-        self._draw_key()
+        self._insert_test_key()
 
-    def _draw_key(self) -> None:
+    def _insert_test_key(self) -> None:
         if any(collection.name == DRAWN_KEY for collection in self.member.program.collections):
             self.evaluator.insert(DRAWN_KEY, [(TEST_KEY,)])
 
     def _new_core(self) -> None:
-        self.core = kind_of_core(self.evaluator)(
+        self.core = core_class(self.evaluator)(
             self.member.program,
             self.evaluator,
             self.nodes,
@@ -180,5 +180,5 @@ class SimulatedNode:
             self._disk = SimulatedDisk()
         self._new_core()
         if not self._disk.is_new:
-            self.core.load(self._disk.stored(self.member.program), self.clock(now))
-        self._draw_key()
+            self.core.load(self._disk.stored_rows(self.member.program), self.clock(now))
+        self._insert_test_key()

@@ -17,7 +17,7 @@ class TraceRecorder:
     """Collects what happens between two ticks, and writes one record per tick.
 
     The record of a tick holds what arrived before it and what the tick sent.  The world therefore
-    calls `ticked`, then `sent` for each message, then `end_tick`.
+    calls `record_tick`, then `sent` for each message, then `end_tick`.
     """
 
     def __init__(self) -> None:
@@ -49,11 +49,11 @@ class TraceRecorder:
             )
         )
 
-    def inserted(self, node: str, collection: str, rows: Sequence[Row]) -> None:
+    def record_insert(self, node: str, collection: str, rows: Sequence[Row]) -> None:
         """Note rows that a client or a timer inserted, for the node's next tick."""
         self._inserts.setdefault(node, {}).setdefault(collection, []).extend(rows)
 
-    def received(self, message: VirtualMessage) -> None:
+    def record_receive(self, message: VirtualMessage) -> None:
         """Note an arrival, for the receiver's next tick."""
         receive = Receive(message.id, message.sender, message.rows)
         self._receives.setdefault(message.receiver, []).append(receive)
@@ -68,13 +68,13 @@ class TraceRecorder:
             number = self._numbers[message.sender]
             self.records.append(TickRecord(sender, number, now / SECOND, sends=(send,)))
 
-    def lost(self, message: VirtualMessage, now: int) -> None:
+    def record_loss(self, message: VirtualMessage, now: int) -> None:
         """Note that a message never arrives."""
         self._lost.append((message, now))
         if message.sender not in self._ticks:
             self._write_losses()
 
-    def ticked(self, node: str, tick: Tick, now: int) -> None:
+    def record_tick(self, node: str, tick: Tick, now: int) -> None:
         """Note a tick; `end_tick` writes its record."""
         self._numbers[node] = tick.number
         self._ticks[node] = (tick, now)
@@ -85,7 +85,7 @@ class TraceRecorder:
         tables = self._tables[node]
         added, removed = tables.since_last_tick(evaluator)
         for name in tables.too_large:
-            self.happened("unrecorded", node, now, name)
+            self.record_event("unrecorded", node, now, name)
         self.records.append(
             TickRecord(
                 node,
@@ -111,7 +111,7 @@ class TraceRecorder:
             )
         self._lost.clear()
 
-    def happened(self, what: str, node: str, now: int, text: str = "") -> None:
+    def record_event(self, what: str, node: str, now: int, text: str = "") -> None:
         """Write a fault of a node (a crash, a pause, a partition), or what it violates."""
         if what == "restarted":
             self._tables[node].forget()  # the first tick will add what is on the node's disk

@@ -117,7 +117,7 @@ class VirtualNetwork:
             faults = self._draw_fault(message, which_fault, extra_delay)
         if faults:
             self.happened += faults
-            return message, list(self._arrivals(now + latency, message, faults))
+            return message, list(self._arrival_times(now + latency, message, faults))
         return message, [(now + latency, message)]
 
     def _draw_fault(
@@ -148,7 +148,7 @@ class VirtualNetwork:
         return []
 
     @staticmethod
-    def _arrivals(
+    def _arrival_times(
         time: int, message: VirtualMessage, faults: Iterable[MessageFault]
     ) -> Iterator[Arrival]:
         """Yield the arrivals of a message that would arrive at `time` without these faults."""
@@ -166,7 +166,7 @@ class VirtualNetwork:
         if "duplicate" in extra_times:
             yield time + extra_times["duplicate"], message
 
-    def passes(self, sender: str, receiver: str, now: int) -> bool:
+    def is_link_up(self, sender: str, receiver: str, now: int) -> bool:
         """Return whether no partition separates the two nodes now."""
         if self.healed or not self.partitions:
             return True

@@ -3,12 +3,13 @@
 Inputs get rows.  So do channels on which no simulated node sends, because their rows come from
 outside: this lets you simulate one role without its peers.  Only few different values are used.
 Otherwise the rows would seldom share a key or match in a join, and few rules would have work.
-Texts are named after their columns, and each request has an id of its own: see `nouns.py`.
+Texts are named after their columns, and each request has an id of its own: see `value_names.py`.
 
 There are three ways to make up rows.  `random_inserts` draws them from a seed, for `bloomish sim`.
 `overlapping_inserts` makes them agree in as many columns as possible, for searches that try every
-schedule and can afford a few rows only.  `meeting_inserts` draws a few rows from very few
-values, for searches that try many inputs.  `variations.py` builds inputs for rules that these miss.
+schedule and can afford a few rows only.  `colliding_inserts` draws a few rows from very few
+values, for searches that try many inputs.  `input_variations.py` builds inputs for rules that these
+miss.
 """
 
 from __future__ import annotations
@@ -29,17 +30,17 @@ from bloomish.runtime.input.end_of_input import EndOfInput, end_inputs
 from bloomish.runtime.node.replica.log_lookup import membership_inputs
 from bloomish.runtime.node.status.output_dedup_status import gap_acceptance_inputs
 from bloomish.runtime.node.step.tick_recovery import skip_inputs
-from bloomish.runtime.simulation.world.made_up import (
+from bloomish.runtime.simulation.world.event_times import ROWS, EventTimeGenerator
+from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
+from bloomish.runtime.simulation.world.value_generation import (
     PlainValues,
     constants_of_type,
-    drawn_values,
-    made_up,
-    near_values,
+    generate_value,
     numbered_values,
-    own_value,
+    random_values,
+    unique_value,
+    values_near_constants,
 )
-from bloomish.runtime.simulation.world.rising_times import ROWS, RisingTimes
-from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
 
 NUMBERS = ((1, 1, 2), (0, 1), (1, 1, 2), (0, 1, 2), (0, 1), (100, 101), (-1, 0, 1, 2, 3, 100))
 """Each collection draws its numbers from one of these pools. Some rules start to count at 0, and
@@ -67,15 +68,15 @@ def random_inserts(cluster: SimulatedCluster, seed: int, rows: int, horizon: int
     ids = count(1)
     for member, collection in external_collections(cluster):
         made = RowMaker(cluster, member, collection)
-        key_columns = promised_key(collection)
+        key_columns = unique_key_columns(collection)
         keys: set[Row] = set()
         is_stream = any(
             collection.name in watermark.covered
             for watermark in declared_watermarks(member.program)
         )
         for number in range(rows * ROWS if is_stream else rows):
-            row = made.row(
-                drawn_values(cluster.nodes, constants.values, chance, number, noun)
+            row = made.make_row(
+                random_values(cluster.nodes, constants.values, chance, number, noun)
                 for constants, noun in zip(made.constants, made.nouns, strict=True)
             )
             if row is None:
@@ -89,10 +90,10 @@ def random_inserts(cluster: SimulatedCluster, seed: int, rows: int, horizon: int
             inserts.append(Insert(time, member.node, collection.name, (row,)))
     marks = []
     if any(declared_watermarks(member.program) for member in cluster.members):
-        times = RisingTimes((member.program for member in cluster.members), chance, horizon)
-        inserts = [*_in_streams(cluster, inserts, times)]
+        times = EventTimeGenerator((member.program for member in cluster.members), chance, horizon)
+        inserts = [*_assign_event_times(cluster, inserts, times)]
         moments = (chance.randrange(horizon) for _ in count())
-        marks = [*_watermarks(cluster, times, 2 * rows, moments)]
+        marks = [*_watermark_inserts(cluster, times, 2 * rows, moments)]
     ends = end_of_input_inserts(cluster, inserts, horizon)
     # Send the end-of-input rows again for nodes that were down, so that all results can be judged.
     if cluster.batch is not None:
@@ -103,8 +104,8 @@ def random_inserts(cluster: SimulatedCluster, seed: int, rows: int, horizon: int
     return [*inserts, *ends]
 
 
-def _in_streams(
-    cluster: SimulatedCluster, inserts: Iterable[Insert], times: RisingTimes
+def _assign_event_times(
+    cluster: SimulatedCluster, inserts: Iterable[Insert], times: EventTimeGenerator
 ) -> Iterator[Insert]:
     """Give each row of a stream an event time that fits the moment of its insertion.
 
@@ -139,18 +140,18 @@ def _in_streams(
             for place, column in enumerate(columns):
                 if column.type == ir.Plain("int") and [column.name] in keys:
                     row[place] = number
-            row[watermark.covered[insert.collection]] = times.of_row(watermark.type, insert.time)
+            row[watermark.covered[insert.collection]] = times.row_time(watermark.type, insert.time)
         yield replace(insert, rows=(tuple(row),))
 
 
-def _watermarks(
-    cluster: SimulatedCluster, times: RisingTimes, each: int, moments: Iterator[int]
+def _watermark_inserts(
+    cluster: SimulatedCluster, times: EventTimeGenerator, each: int, moments: Iterator[int]
 ) -> Iterator[Insert]:
     """Yield some watermarks for each node that takes them."""
     for member in cluster.members:
         for end in end_inputs(member.program):
             for moment in islice(moments, each if end.watermark else 0):
-                if row := end.row((times.of_watermark(end.types[0], moment),)):
+                if row := end.row((times.watermark_time(end.types[0], moment),)):
                     yield Insert(moment, member.node, end.collection.name, (row,))
 
 
@@ -185,10 +186,10 @@ def overlapping_inserts(
         for maker in made:
             name = maker.collection.name
             number = last_number[name] = last_number.get(name, -1) + 1
-            row = maker.row(
+            row = maker.make_row(
                 numbered_values(cluster.nodes, known, place, noun)
                 for (known, place), noun in zip(
-                    maker.numbered(number, all_numbers), maker.nouns, strict=True
+                    maker.numbered_values(number, all_numbers), maker.nouns, strict=True
                 )
             )
             if row is not None:
@@ -196,7 +197,7 @@ def overlapping_inserts(
     return [*inserts, *end_of_input_inserts(cluster, inserts, 0)]
 
 
-def meeting_inserts(
+def colliding_inserts(
     cluster: SimulatedCluster, seed: int, rows: int, shares_ids: bool = False
 ) -> list[Insert]:
     """Make up at most `rows` rows in all, which often agree in some columns and differ in others.
@@ -210,8 +211,10 @@ def meeting_inserts(
     numbers = {maker.collection.name: chance.choice(NUMBERS[: 1 + seed]) for maker in made}
     for number in range(rows if made else 0):
         maker = made[number] if number < len(made) and seed % 2 else chance.choice(made)
-        row = maker.row(
-            near_values(cluster.nodes, known.values, chance, numbers[maker.collection.name], noun)
+        row = maker.make_row(
+            values_near_constants(
+                cluster.nodes, known.values, chance, numbers[maker.collection.name], noun
+            )
             for known, noun in zip(maker.constants, maker.nouns, strict=True)
         )
         if row is not None:
@@ -220,9 +223,9 @@ def meeting_inserts(
     return list(inserts)
 
 
-def with_own_ids(cluster: SimulatedCluster, inserts: Sequence[Insert]) -> list[Insert]:
+def with_unique_ids(cluster: SimulatedCluster, inserts: Sequence[Insert]) -> list[Insert]:
     """Return made-up rows in which the requests have the ids 1, 2, 3, and so on."""
-    made = _makers(cluster)
+    made = _row_makers(cluster)
     return [
         replace(
             insert, rows=(made[insert.node, insert.collection].with_id(insert.rows[0], number),)
@@ -233,7 +236,7 @@ def with_own_ids(cluster: SimulatedCluster, inserts: Sequence[Insert]) -> list[I
 
 def shares_an_id(cluster: SimulatedCluster, inserts: Sequence[Insert]) -> bool:
     """Return whether two made-up rows of one input have the same request id."""
-    made = _makers(cluster)
+    made = _row_makers(cluster)
     ids = [
         (insert.collection, insert.rows[0][column])
         for insert in inserts
@@ -243,7 +246,7 @@ def shares_an_id(cluster: SimulatedCluster, inserts: Sequence[Insert]) -> bool:
     return len({*ids}) < len(ids)
 
 
-def _makers(cluster: SimulatedCluster) -> dict[tuple[str, str], RowMaker]:
+def _row_makers(cluster: SimulatedCluster) -> dict[tuple[str, str], RowMaker]:
     return {
         (member.node, collection.name): RowMaker(cluster, member, collection)
         for member, collection in external_collections(cluster)
@@ -259,19 +262,19 @@ class RowMaker:
         self.member = member
         self.collection = collection
         self.constants = [
-            cluster.constants.of(member.program, collection, column)
+            cluster.constants.for_column(member.program, collection, column)
             for column in range(len(collection.columns))
         ]
         places = [
             (member.program, collection, position) for position in range(len(collection.columns))
         ]
-        self.nouns = [cluster.nouns.of(*place) for place in places]
+        self.nouns = [cluster.nouns.noun_for(*place) for place in places]
         self.ids = [place[2] for place in places if cluster.nouns.is_request_id(*place)]
         """The columns in which each request has an id of its own."""
         self._carriers = {lattice.name: lattice.carrier for lattice in member.program.lattices}
         self._values = Values(member.program.lattices, member.externals.lattices)
 
-    def row(self, columns: Iterable[PlainValues]) -> Row | None:
+    def make_row(self, columns: Iterable[PlainValues]) -> Row | None:
         """Return a row with these plain values; None if a column does not accept its value."""
         row: list[object] = []
         for column, plain in zip(self.collection.columns, columns, strict=True):
@@ -279,7 +282,7 @@ class RowMaker:
                 row.append(self.member.node)
                 continue
             try:
-                value = made_up(column.type, plain, self._carriers)
+                value = generate_value(column.type, plain, self._carriers)
                 row.append(self._values.conform(column.type)(value))
             except (ValueTypeError, TypeError):
                 return None
@@ -288,14 +291,16 @@ class RowMaker:
     def with_id(self, row: Row, number: int) -> Row:
         """Return a row as the `number`-th request.  Only a row with a request id changes."""
         return tuple(
-            own_value(noun, number)(type(value).__name__) if column in self.ids else value
+            unique_value(noun, number)(type(value).__name__) if column in self.ids else value
             for column, (value, noun) in enumerate(zip(row, self.nouns, strict=True))
         )
 
-    def numbered(self, number: int, all_numbers: bool) -> Iterator[tuple[Collection[object], int]]:
+    def numbered_values(
+        self, number: int, all_numbers: bool
+    ) -> Iterator[tuple[Collection[object], int]]:
         """For each column, yield its constants and the index of its value in row `number`."""
         columns = self.collection.columns
-        key = promised_key(self.collection)
+        key = unique_key_columns(self.collection)
         rest = number
         for position, (column, constants) in enumerate(zip(columns, self.constants, strict=True)):
             is_last = position == len(columns) - 1
@@ -311,7 +316,7 @@ class RowMaker:
                 yield constants.values, rest if is_last and not key else 0
 
 
-def promised_key(collection: ir.Collection) -> tuple[int, ...]:
+def unique_key_columns(collection: ir.Collection) -> tuple[int, ...]:
     """Return the key columns, in which a client's rows must differ; () if any rows are allowed.
 
     Rows that differ only in lattices do not contradict each other, because they are merged.

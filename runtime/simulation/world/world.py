@@ -38,10 +38,14 @@ from bloomish.runtime.node.replica.log_state import demanded_version
 from bloomish.runtime.node.replica.sender_sessions import NEW_SESSION, session_tables
 from bloomish.runtime.node.step.suspended_views import RETRY
 from bloomish.runtime.node.step.tick_recovery import UnrecoverableTick
-from bloomish.runtime.simulation.claims.judge import State
-from bloomish.runtime.simulation.claims.observing import Crashed, Ticked, observed_ticks
+from bloomish.runtime.simulation.claims.claim_checker import State
+from bloomish.runtime.simulation.claims.observing_evaluator import (
+    ObservedCrash,
+    ObservedTick,
+    observed_ticks,
+)
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
-from bloomish.runtime.simulation.world.comparing import POLL, Comparing
+from bloomish.runtime.simulation.world.checksum_exchange import POLL, ChecksumExchange
 from bloomish.runtime.simulation.world.dedalus_node import named_ticks
 from bloomish.runtime.simulation.world.fault_schedule import (
     SECOND,
@@ -204,7 +208,9 @@ class World:
             self._resend_pause[node.name] = RESEND_FIRST
             self.at(self.now + RESEND_FIRST, self._resend, node, incarnation)
         if node.core.logs.prefixes:
-            comparing = Comparing(node, partial(self._answering, node), self._tick_soon, self.at)
+            comparing = ChecksumExchange(
+                node, partial(self._reachable_nodes, node), self._tick_soon, self.at
+            )
             self.at(self.now + POLL, self._compare_checksums, node, incarnation, comparing)
         self._tick_at(node, self.now)
 
@@ -230,7 +236,7 @@ class World:
         self.at(self.now + pause, self._resend, node, incarnation)
 
     def _compare_checksums(
-        self, node: SimulatedNode, incarnation: int, comparing: Comparing
+        self, node: SimulatedNode, incarnation: int, comparing: ChecksumExchange
     ) -> None:
         """Let a replica sum and compare its tables.
 
@@ -242,16 +248,16 @@ class World:
         if node.paused:
             return
         before = dict(node.core.checksums.differences)
-        comparing.look(self.now)
+        comparing.compare_if_due(self.now)
         differences = node.core.checksums.differences
         if differences.keys() - before.keys():
             table = min(map(min, differences.values()))
             text = f"this replica {differences_text(differences)}"
-            self._violated("checksums differ:", node, table, None, text)
+            self._record_violation("checksums differ:", node, table, None, text)
 
-    def _answering(self, asking: SimulatedNode, names: Iterable[str]) -> list[SimulatedNode]:
+    def _reachable_nodes(self, asking: SimulatedNode, names: Iterable[str]) -> list[SimulatedNode]:
         """Return the nodes among `names` that would answer a question of the node `asking` now."""
-        passes = self.network.passes
+        passes = self.network.is_link_up
         named_nodes = [self.nodes[name] for name in names if name in self.nodes]
         return [
             node
@@ -266,7 +272,7 @@ class World:
             node.core.suspended.retry_suspended(node.evaluator, node.clock(self.now))
             self._tick_soon(node)
 
-    def _note_suspended(self, node: SimulatedNode) -> None:
+    def _schedule_view_retry(self, node: SimulatedNode) -> None:
         """Schedule a retry of a node's suspended views.
 
         A suspended invariant counts as a violation, because it could hide real ones.
@@ -279,7 +285,7 @@ class World:
                 violation.property == ("suspended:", name) for violation in self.violations
             )
             if not is_known and (why := node.core.suspended.why(name)):
-                self._violated("suspended:", node, name, None, Message.of(why).headline)
+                self._record_violation("suspended:", node, name, None, Message.of(why).headline)
 
     def _tick_synchronously(self, node: SimulatedNode, incarnation: int) -> None:
         """Tick a Dedalus node, whether or not something has arrived."""
@@ -301,17 +307,17 @@ class World:
             return
         node.evaluator.insert(collection, rows)
         if self.recorder is not None:
-            self.recorder.inserted(node.name, collection, rows)
+            self.recorder.record_insert(node.name, collection, rows)
         self._tick_soon(node)
 
-    def _arrive(self, message: VirtualMessage) -> None:
+    def _on_message_arrival(self, message: VirtualMessage) -> None:
         node = self.nodes[message.receiver]
-        passes = self.network.passes(message.sender, message.receiver, self.now)
+        passes = self.network.is_link_up(message.sender, message.receiver, self.now)
         if not passes or not node.up or node.stopped:
-            self._lose(message)
+            self._record_loss(message)
             return
         if self.recorder is not None:
-            self.recorder.received(message)
+            self.recorder.record_receive(message)
         if node.paused:
             node.waiting_frames.append((message.sender, message.body))
         else:
@@ -322,10 +328,10 @@ class World:
         if node.delivery.waiting or not frame.startswith(START_OF_DURABLE):
             self._tick_soon(node)
 
-    def _lose(self, message: VirtualMessage) -> None:
+    def _record_loss(self, message: VirtualMessage) -> None:
         self.lost += 1
         if self.recorder is not None:
-            self.recorder.lost(message, self.now)
+            self.recorder.record_loss(message, self.now)
 
     def _tick_soon(self, node: SimulatedNode) -> None:
         if node.next_tick < 0 and not self.cluster.synchronous:
@@ -359,17 +365,17 @@ class World:
             tick, rejected, frames = node.tick(self.now, resend=self.cluster.synchronous)
         except UnrecoverableTick as stuck:
             node.stopped = str(stuck)
-            self._violated("node stopped", node, "", None, node.stopped)
+            self._record_violation("node stopped", node, "", None, node.stopped)
             return False
         self.ticks += 1
         self.rejected_rows += len(rejected)
         if node.core.suspended.views:
-            self._note_suspended(node)
-        for function, example in self.cluster.results.take().items():
-            self._violated("two results:", node, function, None, example)
+            self._schedule_view_retry(node)
+        for function, example in self.cluster.results.take_violations().items():
+            self._record_violation("two results:", node, function, None, example)
         self._test_claims(observed_ticks(node.evaluator))
         if tick.number in self.remembered:
-            self._gather(node, self.remembered[tick.number])
+            self._gather_rows(node, self.remembered[tick.number])
         self._digest.update(f"{self.now} {node.name} {tick.number}".encode())
         if tick.events or tick.added:
             self._digest.update(repr((tick.events, tick.added)).encode())
@@ -379,18 +385,18 @@ class World:
             if possible:
                 self.at(self.now, self._switch_version, node, node.incarnation, version)
         if self.recorder is not None:
-            self.recorder.ticked(node.name, tick, self.now)
+            self.recorder.record_tick(node.name, tick, self.now)
             for rejected_row in rejected:
                 text = f"{rejected_row.collection}{rejected_row.row!r}: {rejected_row.reason}"
-                self.recorder.happened("rejected", node.name, self.now, text)
+                self.recorder.record_event("rejected", node.name, self.now, text)
         if frames:
             self._send(node, frames)
         if self.recorder is not None:
             self.recorder.end_tick(node.name, node.evaluator, node.clock(self.now))
-        self._ticked(node, tick, rejected)
+        self._on_tick(node, tick, rejected)
         return tick.again
 
-    def _ticked(self, node: SimulatedNode, tick: Tick, rejected: Sequence[RejectedRow]) -> None:
+    def _on_tick(self, node: SimulatedNode, tick: Tick, rejected: Sequence[RejectedRow]) -> None:
         """Let a subclass look at a node after each of its ticks."""
 
     def _collect_outputs(self, node: SimulatedNode, tick: Tick) -> None:
@@ -400,19 +406,19 @@ class World:
                 self._outputs.setdefault((node.name, name), []).extend(rows)
                 if name in node.invariants:
                     for row in rows:
-                        self._violated("invariant violated:", node, name, row)
+                        self._record_violation("invariant violated:", node, name, row)
 
-    def _test_claims(self, steps: Sequence[Ticked | Crashed | None]) -> None:
+    def _test_claims(self, steps: Sequence[ObservedTick | ObservedCrash | None]) -> None:
         """Note the claims about the cluster that these steps violate.  None is the start."""
         if self.cluster.judge is not None:
-            self._claimed, found = self.cluster.judge.follow(self._claimed, steps)
+            self._claimed, found = self.cluster.judge.check_steps(self._claimed, steps)
             violations = [
                 Violation("claim violated:", "", *violation, self.now) for violation in found
             ]
             self.violations += violations
             self.record_violations(violations)
 
-    def _violated(
+    def _record_violation(
         self, kind: str, node: SimulatedNode, collection: str, row: Row | None, text: str = ""
     ) -> None:
         self.violations.append(Violation(kind, node.name, collection, row, self.now, text))
@@ -423,7 +429,7 @@ class World:
         if self.recorder is not None:
             for violation in violations:
                 node = violation.node if violation.node in self.nodes else ""
-                self.recorder.happened("violated", node, violation.time, violation.what)
+                self.recorder.record_event("violated", node, violation.time, violation.what)
 
     def _send(
         self, node: SimulatedNode, frames: Sequence[tuple[str, bytes]], resend: bool = False
@@ -437,11 +443,11 @@ class World:
             message, arrivals = self.network.send(self.now, node.name, receiver, body)
             if self.recorder is not None:
                 self.recorder.sent(message, resend, self.now)
-            if not arrivals or not self.network.passes(node.name, receiver, self.now):
-                self._lose(message)
+            if not arrivals or not self.network.is_link_up(node.name, receiver, self.now):
+                self._record_loss(message)
                 continue
             for time, arriving in arrivals:
-                self.at(time, self._arrive, arriving)
+                self.at(time, self._on_message_arrival, arriving)
 
     # ---------------------------------------------------------------- faults
 
@@ -454,7 +460,7 @@ class World:
         if fault.kind == "skew":
             node.clock_offset += fault.amount
         elif fault.kind == "jump":
-            self.at(fault.start, self._jump, node, fault.amount)
+            self.at(fault.start, self._jump_clock, node, fault.amount)
         elif fault.kind == "pause":
             self.at(fault.start, self._pause, node)
             self.at(fault.end, self._resume, node)
@@ -466,22 +472,22 @@ class World:
     def _record_partition(self, fault: LinkFault, change: str) -> None:
         """Write a partition into the trace; the network itself looks at the fault's times."""
         if self.recorder is not None and not self.network.healed:
-            self.recorder.happened(change, fault.left[0], self.now, fault.groups)
+            self.recorder.record_event(change, fault.left[0], self.now, fault.groups)
 
-    def _jump(self, node: SimulatedNode, amount: int) -> None:
+    def _jump_clock(self, node: SimulatedNode, amount: int) -> None:
         node.clock_offset += amount
-        self._happened("jump", node, f"{amount / SECOND:+g} s")
+        self._record_event("jump", node, f"{amount / SECOND:+g} s")
 
     def _pause(self, node: SimulatedNode) -> None:
         if node.up and not self.network.healed:
             node.paused = True
-            self._happened("paused", node)
+            self._record_event("paused", node)
 
     def _resume(self, node: SimulatedNode) -> None:
         if not node.paused:
             return
         node.paused = False
-        self._happened("resumed", node)
+        self._record_event("resumed", node)
         for collection, rows in node.waiting_rows:
             self._deliver(node, collection, rows)
         frames = node.waiting_frames
@@ -495,23 +501,23 @@ class World:
         if not node.up or self.network.healed:
             return
         node.crash()
-        self._test_claims([Crashed(node.name)])
+        self._test_claims([ObservedCrash(node.name)])
         node.paused = False
         node.never_returns = for_good
         self._last_resent.pop(node.name, None)
-        self._happened("crashed", node, "for good" if for_good else "")
+        self._record_event("crashed", node, "for good" if for_good else "")
 
     def _restart(self, node: SimulatedNode, disk_lost: bool) -> None:
         if node.up or node.never_returns:
             return
         node.restart(self.now, disk_lost)
-        self._test_claims([Crashed(node.name, disk_lost)] if disk_lost else [])
+        self._test_claims([ObservedCrash(node.name, disk_lost)] if disk_lost else [])
         if disk_lost:
             for name in membership_inputs(node.member.program, NEW_DISK):
                 node.evaluator.insert(name, [(f"disk of {self.now}",)])
         if disk_lost and session_tables(node.member.program):
             node.evaluator.insert(NEW_SESSION, [(session_of(node.name, str(self.now)),)])
-        self._happened("restarted", node, "with an empty disk" if disk_lost else "")
+        self._record_event("restarted", node, "with an empty disk" if disk_lost else "")
         self._boot(node)
 
     def _switch_version(self, node: SimulatedNode, incarnation: int, version: str) -> None:
@@ -529,13 +535,13 @@ class World:
                 node.evaluator.insert(name, [(version,)])
             for name, rows in zip(membership_inputs(program, OFFERS), newest, strict=True):
                 node.evaluator.insert(name, [row[1:] for row in rows])
-            self._happened("restarted", node, f"with version {version}")
+            self._record_event("restarted", node, f"with version {version}")
             self._boot(node)
 
-    def _happened(self, what: str, node: SimulatedNode, text: str = "") -> None:
+    def _record_event(self, what: str, node: SimulatedNode, text: str = "") -> None:
         self._digest.update(f"{what} {node.name} {self.now}".encode())
         if self.recorder is not None:
-            self.recorder.happened(what, node.name, self.now, text)
+            self.recorder.record_event(what, node.name, self.now, text)
 
     def heal(self) -> None:
         """End all faults: partitions heal, paused nodes go on, crashed nodes restart.
@@ -561,11 +567,11 @@ class World:
         rows: RowsOfAll = {}
         for node in self.nodes.values():
             if node.up:
-                self._gather(node, rows)
+                self._gather_rows(node, rows)
         return rows
 
     @staticmethod
-    def _gather(node: SimulatedNode, rows: RowsOfAll) -> None:
+    def _gather_rows(node: SimulatedNode, rows: RowsOfAll) -> None:
         for collection in node.member.program.collections:
             held = node.evaluator.contents(collection.name)
             rows.setdefault(collection.name, {}).update(dict.fromkeys(held))

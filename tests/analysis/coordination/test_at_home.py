@@ -24,8 +24,8 @@ from bloomish import (
     variables,
 )
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import by_decided_log, outcomes
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.outcomes import group_by_decided_log, outcomes
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.targets.load import Target
@@ -112,7 +112,7 @@ def test_what_a_node_does_and_passes_on_is_one_transaction(
         inserts,
         ExplorationLimits(states=3_000, duplicates=0),
     )
-    groups = by_decided_log(space, outcomes(space)).values()
+    groups = group_by_decided_log(space, outcomes(space)).values()
     assert groups and all(len(group) == 1 for group in groups)
     for (end,) in groups:
         one, two = (rows for _, name, rows in end.content if name == "held")

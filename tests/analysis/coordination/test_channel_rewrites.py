@@ -22,7 +22,7 @@ from bloomish import (
 )
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import outcomes
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.workload import overlapping_inserts
 from bloomish.targets.load import Target

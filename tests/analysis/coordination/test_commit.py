@@ -31,8 +31,8 @@ from bloomish.analysis.coordination.commit.message_effects import MessageEffects
 from bloomish.analysis.coordination.program_editing import role_of
 from bloomish.notation.program import compile
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import by_decided_log, outcomes
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.outcomes import group_by_decided_log, outcomes
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.runtime.simulation.world.world import World
@@ -299,7 +299,7 @@ def test_schedules_that_decide_alike_end_alike() -> None:
         Insert(0, "user-1", "zero", (("x",),)),
     ]
     space = explore(cluster, inserts, ExplorationLimits(states=2_000))
-    groups = by_decided_log(space, outcomes(space))
+    groups = group_by_decided_log(space, outcomes(space))
     assert len(groups) > 1
     assert all(len(group) == 1 for group in groups.values())
 

@@ -9,8 +9,8 @@ import pytest
 
 from bloomish import Cluster, Program, coordinate
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import by_decided_log, outcomes
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.outcomes import group_by_decided_log, outcomes
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.workload import overlapping_inserts
@@ -124,7 +124,7 @@ def test_schedules_that_decide_alike_end_alike(case: tuple[str, int]) -> None:
         cluster, overlapping_inserts(cluster, 2), ExplorationLimits(states=3_000, duplicates=0)
     )
     assert not space.violations
-    groups = by_decided_log(space, outcomes(space))
+    groups = group_by_decided_log(space, outcomes(space))
     assert all(len(group) == 1 for group in groups.values())
     if all(one.mechanism == "seal" for one in made.plan.insertions):
         assert len(groups) <= 1

@@ -13,7 +13,7 @@ from bloomish.analysis.coordinate import as_deployment
 from bloomish.analysis.report.plan_report import as_data, render
 from bloomish.analysis.result import Counterexample
 from bloomish.cli.main import run
-from bloomish.runtime.simulation.world.agreement import replicated, with_converged
+from bloomish.runtime.simulation.world.convergence import converged_collections, with_converged
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.trace.tables import replicas
 from bloomish.targets.load import load
@@ -105,7 +105,9 @@ def test_coordinate_refuses_what_the_schedules_of_check_refute(monkeypatch, caps
         return replace(report, verdicts=(first,))
 
     command = ["coordinate", "bloomish.programs.cart:lattice", "--plan"]
-    monkeypatch.setattr("bloomish.runtime.simulation.explore.refusing.without_refuted", refuted)
+    monkeypatch.setattr(
+        "bloomish.runtime.simulation.explore.plan_refutation.drop_refuted_verdicts", refuted
+    )
     assert run(command) == 1 and "no flagged rule is left" in capsys.readouterr().out
 
 
@@ -118,6 +120,6 @@ def test_converged_compares_the_nodes_of_one_role(tmp_path):
     )
     simulated = with_converged(cluster_of_target(load(str(file))), ["rows"])
     roles = [("west-0", "west-1"), ("east-0", "east-1")]
-    assert [one.nodes for one in replicated(simulated)] == roles
+    assert [one.nodes for one in converged_collections(simulated)] == roles
     members = [(member.node, member.program) for member in simulated.members]
     assert [one.nodes for one in replicas(members)] == roles

@@ -59,8 +59,8 @@ from bloomish.programs.protocols.sharding import shard_of
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import by_decided_log, outcomes
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.outcomes import group_by_decided_log, outcomes
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target, load_cluster
 from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.targets.load import Target, load
@@ -671,7 +671,7 @@ def test_shards_run_beside_each_other_in_the_simulator() -> None:
     ]
     space = explore(simulated, inserts, ExplorationLimits(states=20_000))
     assert not space.violations
-    assert all(len(g) == 1 for g in by_decided_log(space, outcomes(space)).values())
+    assert all(len(g) == 1 for g in group_by_decided_log(space, outcomes(space)).values())
 
 
 # ------------------------------------------------------------------------ the result
@@ -748,7 +748,7 @@ def ends(target: str | TargetSpec, inserts: list[Insert]) -> list[int]:
     space = explore(simulated, inserts, ExplorationLimits(states=400_000))
     assert not space.bounded
     assert not space.violations
-    return [len(group) for group in by_decided_log(space, outcomes(space)).values()]
+    return [len(group) for group in group_by_decided_log(space, outcomes(space)).values()]
 
 
 def test_equal_logs_end_equally_and_replicas_agree() -> None:
@@ -766,7 +766,7 @@ def test_without_the_log_they_do_not() -> None:
     ]
     simulated = load_cluster(str(PROGRAMS / "concatenation.py"))
     space = explore(simulated, inserts, ExplorationLimits(states=400_000))
-    assert max(len(g) for g in by_decided_log(space, outcomes(space)).values()) > 1
+    assert max(len(g) for g in group_by_decided_log(space, outcomes(space)).values()) > 1
 
 
 def test_a_target_that_cannot_be_coordinated_is_refused_with_the_reason() -> None:

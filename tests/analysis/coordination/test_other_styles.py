@@ -36,8 +36,12 @@ from bloomish import (
 )
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import ExploredOutcome, by_decided_log, outcomes
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.outcomes import (
+    ExploredOutcome,
+    group_by_decided_log,
+    outcomes,
+)
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.workload import Insert, end_of_input_inserts
 from bloomish.targets.load import Target
@@ -60,7 +64,7 @@ def ends(made: Coordinated, inserts: list[Insert]) -> list[list[ExploredOutcome]
     inserts = [*inserts, *end_of_input_inserts(simulated, inserts, 0)]
     space = explore(simulated, inserts, ExplorationLimits(states=20_000, duplicates=0))
     assert not space.violations
-    found = list(by_decided_log(space, outcomes(space)).values())
+    found = list(group_by_decided_log(space, outcomes(space)).values())
     assert found and all(len(group) == 1 for group in found)
     return found
 

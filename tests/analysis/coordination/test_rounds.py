@@ -29,9 +29,9 @@ from bloomish.cli.show import as_source_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import outcomes
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.random.fault_rates import draw_faults
-from bloomish.runtime.simulation.random.runs import FAULTY_TIME
+from bloomish.runtime.simulation.random.seeded_run import FAULTY_TIME
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.runtime.simulation.world.workload import Insert, end_of_input_inserts

@@ -33,8 +33,8 @@ from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.program_editing import role_of, with_role
 from bloomish.programs.log.contract import AgreedPeer
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import by_decided_log, outcomes
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.outcomes import group_by_decided_log, outcomes
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.runtime.simulation.world.world import World
@@ -155,7 +155,7 @@ def differences(made: Coordinated, rows: tuple[tuple[int, int], ...]) -> int:
     inserts = [Insert(0, "client-0", "say", (row,)) for row in rows]
     space = explore(cluster, inserts, ExplorationLimits(states=20_000, duplicates=0))
     assert not space.bounded
-    return sum(len(group) > 1 for group in by_decided_log(space, outcomes(space)).values())
+    return sum(len(group) > 1 for group in group_by_decided_log(space, outcomes(space)).values())
 
 
 def hasty(made: Coordinated) -> Coordinated:

@@ -26,8 +26,8 @@ from bloomish import (
 from bloomish.analysis.coordination.log.log_insertion import _LogInserter
 from bloomish.analysis.report.plan_report import render
 from bloomish.cli.show import as_source_text
-from bloomish.runtime.simulation.coordinated.load import judged, verdicts_of
-from bloomish.runtime.simulation.coordinated.world import JudgedWorld
+from bloomish.runtime.simulation.coordinated.checked_world import JudgedWorld
+from bloomish.runtime.simulation.coordinated.load import attach_original, verdicts_of
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.targets.load import load
 from bloomish.targets.spec import TargetSpec
@@ -93,7 +93,9 @@ def coordinated(meter, shards=1):
 
 def played(meter, seconds, faults="", made=None, spoil=lambda deployed: deployed):
     made = made or coordinated(meter)
-    cluster = judged(cluster_of(meter), spoil(made.deployed), verdicts_of(made), TargetSpec("m"))
+    cluster = attach_original(
+        cluster_of(meter), spoil(made.deployed), verdicts_of(made), TargetSpec("m")
+    )
     world = JudgedWorld(cluster, planned=parse_schedule(faults, cluster.nodes))
     world.run(round(seconds * SECOND))
     return world

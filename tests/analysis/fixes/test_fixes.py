@@ -30,7 +30,7 @@ from bloomish.notation.elaborate import Compiled
 from bloomish.programs import first_come_lock, promotion
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import outcomes
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.runtime.simulation.world.workload import Insert, overlapping_inserts
 from bloomish.targets.load import Target

@@ -16,7 +16,7 @@ from bloomish import ProgramError
 from bloomish.analysis.induction.lemmas import LemmaProver
 from bloomish.analysis.induction.report import text_lines
 from bloomish.analysis.induction.result import InductionResult
-from bloomish.runtime.simulation.claims.contracts import check_contracts
+from bloomish.runtime.simulation.claims.function_contracts import check_contracts
 from bloomish.targets.load import load
 from tests.programs.planted import Bug, texts_with
 from tests.programs.planted.multipaxos import AMNESIA, BUGS, READING_BUGS

@@ -6,7 +6,7 @@ import textwrap
 from itertools import count
 from pathlib import Path
 
-from bloomish.runtime.simulation.claims.proving import prover_of
+from bloomish.runtime.simulation.claims.prover_replay import prover_of
 from bloomish.targets.load import load
 
 PROGRAMS = Path(__file__).parents[3] / "programs"

@@ -13,7 +13,7 @@ import pytest
 from bloomish import ProgramError
 from bloomish.analysis.logic import induction_solver
 from bloomish.cli.main import run
-from bloomish.runtime.simulation.claims.proving import prover_of
+from bloomish.runtime.simulation.claims.prover_replay import prover_of
 from bloomish.targets.load import load
 from tests.analysis.induction.subjects import PROGRAMS, changed, subject, words
 

@@ -8,7 +8,7 @@ import pytest
 
 from bloomish.analysis.induction.lemmas import LemmaProver
 from bloomish.analysis.induction.result import CounterexampleCandidate, StepKind
-from bloomish.runtime.simulation.claims.proving import replay
+from bloomish.runtime.simulation.claims.prover_replay import replay_candidate
 from bloomish.targets.load import load
 from tests.analysis.induction.subjects import subject
 from tests.analysis.induction.test_guidance import short_attempts as short_attempts
@@ -318,13 +318,15 @@ CASES = {
 def violated_by_run(cluster, steps) -> bool:
     """Take the steps at the first node, and return whether the last one violates the claim."""
     rosters = {"node": NODES}
-    result = replay(cluster, CounterexampleCandidate(StepKind("start"), rosters, HERE, {}, {}, {}))
+    result = replay_candidate(
+        cluster, CounterexampleCandidate(StepKind("start"), rosters, HERE, {}, {}, {})
+    )
     for step in steps:
         kind, arrivals = (step, {}) if isinstance(step, str) else ("tick", step)
         candidate = CounterexampleCandidate(
             StepKind(kind, "node"), rosters, HERE, result.state, {}, arrivals
         )
-        result = replay(cluster, candidate)
+        result = replay_candidate(cluster, candidate)
     return "false" in result.violated
 
 

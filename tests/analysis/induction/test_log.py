@@ -23,8 +23,8 @@ from bloomish.programs.log import rounds
 from bloomish.programs.log.paxos import Reads
 from bloomish.programs.log.stalls import Stalls
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
-from bloomish.runtime.simulation.claims.contracts import check_contracts
-from bloomish.runtime.simulation.claims.proving import prover_of
+from bloomish.runtime.simulation.claims.function_contracts import check_contracts
+from bloomish.runtime.simulation.claims.prover_replay import prover_of
 from bloomish.targets.load import load
 from tests.analysis.induction.log_mistakes import HARMFUL, LEMMAS, ONLY_UNPROVED, SIMULATED
 from tests.analysis.induction.subjects import PROGRAMS

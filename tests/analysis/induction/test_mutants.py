@@ -9,9 +9,9 @@ import pytest
 
 from bloomish import ProgramError, ir
 from bloomish.checks.passes import check
-from bloomish.runtime.simulation.claims.proving import prover_of
+from bloomish.runtime.simulation.claims.prover_replay import prover_of
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target, with_claims
 from bloomish.runtime.simulation.world.workload import overlapping_inserts
 from bloomish.targets.load import Target, load

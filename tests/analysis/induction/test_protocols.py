@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.runtime.simulation.claims.proving import prover_of
+from bloomish.runtime.simulation.claims.prover_replay import prover_of
 from bloomish.targets.load import load
 from tests.analysis.induction.subjects import PROGRAMS, changed, words
 from tests.programs.planted import Bug, paxos, two_phase_commit

@@ -38,8 +38,8 @@ from bloomish.analysis.logic.formulas import (
 )
 from bloomish.analysis.logic.induction_solver import refute
 from bloomish.runtime.evaluate.evaluator import RowRefused
-from bloomish.runtime.simulation.claims.observing import ObservingEvaluator
-from bloomish.runtime.simulation.claims.proving import replay
+from bloomish.runtime.simulation.claims.observing_evaluator import ObservingEvaluator
+from bloomish.runtime.simulation.claims.prover_replay import replay_candidate
 from bloomish.targets.load import load
 from tests.analysis.induction import conditions, generated, wholes
 from tests.analysis.induction.generated import NODES
@@ -108,7 +108,7 @@ def example(seed: int, exact: bool, folder: Path, generator):
         candidate = CounterexampleCandidate(step, {"node": NODES}, NODES[0], state, {}, arrivals)
         system = ClusterModel(cluster, cluster.claims)
         gaps = infer_sorts(system)
-        if not (exact and gaps) and (replayed := replay(cluster, candidate)) is not None:
+        if not (exact and gaps) and (replayed := replay_candidate(cluster, candidate)) is not None:
             print(path.read_text(), candidate, replayed, sep="\n")
             return system, candidate, replayed.state
     raise AssertionError("the generator makes no program that runs")
@@ -180,7 +180,7 @@ def test_generated_conditions_find_a_mistake(mistake: str, tmp_path: Path, monke
     assert any(is_excluded(*example(seed, False, tmp_path, conditions)) for seed in range(100))
 
 
-def distinct_rows(self, observed, name: str, real=ObservingEvaluator._rows) -> list:
+def distinct_rows(self, observed, name: str, real=ObservingEvaluator._observed_rows) -> list:
     """Refuse a step whose rows differ only as 1, 1.0 and True do.  The judge would keep one."""
     rows = list(real(self, observed, name))
     if len(set(rows)) < len(set(map(repr, rows))):
@@ -189,7 +189,7 @@ def distinct_rows(self, observed, name: str, real=ObservingEvaluator._rows) -> l
 
 
 def is_whole_step_excluded(seed: int, folder: Path) -> bool:
-    with patch.object(ObservingEvaluator, "_rows", distinct_rows):
+    with patch.object(ObservingEvaluator, "_observed_rows", distinct_rows):
         system, candidate, after = example(seed, False, folder, wholes)
     if candidate.step.kind == "tick" and seed % 2 and after["best"] == candidate.state["best"]:
         after = after | {"synced": candidate.state["synced"]}  # such a tick need not sync

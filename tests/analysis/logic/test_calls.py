@@ -37,7 +37,7 @@ from bloomish.ir.walk import mentions
 from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.reference.relation import KeyConflict
-from bloomish.runtime.simulation.services.invent import Inventor
+from bloomish.runtime.simulation.services.call_generator import CallGenerator
 from tests.analysis.nearmiss.shape import NAMES
 from tests.services import composed_services, random_services
 
@@ -46,7 +46,7 @@ STEPS = 100_000
 
 def real_calls(model, seed, most):
     """Yield legal states, each with two calls in a row and their outcomes."""
-    inventor, state = Inventor(model, random.Random(seed)), model.first
+    inventor, state = CallGenerator(model, random.Random(seed)), model.first
     invented = (inventor.call(state, float(time)) for time in range(20 * most))
     writing = (one for one in invented if one and model.operations[one.operation].kind != "query")
     numbered = (replace(call, id=f"call {i}") for i, call in enumerate(writing))
@@ -55,7 +55,11 @@ def real_calls(model, seed, most):
         for call in itertools.islice(numbered, 2):
             made.append((call, outcome := model.run(state, call)))
             state = outcome.state
-        if made and not model.violated(before) and all(_is_covered(one) for _, one in made):
+        if (
+            made
+            and not model.violated_invariants(before)
+            and all(_is_covered(one) for _, one in made)
+        ):
             yield before, made
 
 

@@ -19,16 +19,16 @@ from bloomish.ir.text import row_text
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.elaborate import Compiled
 from bloomish.notation.printer import program_text
+from bloomish.runtime.simulation.explore.assumption_checks import is_covered_by_verdicts
+from bloomish.runtime.simulation.explore.counterexamples import schedule_of
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import (
     ExploredOutcome,
-    by_decided_log,
+    group_by_decided_log,
     outcomes,
 )
-from bloomish.runtime.simulation.explore.promises import covered
-from bloomish.runtime.simulation.explore.space import ExplorationLimits, StateSpace
-from bloomish.runtime.simulation.explore.witness import schedule_of
-from bloomish.runtime.simulation.world.relevant import NodeCollection
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits, StateSpace
+from bloomish.runtime.simulation.world.program_slicing import NodeCollection
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
@@ -137,7 +137,7 @@ def explored(
             for end in ends
             for node, name, rows in end.content
         )
-        pair = different(space, [end for end in ends if covered(space, end)], safe)
+        pair = different(space, [end for end in ends if is_covered_by_verdicts(space, end)], safe)
         if pair is not None:
             return Fate.CONTRADICTION, _evidence(space, *pair)
         differs = differs or different(space, ends, unsafe) is not None
@@ -189,7 +189,7 @@ def different(
     if not places or len(ends) < 2:
         return None
     graph: nx.DiGraph | None = None
-    for group in by_decided_log(space, ends).values():
+    for group in group_by_decided_log(space, ends).values():
         found: dict[object, ExploredOutcome] = {}
         for end in group:
             found.setdefault(tuple(part for part in end.content if part[:2] in places), end)
@@ -207,7 +207,7 @@ def different(
 def _evidence(space: StateSpace, first: ExploredOutcome, second: ExploredOutcome) -> str:
     lines = []
     for end in (first, second):
-        schedule = schedule_of(space, space.path(end.state), end.content)
+        schedule = schedule_of(space, space.path_to(end.state), end.content)
         lines += [f"  {number}. {tick}" for number, tick in enumerate(schedule.ticks, 1)]
         lines += [
             f"  => {node}: {', '.join(row_text(name, row) for row in rows)}"

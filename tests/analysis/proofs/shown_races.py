@@ -14,7 +14,7 @@ from bloomish.analysis.compiled_services import target_for_cluster
 from bloomish.analysis.coordinate import as_deployment
 from bloomish.ir import limits
 from bloomish.notation.elaborate import Compiled
-from bloomish.runtime.simulation.explore.checking import with_races
+from bloomish.runtime.simulation.explore.verdict_testing import add_races
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
 from tests.analysis.proofs import generator, oracle
@@ -40,7 +40,7 @@ def shown(seed):
     program, externals, size = generator.near_miss(seed)
     runnable = target(program, externals, size)
     with patch.object(limits, "ROUNDS", 100):  # an endless recursion would take minutes to fail
-        report = with_races(check(runnable), runnable)
+        report = add_races(check(runnable), runnable)
     world = World(program, externals, size)
     for node in world.nodes.values():  # no real clock is as low as a constant of a program
         node.tick = lambda now, tick=node.tick: tick(now + 1e9)

@@ -6,9 +6,9 @@ import pytest
 
 from bloomish import ProgramError, check
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import compare_replicas, endings
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
-from bloomish.runtime.simulation.world.agreement import Replicated
+from bloomish.runtime.simulation.explore.outcomes import compare_endings, compare_replicas
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
+from bloomish.runtime.simulation.world.convergence import ConvergedCollection
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
 from bloomish.runtime.simulation.world.workload import Insert
 
@@ -171,7 +171,10 @@ def judged_by_runs(folder, seed):
     for rows in ([(1, 1), (1, 2)], [(1, 2), (2, 1)], [(1, 1), (1, 2), (1, 3)]):
         inserts = [Insert(0, "primary-0", "write", (row,)) for row in rows]
         space = explore(load_cluster(path), inserts, ExplorationLimits(5000, duplicates=0))
-        ends, wanted = endings(space), Replicated("store", ("backup-0", "backup-1"))
+        ends, wanted = (
+            compare_endings(space),
+            ConvergedCollection("store", ("backup-0", "backup-1")),
+        )
         assert not space.violations, (sends, takes)
         assert not compare_replicas(space, ends, [wanted]).apart, (sends, takes)
     return True

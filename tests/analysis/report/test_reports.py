@@ -19,7 +19,7 @@ from bloomish.analysis.report.next_step_hints import CommandHints
 from bloomish.analysis.report.text_formatting import screen_height
 from bloomish.cli import check_reports
 from bloomish.cli.main import run
-from bloomish.runtime.simulation.explore.checking import quick_check
+from bloomish.runtime.simulation.explore.verdict_testing import quick_check
 from tests.programs.micro import growing, racing, unsettled
 
 KVS = "bloomish.programs.kvs"

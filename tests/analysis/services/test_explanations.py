@@ -14,7 +14,7 @@ from bloomish.analysis.report.service_report import render_text
 from bloomish.analysis.services.plan import free_operations, shipped_plans
 from bloomish.cli.main import run as main
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.simulation.explain.explain import explain
+from bloomish.runtime.simulation.explain.service_report import explain_service
 from bloomish.targets.load import load
 from tests.services.programs import classified
 
@@ -56,7 +56,7 @@ cluster = Cluster(bank=Bank * 3, watcher=Watcher)
 
 @cache
 def explained(name):
-    found = explain(compile(getattr(classified, name)))
+    found = explain_service(compile(getattr(classified, name)))
     return {one.operation.name: one for one in found.operations}
 
 
@@ -87,13 +87,16 @@ def test_an_ordered_operation_has_a_replayed_counterexample(service, operation, 
 
 def test_a_counterexample_is_found_without_one_from_the_solver(monkeypatch):
     monkeypatch.setattr("bloomish.analysis.services.prover.Prover.examples", lambda *args: ())
-    operations = explain(compile(classified.Courseware)).operations
+    operations = explain_service(compile(classified.Courseware)).operations
     assert [bool(one.witness) for one in operations] == [False, True, True, True]
 
 
 def test_what_no_replay_confirms_is_called_not_proved(monkeypatch):
-    monkeypatch.setattr("bloomish.runtime.simulation.explain.replay.Replay.story", lambda *a: "")
-    report = render_text(explain(compile(classified.Drops)))
+    monkeypatch.setattr(
+        "bloomish.runtime.simulation.explain.counterexample_replay.CounterexampleReplay.describe_failure",
+        lambda *a: "",
+    )
+    report = render_text(explain_service(compile(classified.Drops)))
     assert "forget_if  ordered  not proved" in report and "with " not in report
 
 

@@ -22,7 +22,7 @@ from bloomish.analysis.services.fixes import OperationFixes
 from bloomish.analysis.services.plan import plan_of
 from bloomish.cli.check_options import CheckOptions
 from bloomish.cli.check_reports import render_check_report
-from bloomish.runtime.simulation.explain import explain
+from bloomish.runtime.simulation.explain import service_report
 from tests.services.random_services import machine_of
 from tests.services.visits import notes_of
 
@@ -49,7 +49,7 @@ class Wall(Service):
 
 
 def report(thorough=False):
-    whole = explain.Explainer(compile(Wall), thorough).whole()
+    whole = service_report.ServiceExplainer(compile(Wall), thorough).full_report()
     return {one.operation.name: one for one in whole.operations}
 
 
@@ -58,7 +58,7 @@ def test_a_fix_names_the_operation_that_it_would_order():
 
 
 def test_without_steps_the_report_names_the_option_that_finds_the_fix(monkeypatch):
-    monkeypatch.setattr(explain, "FIX_STEPS", 0)
+    monkeypatch.setattr(service_report, "FIX_STEPS", 0)
     short, long = report()["star"], report(thorough=True)["star"]
     assert (short.word, short.fixes) == ("ordered", ()) and "--thorough" in short.advice
     assert long.fixes and not long.advice
@@ -125,6 +125,6 @@ def test_ids_with_two_prefixes_are_free_unless_one_begins_with_the_other(other, 
     assert plan_of(compile(Two)).free == free
     machine = machine_of(Two)
     again = machine.run(
-        machine.state({"rows": [(f"{other}id", 1)]}), machine.call_of("two", (1,), "id", 0.0)
+        machine.state({"rows": [(f"{other}id", 1)]}), machine.decode_call("two", (1,), "id", 0.0)
     )
     assert (again.reason == "repeated") == bool(free)

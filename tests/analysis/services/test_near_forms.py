@@ -9,7 +9,7 @@ import pytest
 
 from bloomish import compile
 from bloomish.analysis.services.plan import free_operations
-from bloomish.runtime.simulation.services.every_order import every_order, invented_calls
+from bloomish.runtime.simulation.services.call_permutations import generate_calls, try_every_order
 from tests.services.random_services import machine_of
 
 START = """
@@ -103,7 +103,9 @@ def judged(rules):
     names = {"__name__": "near"}
     exec(START + rules, names)
     machine = machine_of(names["Near"])
-    tries = (every_order(machine, ["f"], invented_calls(machine, 2, seed), 8) for seed in range(6))
+    tries = (
+        try_every_order(machine, ["f"], generate_calls(machine, 2, seed), 8) for seed in range(6)
+    )
     found = next((one for one in tries if one.refuted or not one.pairs), None)
     assert found is None or found.pairs
     return "f" in free_operations(compile(names["Near"])), found and found.refuted

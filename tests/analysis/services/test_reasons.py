@@ -20,7 +20,7 @@ from bloomish.analysis.services.footprints import Footprints
 from bloomish.analysis.services.stale_reads import revocation_warnings
 from bloomish.analysis.services.timestamp_columns import TimestampColumns
 from bloomish.ir.service import Written
-from bloomish.runtime.simulation.explain.explain import explain
+from bloomish.runtime.simulation.explain.service_report import explain_service
 from bloomish.targets.load import load
 from tests.services.composed_services import generated
 
@@ -29,7 +29,7 @@ a, b, i, m, n, p, t = variables("a b i m n p t")
 
 def reported(cls):
     """Return the JSON of each ordered operation, once the text and the page agree with it."""
-    found = explain(compile(cls))
+    found = explain_service(compile(cls))
     printed = " ".join(render_text(found).split())
     page = {one.id: one for one in with_verdicts(Report("", (), (), (), {}), [found]).points}
     ordered = {
@@ -241,7 +241,7 @@ def test_a_reason_names_a_stamp_only_if_the_operation_reads_it(tmp_path):
 @pytest.mark.slow
 def test_the_advice_of_late_says_that_it_delays_a_revocation(tmp_path):
     expenses(tmp_path, "late_expenses")
-    found = explain(load(str(tmp_path / "late_expenses.py")).programs[0])
+    found = explain_service(load(str(tmp_path / "late_expenses.py")).programs[0])
     (leave,) = (one for one in found.operations if one.operation.name == "leave")
     assert "`late=True`" in leave.fixes[0] and "delays a revocation" in leave.fixes[0]
     assert "members" in found.warnings[0] and "leave" not in found.warnings[0]

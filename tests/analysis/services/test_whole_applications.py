@@ -9,7 +9,7 @@ import pytest
 from bloomish import compile
 from bloomish.analysis.services.plan import free_operations
 from bloomish.programs.services import hotel, tracker
-from tests.runtime.simulation.services.test_every_order import explored
+from tests.runtime.simulation.services.test_call_permutations import explored
 from tests.services.programs import businesses, organizations, ventures
 
 APPLICATIONS = {

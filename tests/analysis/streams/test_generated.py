@@ -11,8 +11,8 @@ from bloomish.analysis.streams.batch_form import without_waits
 from bloomish.analysis.streams.legacy_waits import LegacyWaitInserter
 from bloomish.analysis.streams.watermarks import with_watermarks
 from bloomish.runtime.node.step.suspended_views import SuspendedViews
-from bloomish.runtime.simulation.coordinated.load import judged, verdicts_of
-from bloomish.runtime.simulation.coordinated.world import JudgedWorld
+from bloomish.runtime.simulation.coordinated.checked_world import JudgedWorld
+from bloomish.runtime.simulation.coordinated.load import attach_original, verdicts_of
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
 from bloomish.runtime.simulation.world.workload import random_inserts
@@ -167,7 +167,9 @@ def test_a_missing_row_is_asked_for_only_if_its_window_has_closed(last, tmp_path
     made = coordinate(original)
 
     def objections(deployed):
-        world = JudgedWorld(judged(original, deployed, verdicts_of(made), TargetSpec("rate")))
+        world = JudgedWorld(
+            attach_original(original, deployed, verdicts_of(made), TargetSpec("rate"))
+        )
         steps = [(1, 2, 5)], [(10,)], [(2, 0, 25), (3, 4, 35)], [(last,)]
         for number, rows in enumerate(steps):
             input = "watermark" if number % 2 else "given"

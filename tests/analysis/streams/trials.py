@@ -13,9 +13,9 @@ from collections import Counter
 from dataclasses import dataclass
 
 from bloomish.analysis.coordinate import coordinate
-from bloomish.runtime.simulation.coordinated.load import judged, verdicts_of
+from bloomish.runtime.simulation.coordinated.load import attach_original, verdicts_of
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, parse_rates
-from bloomish.runtime.simulation.random.runs import SimulationSettings, run_seed
+from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, run_seed
 from bloomish.targets.spec import TargetSpec
 from tests.analysis.streams.generator import generated
 from tests.runtime.simulation.coordinated.trials import cluster_in
@@ -38,7 +38,9 @@ def outcome(seed, spoil=lambda deployed: deployed):
     made = coordinate(original)
     if not made.runs:
         return Outcome("refused", "; ".join(one.why for one in made.plan.refusals))
-    cluster = judged(original, spoil(made.deployed), verdicts_of(made), TargetSpec("generated"))
+    cluster = attach_original(
+        original, spoil(made.deployed), verdicts_of(made), TargetSpec("generated")
+    )
     if cluster.batch is None:
         return Outcome("no wait")
     was_compared = False

@@ -36,7 +36,7 @@ from bloomish.notation.program import compile as compile_program
 from bloomish.programs.log.ordering import Sequenced
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import outcomes
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.targets.load import Target, TargetSpec

@@ -7,7 +7,7 @@ from bloomish import Cluster, Key, _, input, invariant, notin, scratch, table, v
 from bloomish.programs.log.backlog import Limited, NotingEar
 from bloomish.programs.log.sieve import SievingEar, Stamping, StampingForEach
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.workload import Insert
 from tests.analysis.coordination.sample import simulated, with_limit
 

@@ -10,8 +10,8 @@ import pytest
 from bloomish import check
 from bloomish.programs.log.ordering import BLOCK, WINDOW
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import by_decided_log, outcomes
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.outcomes import group_by_decided_log, outcomes
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.workload import Insert
@@ -438,7 +438,7 @@ def test_schedules_with_equal_logs_end_equally(cluster: str, crashes: int, state
     space = explore(simulated, inserts, ExplorationLimits(duplicates=0, crashes=crashes))
     ends = outcomes(space)
     assert not space.bounded and not space.violations
-    assert all(len(group) == 1 for group in by_decided_log(space, ends).values())
+    assert all(len(group) == 1 for group in group_by_decided_log(space, ends).values())
     assert len(space.states) <= states
     texts = {
         tuple(one.rows(node, "register") for node in simulated.nodes if node.startswith("replica"))

@@ -6,7 +6,7 @@ import pytest
 from bloomish import Cluster, Key, _, each, input, invariant, notin, scratch, table, variables
 from bloomish.programs.log.sieve import SievingEar, Stamping, StampingForEach, Stamps
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.workload import Insert
 from tests.analysis.coordination.sample import simulated
 

@@ -6,7 +6,7 @@ import pytest
 from bloomish import Cluster, Key, _, input, invariant, roster, scratch, table, variables
 from bloomish.programs.log.voice import Ear, Speech, Voice
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.workload import Insert
 from tests.analysis.coordination.sample import simulated
 

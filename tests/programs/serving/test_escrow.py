@@ -26,7 +26,7 @@ from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.analysis.services.plan import plan_of
 from bloomish.cli.main import run as command
 from bloomish.cli.status import status
-from bloomish.runtime.simulation.explain.explain import explain
+from bloomish.runtime.simulation.explain.service_report import explain_service
 from bloomish.runtime.simulation.random.testing import SimulatedRun
 from bloomish.runtime.simulation.services.world import ServiceWorld
 from bloomish.runtime.simulation.world.fault_schedule import parse_schedule
@@ -56,11 +56,11 @@ def shop(escrow=True, bound=lambda stock: stock(item, n) & (n < 0)):
 
 
 def explained(service):
-    return {one.operation.name: one for one in explain(compile(service)).operations}
+    return {one.operation.name: one for one in explain_service(compile(service)).operations}
 
 
 def test_the_plan_has_the_class_and_its_cost():
-    report = render_text(explain(compile(shop())))
+    report = render_text(explain_service(compile(shop())))
     assert "buy        escrow   answered at once while its replica has rights to stock" in report
     assert "if a replica dies" in report and "3 operations, 1 free, 1 escrow, 1 ordered" in report
 

@@ -6,10 +6,10 @@ from functools import cache
 import pytest
 
 from bloomish import ir
-from bloomish.runtime.simulation.random.runs import run_seed
-from bloomish.runtime.simulation.services.every_order import every_order
-from bloomish.runtime.simulation.services.machine import Call
-from bloomish.runtime.simulation.services.replicas import Replicas
+from bloomish.runtime.simulation.random.seeded_run import run_seed
+from bloomish.runtime.simulation.services.call_permutations import try_every_order
+from bloomish.runtime.simulation.services.reference_machine import MachineCall
+from bloomish.runtime.simulation.services.replica_observer import ReplicaObserver
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from tests.services.mistakes import (
     broken_promises,
@@ -179,7 +179,7 @@ TRAPS = {
 @pytest.mark.parametrize("name", TRAPS)
 def test_a_trap_is_caught(name, monkeypatch):
     # The rights alone would show most traps.  Here the answers must show them.
-    monkeypatch.setattr(Replicas, "_check_rights", lambda *args: None)
+    monkeypatch.setattr(ReplicaObserver, "_check_escrow_rights", lambda *args: None)
     mistake, faults, story, promise = TRAPS[name]
     assert broken_promises(sound(), faults, story) == set()
     assert promise in broken_promises(mistake(sound()), faults, story)
@@ -199,8 +199,8 @@ def test_invented_calls_find_a_trap():
 
 
 def test_explore_refutes_escrow_calls_only_if_they_are_called_free():
-    calls = [Call("restock", (0, 3), "one"), Call("buy", (0, 2), "two")]
+    calls = [MachineCall("restock", (0, 3), "one"), MachineCall("buy", (0, 2), "two")]
     machine, free = machine_of(Stock), ("restock", "buy")
-    assert "buy" in every_order(machine, free, calls, 100).refuted
-    found = every_order(machine, free, calls, 100, escrow=["buy"])
+    assert "buy" in try_every_order(machine, free, calls, 100).refuted
+    found = try_every_order(machine, free, calls, 100, escrow=["buy"])
     assert found.pairs and not found.refuted

@@ -6,7 +6,7 @@ from bloomish import ProgramError, Refused, Service, compile, simulate, table
 from bloomish.analysis.services.plan import plan_of
 from bloomish.programs.services.tracker import Tracker
 from bloomish.runtime.node.status.clocks import ClockJumpDetector
-from bloomish.runtime.simulation.random.runs import run_seed
+from bloomish.runtime.simulation.random.seeded_run import run_seed
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from tests.services.programs import club
 from tests.services.simulated import cluster_of, under_all_faults

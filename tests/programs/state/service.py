@@ -23,7 +23,7 @@ from bloomish.runtime.simulation.linearizability.linearizable import HistoryVerd
 from bloomish.runtime.simulation.linearizability.models import ObjectModel
 from bloomish.runtime.simulation.maelstrom.virtual_time import run_in_virtual_time
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults
-from bloomish.runtime.simulation.random.runs import FAULTY_TIME
+from bloomish.runtime.simulation.random.seeded_run import FAULTY_TIME
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.simulated_cluster import (
     SimulatedCluster,

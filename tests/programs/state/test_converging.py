@@ -20,7 +20,7 @@ from bloomish.runtime.client.state.leaderboard import Leaderboard
 from bloomish.runtime.client.state.map import Map
 from bloomish.runtime.client.state.set import Set
 from bloomish.runtime.simulation.random.fault_rates import PRESETS
-from bloomish.runtime.simulation.random.properties import compare_replicas, run_until_quiet
+from bloomish.runtime.simulation.random.final_properties import compare_replicas, run_until_quiet
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
 from bloomish.targets.spec import TargetSpec
 from tests.programs.state.service import serve, with_bug

@@ -18,7 +18,7 @@ from bloomish.programs.book.lib.changed import changed
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.client.state.last_write_wins import Latest
 from bloomish.runtime.client.state.set import Set
-from bloomish.runtime.simulation.random.properties import run_until_quiet
+from bloomish.runtime.simulation.random.final_properties import run_until_quiet
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.targets.spec import TargetSpec
 from tests.programs.state.service import serve

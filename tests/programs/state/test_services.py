@@ -32,7 +32,7 @@ from bloomish.programs.state.queue import Queue, Queues
 from bloomish.programs.state.replication import replicate
 from bloomish.runtime.client.state.shared_state import SharedState
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.simulation.services.machine import Call
+from bloomish.runtime.simulation.services.reference_machine import MachineCall
 from tests.runtime.client.state.test_features import until
 from tests.runtime.node.replicas import free_port
 from tests.services.random_services import machine_of
@@ -84,7 +84,7 @@ def test_a_replica_does_what_one_machine_does(service: Any, program: Any) -> Non
         else:
             args = tuple(chance.choice(VALUES[one.name]) for one in getattr(service, name).columns)
             replica.insert(name, [(id_, *args)])
-        outcome, events = machine.run(state, Call(name, args, id_, time)), list[Any]()
+        outcome, events = machine.run(state, MachineCall(name, args, id_, time)), list[Any]()
         for _tick in range(4):
             for output, rows in replica.tick(time).events.items():
                 events += [(output, *row[1:]) for row in rows if row[0] == id_]
@@ -94,7 +94,7 @@ def test_a_replica_does_what_one_machine_does(service: Any, program: Any) -> Non
         seen.add((name, outcome.kind))
         if name not in timers:
             assert events == EXPECTED[name](outcome.kind == "ok", outcome.rows), (name, args)
-        for one in machine.of_kind("table"):
+        for one in machine.collections_of_kind("table"):
             assert replica.contents(one) == machine.view(state, one), (name, args)
     assert {(name, "ok") for name in (*names, *timers)} <= seen
     assert {kind for _name, kind in seen} == {"ok", "refused"}
@@ -162,10 +162,13 @@ def test_a_shared_scratch_has_only_the_rows_of_the_call() -> None:
         names(x) <+ new(x)  # fmt: skip
 
     machine = machine_of(Shared)
-    state = machine.run(machine.first, Call("one", ("a",))).state
-    state = machine.run(state, Call("two", ("a",))).state
+    state = machine.run(machine.first, MachineCall("one", ("a",))).state
+    state = machine.run(state, MachineCall("two", ("a",))).state
     assert machine.view(state, "names") == [("a",), ("a!",)]
-    assert [machine.run(state, Call(n, ("a",))).kind for n in ("one", "two")] == ["refused", "ok"]
+    assert [machine.run(state, MachineCall(n, ("a",))).kind for n in ("one", "two")] == [
+        "refused",
+        "ok",
+    ]
 
     with pytest.raises(ProgramError, match="belongs to both `one` and `three`"):
 

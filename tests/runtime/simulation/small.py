@@ -9,7 +9,7 @@ from bloomish import Cluster, Program
 from bloomish.notation.elaborate import compiled
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import outcomes
-from bloomish.runtime.simulation.explore.space import ExplorationLimits, StateSpace
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits, StateSpace
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.targets.load import Target

@@ -16,7 +16,7 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.end_of_input import EndOfInput, end_inputs
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import outcomes
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.runtime.simulation.world.workload import (
     Insert,

@@ -24,9 +24,9 @@ from bloomish import (
     variables,
 )
 from bloomish.runtime.simulation.explore.outcomes import outcomes
+from bloomish.runtime.simulation.ldfi.fault_sweep import sweep_faults
 from bloomish.runtime.simulation.ldfi.faults import Crash, FaultBounds, Omission
-from bloomish.runtime.simulation.ldfi.global_program import NotFollowed, global_program
-from bloomish.runtime.simulation.ldfi.sweep import sweep
+from bloomish.runtime.simulation.ldfi.global_program import LineageUnsupported, global_program
 from bloomish.runtime.simulation.random.fault_rates import NETWORK, draw_faults
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
@@ -132,9 +132,9 @@ def swept(eot, eff, crashes=0):
     sender, taker = pair()
     cluster = roles(sender=sender, taker=taker)
     inserts = [Insert(0, "sender-0", "put", ((10,),))]
-    with pytest.raises(NotFollowed, match="FIFO"):
+    with pytest.raises(LineageUnsupported, match="FIFO"):
         global_program(cluster, inserts, eot)
-    return sweep(cluster, inserts, FaultBounds(cluster.nodes, eot, eff, crashes))
+    return sweep_faults(cluster, inserts, FaultBounds(cluster.nodes, eot, eff, crashes))
 
 
 def test_an_injected_loss_only_holds_up_a_fifo_channel():

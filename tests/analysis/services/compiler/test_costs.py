@@ -10,7 +10,7 @@ from bloomish.programs.services.bank import Bank
 from bloomish.programs.services.hotel import Hotel
 from bloomish.programs.services.tracker import Tracker
 from bloomish.runtime.evaluate.plan.planner import plan_program
-from bloomish.runtime.simulation.services.machine import Call
+from bloomish.runtime.simulation.services.reference_machine import MachineCall
 from tests.services.programs.box_office import Office
 from tests.services.random_services import loaded
 from tests.services.visits import Visits, notes_of
@@ -82,7 +82,7 @@ def visited(cls):
             "last_read": [("ada", "general", 1.0)],
             "horizon": [(1.0,)],
         }
-        calls = [Call("ask", ("ada",)), Call("read", ("ada", "general", 2.0))]
+        calls = [MachineCall("ask", ("ada",)), MachineCall("read", ("ada", "general", 2.0))]
         counts.append(sum(visits.of(rows, call).total() for call in calls))
     return counts
 

@@ -68,7 +68,7 @@ def can_fail(cls):
     for k, value in enumerate(VALUES, 1):
         with suppress(ValueTypeError):
             rows.append(machine.schemas["rows"].row((k, value, (1,))))
-    outcome = machine.run(machine.state({"rows": rows}), machine.call_of("read", (), "id", 0.0))
+    outcome = machine.run(machine.state({"rows": rows}), machine.decode_call("read", (), "id", 0.0))
     return outcome.kind == "failed" or outcome.may_fail
 
 

@@ -8,7 +8,7 @@ from bloomish import Failed, Ok, Refused, compile, partition
 from bloomish.analysis.compiled_services import with_compiled_services
 from bloomish.cli.show import as_source_text
 from bloomish.programs.services.tpcc import Wholesale
-from bloomish.runtime.simulation.services.machine import Call, Machine
+from bloomish.runtime.simulation.services.reference_machine import Machine, MachineCall
 from bloomish.targets.load import load
 from tests.programs.serving.partitions import library
 from tests.programs.serving.partitions.library import Library
@@ -28,7 +28,7 @@ def compared(service, calls, tables):
         (got,) = run.finish(call)
         types = machine.schemas[name]
         wanted = machine.run(
-            state, Call(name, types.row(call.attempts.arguments), call.attempts.id)
+            state, MachineCall(name, types.row(call.attempts.arguments), call.attempts.id)
         )
         assert KINDS[type(got)] == wanted.kind, (name, values, got)
         if isinstance(got, Failed):

@@ -25,7 +25,7 @@ from bloomish.cli.status import _timer_and_task_lines
 from bloomish.runtime.client.service.task_runner import AT_ONCE
 from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.simulation.random.testing import SimulatedRun
-from bloomish.runtime.simulation.services.clients import Clients
+from bloomish.runtime.simulation.services.clients import SimulatedClients
 from bloomish.runtime.simulation.services.world import ServiceWorld
 from bloomish.runtime.simulation.world.fault_schedule import parse_schedule
 from tests.runtime.client.service.test_calls import until
@@ -137,7 +137,7 @@ class SplitJobs(Jobs):
 @pytest.fixture
 def attempts(monkeypatch):
     """Let each attempt in a simulation fail, and return the nodes that have made them."""
-    made, worked = [], Clients._worked
+    made, worked = [], SimulatedClients._simulate_task_attempt
 
     def failing(self, node, key, name, row):
         if name != "job":
@@ -145,7 +145,7 @@ def attempts(monkeypatch):
         made.append(node)
         self._world.insert(node, "serving.failed_attempt", [(key, f"attempt {len(made)}")])
 
-    monkeypatch.setattr(Clients, "_worked", failing)
+    monkeypatch.setattr(SimulatedClients, "_simulate_task_attempt", failing)
     return made
 
 

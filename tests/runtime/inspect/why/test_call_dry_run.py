@@ -41,7 +41,7 @@ from bloomish.runtime.inspect.why.explanation_tree import render_lines
 from bloomish.runtime.inspect.why.question import answer_question, parse_question
 from bloomish.runtime.inspect.why.row_patterns import FetchingSource, WorkBudget
 from bloomish.runtime.inspect.why.state import DerivableState
-from bloomish.runtime.simulation.services import machine
+from bloomish.runtime.simulation.services import reference_machine
 from tests.services.random_services import service as random_service
 from tests.services.test_columns import Cells
 
@@ -83,7 +83,9 @@ def value(type_: ir.Type, chance: random.Random) -> object:
     return chance.choice("abc") if type_.name == "str" else chance.randint(0, 3)
 
 
-def state_of(rules: SourceRules, tables: machine.State, now: float = 0.0) -> DerivableState:
+def state_of(
+    rules: SourceRules, tables: reference_machine.MachineState, now: float = 0.0
+) -> DerivableState:
     def select(name: str, where: Mapping[int, object], limit: int) -> list[Row]:
         return tables.tables[name].ordered()
 
@@ -101,14 +103,16 @@ def state_of(rules: SourceRules, tables: machine.State, now: float = 0.0) -> Der
 def test_calls_end_as_on_one_machine(service: Any) -> None:
     made, chance = compiled(service), random.Random(1)
     one, rules = (
-        machine.Machine(made.program, made.externals),
+        reference_machine.Machine(made.program, made.externals),
         SourceRules(made.program, made.externals),
     )
     tables, seen = one.first, Counter[str]()
     for number in range(200):
         name = chance.choice(list(one.operations))
         args = one.schemas[name].row([value(type_, chance) for type_ in one.schemas[name].types])
-        outcome = one.run(tables, machine.Call(name, args, f"id {number}", number / 10))
+        outcome = one.run(
+            tables, reference_machine.MachineCall(name, args, f"id {number}", number / 10)
+        )
         call = CallState(state_of(rules, tables, number / 10), name, args, f"id {number}")
         seen[outcome.kind] += 1
         if outcome.kind == "ok":
@@ -142,7 +146,7 @@ class Plans(Service):
 @pytest.mark.parametrize("room", ["hall", "attic", "cellar"])
 def test_a_key_conflict_in_its_scratch_fails_a_call(room) -> None:
     made = compiled(Plans)
-    tables = machine.Machine(made.program, made.externals).first
+    tables = reference_machine.Machine(made.program, made.externals).first
     call = CallState(
         state_of(SourceRules(made.program, made.externals), tables), "plan", (room, (1, 2))
     )
@@ -154,14 +158,16 @@ def test_a_key_conflict_in_its_scratch_fails_a_call(room) -> None:
 def test_an_equal_value_of_another_type_is_a_change() -> None:
     made = compiled(Plans)
     rules = SourceRules(made.program, made.externals)
-    tables = machine.Machine(made.program, made.externals).state({"notes": [("a", 0)]})
+    tables = reference_machine.Machine(made.program, made.externals).state({"notes": [("a", 0)]})
     after = StateAfterCall(CallState(state_of(rules, tables), "note", ("a", 0.0)))
     assert repr([*after.rows("notes", rules.wildcard_pattern("notes"))]) == "[('a', 0.0)]"
 
 
 def test_an_answer_that_first_cuts_off_says_so() -> None:
     made = compiled(Rooms)
-    tables = machine.Machine(made.program, made.externals).state({"rooms": [("a", 1), ("b", 2)]})
+    tables = reference_machine.Machine(made.program, made.externals).state(
+        {"rooms": [("a", 1), ("b", 2)]}
+    )
     state = state_of(SourceRules(made.program, made.externals), tables)
     found = answer_question(
         parse_question('largest.answer("a", _)', state.rules), [state], RowExplainer()

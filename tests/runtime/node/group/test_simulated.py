@@ -50,13 +50,13 @@ def in_groups(deployed):
 
 @pytest.fixture
 def failovers(monkeypatch):
-    found, stored = [], simulated_group.SimulatedGroup.stored
+    found, stored = [], simulated_group.SimulatedGroup.stored_rows
 
     def counted(group, program):
         found.append(rows := stored(group, program))
         return rows
 
-    monkeypatch.setattr(simulated_group.SimulatedGroup, "stored", counted)
+    monkeypatch.setattr(simulated_group.SimulatedGroup, "stored_rows", counted)
     return found
 
 

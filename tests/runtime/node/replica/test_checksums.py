@@ -63,7 +63,7 @@ def test_a_changed_row_is_found_and_repaired(writing):
     damaged = machines[2]
     damaged.sync()
     damaged.crash()
-    word, number = damaged.disk.stored(run.software.program)["numbers"][0]
+    word, number = damaged.disk.stored_rows(run.software.program)["numbers"][0]
     damaged.disk.write([pack_changes({"numbers": ([(word, number)], [(word, number ^ 64)])})])
     damaged.disk.sync()
     damaged.start()

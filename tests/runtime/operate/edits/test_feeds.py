@@ -25,7 +25,7 @@ from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.node.clients import incremental_reads
 from bloomish.runtime.node.step import store_maintenance
-from bloomish.runtime.simulation.random.runs import run_seed
+from bloomish.runtime.simulation.random.seeded_run import run_seed
 from tests.operations.notes import Notes
 from tests.pages import ROOT, blocks
 from tests.runtime.node.clients.test_requests import stored

@@ -13,7 +13,7 @@ from bloomish.runtime.client.service.tokens import NEW
 from bloomish.runtime.node.status.health import assess_health
 from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.operate.edits.editor import PackedChange
-from bloomish.runtime.simulation.random.runs import run_seed
+from bloomish.runtime.simulation.random.seeded_run import run_seed
 from tests.operations.mistakes import Careless
 from tests.operations.runs import software
 from tests.operations.workloads import Write, service

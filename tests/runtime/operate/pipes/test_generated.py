@@ -24,7 +24,7 @@ from bloomish.runtime.operate.pipes.file_pipes import FileSink
 from bloomish.runtime.operate.pipes.record_admission import SourceOptions
 from bloomish.runtime.operate.pipes.sink_runner import run_sink
 from bloomish.runtime.operate.pipes.source_runner import SourceBinding, StopConditions, run_sources
-from bloomish.runtime.simulation.coordinated.load import judged, verdicts_of
+from bloomish.runtime.simulation.coordinated.load import attach_original, verdicts_of
 from bloomish.targets.spec import TargetSpec
 from tests.analysis.streams.generator import generated
 from tests.runtime.operate.pipes.pipeline import Pipeline
@@ -120,7 +120,7 @@ def trial(seed, folder):
     made = coordinate(original := cluster_in(text))
     if not made.runs:
         return 0
-    cluster = judged(original, made.deployed, verdicts_of(made), TargetSpec("generated"))
+    cluster = attach_original(original, made.deployed, verdicts_of(made), TargetSpec("generated"))
     if (batch := cluster.batch) is None:
         return 0
     roles = {node: role for role, nodes in cluster.rosters.items() for node in nodes}

@@ -31,8 +31,8 @@ from bloomish import (
 )
 from bloomish.cli.sim import sim
 from bloomish.runtime.node.step import runtime_rules
-from bloomish.runtime.simulation.coordinated.load import judged, verdicts_of
-from bloomish.runtime.simulation.coordinated.world import JudgedWorld
+from bloomish.runtime.simulation.coordinated.checked_world import JudgedWorld
+from bloomish.runtime.simulation.coordinated.load import attach_original, verdicts_of
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.workload import Insert, end_of_input_inserts
 from bloomish.targets.spec import TargetSpec
@@ -157,7 +157,7 @@ def played(name, faults="", spoil=lambda deployed: deployed, lies=False):
     """Return a world after one request, and then three at a time.  The first divides by zero."""
     made = coordinated(name)
     verdicts = [(*one[:3], one[3] and not lies) for one in verdicts_of(made)]
-    cluster = judged(CLUSTERS[name][0], spoil(made.deployed), verdicts, TargetSpec(name))
+    cluster = attach_original(CLUSTERS[name][0], spoil(made.deployed), verdicts, TargetSpec(name))
     world = JudgedWorld(cluster, planned=parse_schedule(faults, cluster.nodes))
     inserts = [
         Insert((id + 2) // 3 * SECOND // 2 + SECOND // 4, "client-0", "ask", (row,))

@@ -3,9 +3,9 @@
 import pytest
 
 from bloomish import coordinate
-from bloomish.runtime.simulation.coordinated.load import judged, verdicts_of
+from bloomish.runtime.simulation.coordinated.load import attach_original, verdicts_of
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
-from bloomish.runtime.simulation.random.runs import SimulationSettings, run_seed
+from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, run_seed
 from bloomish.targets.spec import TargetSpec
 from tests.analysis.coordination.sample import sampled
 from tests.analysis.coordination.test_helps import check_plan
@@ -21,7 +21,7 @@ def test_the_judge_has_no_objection(name):
     made = coordinate(target(name), nodes=3)
     check_plan(made)
     if made.runs:
-        cluster = judged(target(name), made.deployed, verdicts_of(made), TargetSpec(name))
+        cluster = attach_original(target(name), made.deployed, verdicts_of(made), TargetSpec(name))
         for seed, faults in enumerate(("none", "default,restart=2")):
             found = run_seed(SimulationSettings(cluster, parse_rates(faults), ticks=1_000), seed)
             assert [str(one) for one in found.violations if one.kind not in OF_THE_PROGRAM] == []

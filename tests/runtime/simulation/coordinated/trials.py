@@ -7,9 +7,9 @@ import random
 from dataclasses import dataclass, field
 
 from bloomish.analysis.coordinate import coordinate
-from bloomish.runtime.simulation.coordinated.load import judged, verdicts_of
-from bloomish.runtime.simulation.coordinated.waits import needless_waits
-from bloomish.runtime.simulation.coordinated.world import JudgedWorld
+from bloomish.runtime.simulation.coordinated.checked_world import JudgedWorld
+from bloomish.runtime.simulation.coordinated.liveness_checks import needless_waits
+from bloomish.runtime.simulation.coordinated.load import attach_original, verdicts_of
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults, parse_rates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, LinkFault, NodeFault
 from bloomish.runtime.simulation.world.workload import Insert, end_of_input_inserts
@@ -50,7 +50,7 @@ def outcome(seed, spoil=None, lies=False):
         return Outcome("unchanged" if made.runs else "refused")
     deployed = spoil(made.deployed) if spoil else made.deployed
     verdicts = [(*one[:3], one[3] and not lies) for one in verdicts_of(made)]
-    cluster = judged(original, deployed, verdicts, TargetSpec("generated"))
+    cluster = attach_original(original, deployed, verdicts, TargetSpec("generated"))
     was_compared = False
     for run in range(RUNS):
         world = played(cluster, program.keys, seed * 100 + run, has_faults=run > 0)

@@ -5,8 +5,11 @@ from __future__ import annotations
 import pytest
 
 from bloomish.notation.elaborate import compiled
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
-from bloomish.runtime.simulation.explore.witness import WitnessSearch, find_witness
+from bloomish.runtime.simulation.explore.counterexamples import (
+    CounterexampleSearchResult,
+    find_counterexample,
+)
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
@@ -17,15 +20,15 @@ UNCONFIRMED = {
 }
 
 
-def explored(expected: Expected, reduce: bool, states: int) -> WitnessSearch:
+def explored(expected: Expected, reduce: bool, states: int) -> CounterexampleSearchResult:
     program = compiled(expected.program)
     target = Target(TargetSpec(expected.name), (program,))
     limits = ExplorationLimits(states, reduce=reduce)
-    searched = find_witness(cluster_of_target(target), [expected.collection], limits)
+    searched = find_counterexample(cluster_of_target(target), [expected.collection], limits)
     sends = any(rule.op == "<~" for rule in program.program.rules)
     if searched.witness is None and sends:
         pair = cluster_of_target(target, ("node-0", "node-1"))
-        searched = find_witness(pair, [expected.collection], limits)
+        searched = find_counterexample(pair, [expected.collection], limits)
     return searched
 
 

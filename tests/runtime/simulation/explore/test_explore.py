@@ -11,19 +11,19 @@ import pytest
 
 from bloomish.cli.main import run
 from bloomish.ir.order import order_key
+from bloomish.runtime.simulation.explore.counterexamples import (
+    ScheduledTick,
+    TickSchedule,
+    find_counterexample,
+)
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import (
     ExploredOutcome,
-    endings,
-    faults_before,
+    compare_endings,
+    count_faults_before,
     outcomes,
 )
-from bloomish.runtime.simulation.explore.space import ExplorationLimits, StateSpace
-from bloomish.runtime.simulation.explore.witness import (
-    WitnessSchedule,
-    WitnessTick,
-    find_witness,
-)
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits, StateSpace
 from bloomish.runtime.simulation.world.simulated_cluster import (
     ClusterMember,
     SimulatedCluster,
@@ -143,12 +143,12 @@ def test_crashes_are_explored_when_asked() -> None:
         space = explore(cluster, stand, limits)
         assert bool(space.violations) == breaks, name
         assert all("torn" in str(one) for one in space.violations)
-    assert {faults_before(space, state) for state in range(len(space.states))} == {0, 1}
+    assert {count_faults_before(space, state) for state in range(len(space.states))} == {0, 1}
 
 
 def test_what_changes_for_ever_belongs_to_no_outcome() -> None:
     space, _ = micro("Circle", rows=1)
-    found = endings(space)
+    found = compare_endings(space)
     assert found.restless == {("circle-0", "coin")}
     (outcome,) = found.outcomes
     assert {name for _, name, rows in outcome.content if rows} == {"seen"}
@@ -242,16 +242,16 @@ def test_what_another_node_passes_on_may_come_first() -> None:
 
 
 def test_a_schedule_for_one_node_has_all_that_led_to_it() -> None:
-    asked = WitnessTick("b", (("ask", (1,)),), (), ())
-    tells = WitnessTick("b", (), (), (("a", "tell", (1,)),))
-    other = WitnessTick("c", (("ask", (1,)),), (), ())
-    hears = WitnessTick("a", (("tell", (1,)),), (), ())
-    schedule = WitnessSchedule((asked, tells, other, hears), ())
-    assert schedule.before("a").ticks == (asked, tells, hears)
+    asked = ScheduledTick("b", (("ask", (1,)),), (), ())
+    tells = ScheduledTick("b", (), (), (("a", "tell", (1,)),))
+    other = ScheduledTick("c", (("ask", (1,)),), (), ())
+    hears = ScheduledTick("a", (("tell", (1,)),), (), ())
+    schedule = TickSchedule((asked, tells, other, hears), ())
+    assert schedule.causal_past("a").ticks == (asked, tells, hears)
 
 
 def test_a_witness_shows_two_schedules_of_the_same_messages() -> None:
-    searched = find_witness(load_cluster(f"{SHARED / 'micro.py'}:EphemeralJoin"), ["both"])
+    searched = find_counterexample(load_cluster(f"{SHARED / 'micro.py'}:EphemeralJoin"), ["both"])
     found = searched.witness
     assert found is not None
     assert {one.collection for one in found.differences} == {"both"}
@@ -263,7 +263,7 @@ def test_a_witness_shows_two_schedules_of_the_same_messages() -> None:
 
 
 def test_no_witness_says_what_was_explored() -> None:
-    searched = find_witness(load_cluster(f"{SHARED / 'micro.py'}:PersistentJoin"), ["both"])
+    searched = find_counterexample(load_cluster(f"{SHARED / 'micro.py'}:PersistentJoin"), ["both"])
     assert searched.witness is None and searched.outcomes == 1 and searched.complete
     assert "inputs" in searched.bounds and searched.states > 10
 

@@ -23,10 +23,10 @@ from bloomish import (
 )
 from bloomish.runtime.node.step.tick_recovery import LIMIT
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.nodes import explored_nodes
-from bloomish.runtime.simulation.explore.outcomes import compare_replicas, endings, outcomes
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
-from bloomish.runtime.simulation.world.agreement import Replicated
+from bloomish.runtime.simulation.explore.node_states import explored_nodes
+from bloomish.runtime.simulation.explore.outcomes import compare_endings, compare_replicas, outcomes
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
+from bloomish.runtime.simulation.world.convergence import ConvergedCollection
 from bloomish.runtime.simulation.world.workload import Insert
 from tests.runtime.simulation.small import ends_of, explored, nodes, roles
 
@@ -113,7 +113,9 @@ def test_replicas_are_put_to_the_test_if_there_are_two_and_one_has_rows(
     holders: str, tested: bool
 ) -> None:
     space = explored(nodes(TwoSteps, *"abcd"), ("a", "put", 1))
-    compared = compare_replicas(space, endings(space), [Replicated("done", tuple(holders))])
+    compared = compare_replicas(
+        space, compare_endings(space), [ConvergedCollection("done", tuple(holders))]
+    )
     assert bool(compared.tested) == bool(compared.apart) == tested
 
 

@@ -32,20 +32,24 @@ from bloomish import (
     tick_number,
     variables,
 )
+from bloomish.runtime.simulation.explore.assumption_checks import (
+    drop_duplicate_keys,
+    is_covered_by_verdicts,
+    keeps_assumptions,
+)
+from bloomish.runtime.simulation.explore.counterexamples import schedule_of
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import (
-    _components,
     _final_components,
-    by_decided_log,
+    _strongly_connected_components,
+    compare_endings,
     compare_replicas,
-    endings,
-    faults_before,
+    count_faults_before,
+    group_by_decided_log,
     outcomes,
 )
-from bloomish.runtime.simulation.explore.promises import covered, honest, keeps_assumptions
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
-from bloomish.runtime.simulation.explore.witness import schedule_of
-from bloomish.runtime.simulation.world.agreement import replicated, with_converged
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
+from bloomish.runtime.simulation.world.convergence import converged_collections, with_converged
 from bloomish.runtime.simulation.world.simulated_cluster import (
     load_cluster,
 )
@@ -73,7 +77,7 @@ def test_a_message_may_arrive_in_any_tick_that_the_program_can_number() -> None:
 def test_an_action_is_one_message_and_only_the_ticks_that_it_needs() -> None:
     rows = [("a", "put", 7), ("a", "put", 8)]
     space = explored(nodes(Stamped, "a"), *rows, step="action", states=1, samples=1)
-    seen = [space.nodes[0].held(state.locals[0], "seen") for state in space.states[:3]]
+    seen = [space.nodes[0].held_rows(state.locals[0], "seen") for state in space.states[:3]]
     assert seen == [(), ((7, 2),), ((8, 2),)]
 
 
@@ -148,10 +152,10 @@ class Juggling(Program):
 
 def test_nothing_is_on_its_way_when_outcomes_are_compared() -> None:
     space = explored(nodes(Juggling, "a"), duplicates=1)
-    found = endings(space)
+    found = compare_endings(space)
     (end,) = found.outcomes
     assert end.rows("a", "hand") == ((1,),) and not found.restless
-    assert faults_before(space, end.state) == 0  # the circle need not be left by a duplicate
+    assert count_faults_before(space, end.state) == 0  # the circle need not be left by a duplicate
     assert ends_of(explored(nodes(Juggling, "a"), losses=1), "a", "hand") == {(), (1,)}
 
 
@@ -182,7 +186,7 @@ def test_an_outcome_is_shown_with_as_few_faults_as_possible() -> None:
     space = explored(nodes(Fetching, "a", "b"), *rows, losses=1)
     ends = outcomes(space)
     assert {end.rows("b", "got") for end in ends} == {(), ((1,),)}
-    assert {faults_before(space, end.state) for end in ends} == {0}
+    assert {count_faults_before(space, end.state) for end in ends} == {0}
 
 
 class Sealing(Program):
@@ -203,13 +207,13 @@ class Sealing(Program):
 def test_a_seal_decides_nothing_that_would_excuse_different_outcomes() -> None:
     space = explored(nodes(Sealing, "a"), ("a", "put", 1), ("a", "ask", 1))
     found = outcomes(space)
-    assert len(found) == 2 and len(by_decided_log(space, found)) == 1
+    assert len(found) == 2 and len(group_by_decided_log(space, found)) == 1
 
 
 def test_replicas_may_differ_in_what_changes_for_ever() -> None:
     cluster = with_converged(load_cluster(f"{MICRO}:Circle", ("a", "b")), ["coin"])
     space = explored(cluster, ("a", "start", 1))
-    compared = compare_replicas(space, endings(space), replicated(cluster))
+    compared = compare_replicas(space, compare_endings(space), converged_collections(cluster))
     assert not compared.apart and not compared.tested
 
 
@@ -244,7 +248,9 @@ def test_a_schedule_has_any_number_of_faults_up_to_the_limit(most: int) -> None:
     repeating = explore(counter, [message], ExplorationLimits(duplicates=most, losses=1))
     assert ends_of(repeating, "a", "total") == {(1 + again,) for again in range(most + 1)}
     for space in (losing, crashing, repeating):
-        assert {faults_before(space, end.state) for end in outcomes(space)} == {*range(most + 1)}
+        assert {count_faults_before(space, end.state) for end in outcomes(space)} == {
+            *range(most + 1)
+        }
 
 
 class Together(Program):
@@ -377,7 +383,7 @@ class Stopping(Program):
 def test_a_node_that_has_stopped_takes_nothing_and_no_verdict_speaks_about_it() -> None:
     space = explored(nodes(Stopping, "a"), ("a", "put", 0), ("a", "put", 1))
     assert ends_of(space, "a", "told") == {(0,), (0, 1)}
-    assert not any(covered(space, end) for end in outcomes(space))
+    assert not any(is_covered_by_verdicts(space, end) for end in outcomes(space))
 
 
 @pytest.mark.parametrize(
@@ -397,7 +403,7 @@ def test_schedules_end_where_no_move_leads_out_of_a_circle() -> None:
         space.edges = [chance.sample(states, chance.choice((1, 1, 2))) for _state in states]
         space.expanded = set(chance.sample(states, len(states) - 1))
         graph = nx.DiGraph(dict(enumerate(space.edges)))
-        numbers = _components(space.edges)
+        numbers = _strongly_connected_components(space.edges)
         assert {frozenset(one for one in states if numbers[one] == n) for n in numbers} == {
             *map(frozenset, nx.strongly_connected_components(graph))
         }
@@ -440,14 +446,14 @@ def test_an_assumption_must_hold_among_all_nodes_and_ticks(
         inserts = [Insert(0, at, "name", (row,)) for at, row in zip("ab", rows, strict=True)]
         space = explore(cluster, inserts, ExplorationLimits())
         assert [keeps_assumptions(space, end) for end in outcomes(space)] == [holds]
-        assert honest(cluster, inserts) == inserts
+        assert drop_duplicate_keys(cluster, inserts) == inserts
         keyed = [Insert(0, one.node, "keyed", one.rows) for one in inserts * 2]
-        assert honest(cluster, keyed) == (keyed if by_function else keyed[::2])
+        assert drop_duplicate_keys(cluster, keyed) == (keyed if by_function else keyed[::2])
 
 
 def test_a_schedule_is_told_move_by_move() -> None:
     space = explored(nodes(Fetching, "a", "b"), ("a", "give", 1), duplicates=1, losses=1, crashes=1)
-    paths = map(space.path, range(len(space.states)))
+    paths = map(space.path_to, range(len(space.states)))
     assert {str(tick) for path in paths for tick in schedule_of(space, path).ticks} == {
         'a receives give(1) and sends sent("b", 1) to b',
         'b receives sent("b", 1)',

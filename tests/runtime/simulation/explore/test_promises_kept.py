@@ -19,14 +19,14 @@ from bloomish import (
     use,
     variables,
 )
-from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import by_decided_log, outcomes
-from bloomish.runtime.simulation.explore.promises import (
-    can_keep_promises,
-    honest,
+from bloomish.runtime.simulation.explore.assumption_checks import (
+    can_satisfy_assumptions,
+    drop_duplicate_keys,
     keeps_assumptions,
 )
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.explorer import explore
+from bloomish.runtime.simulation.explore.outcomes import group_by_decided_log, outcomes
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.workload import Insert
 from tests.runtime.simulation.small import changed, explored, nodes, roles
 
@@ -71,7 +71,7 @@ class TwoColumns(Rows):
      (Sealed, False)],
 )
 def test_which_promises_made_up_rows_can_keep(program: type[Program], can: bool) -> None:
-    assert can_keep_promises(nodes(program, "a")) == can
+    assert can_satisfy_assumptions(nodes(program, "a")) == can
 
 
 @pytest.mark.parametrize(
@@ -99,7 +99,7 @@ class Keyed(Program):
 
 def test_each_input_has_its_own_keys() -> None:
     inserts = [Insert(0, "a", "name", ((1, 2),)), Insert(0, "a", "size", ((1, 3),))]
-    assert honest(nodes(Keyed, "a"), inserts) == inserts
+    assert drop_duplicate_keys(nodes(Keyed, "a"), inserts) == inserts
 
 
 class Last(Program):
@@ -127,7 +127,7 @@ def test_outcomes_may_differ_only_in_what_a_protocol_decides(
 ) -> None:
     cluster = changed(nodes(TwoRegisters, "a"), guards=(ir.Guard(scope, ("ballots",), ordered),))
     space = explored(cluster, *(("a", name, n) for name in ("put", "log.put") for n in (1, 2)))
-    groups = by_decided_log(space, outcomes(space)).values()
+    groups = group_by_decided_log(space, outcomes(space)).values()
     differing = {
         name
         for name in ("log.last", "logged")

@@ -37,7 +37,7 @@ from bloomish.analysis.fixes.edits import apply_edits
 from bloomish.analysis.report.text import render
 from bloomish.cli.main import run
 from bloomish.runtime.simulation.explore import races
-from bloomish.runtime.simulation.explore.checking import with_races
+from bloomish.runtime.simulation.explore.verdict_testing import add_races
 from tests.analysis.proofs import shown_races
 
 k, t, to, v, w = variables("k t to v w")
@@ -66,12 +66,12 @@ def test_a_race_shows_two_orders_of_the_fewest_rows():
 
 
 def test_runs_that_end_otherwise_when_they_are_replayed_are_no_race(monkeypatch):
-    replay = races.replay
+    replay = races.replay_schedule
 
     def backwards(known, inserts, schedule):
         return replay(known, inserts, replace(schedule, ticks=schedule.ticks[::-1]))
 
-    monkeypatch.setattr(races, "replay", backwards)
+    monkeypatch.setattr(races, "replay_schedule", backwards)
     assert check(Register).verdict("store").evidence == "not proved"
 
 
@@ -165,7 +165,7 @@ class Rising(Program):
 def test_events_that_merge_to_the_same_value_are_no_race():
     report = check(Rising, explore=False)
     flagged = tuple(replace(one, word="needs coordination") for one in report.verdicts)
-    report = with_races(replace(report, verdicts=flagged), Rising)
+    report = add_races(replace(report, verdicts=flagged), Rising)
     assert report.searched == {"most"} and report.verdict("most").counterexample is None
 
 

@@ -149,7 +149,7 @@ TRUSTED = frozenset({("a", "put"), ("z", "passed")})
 def test_nothing_is_trusted_with_faults_or_actions(limits: dict[str, object]) -> None:
     rows = [("a", "put", 1), ("a", "put", 2)]
     space = explored(nodes(Keeping, "a", "z"), *rows, trusted=TRUSTED, **limits)
-    held = {space.nodes[1].held(state.locals[1], "kept") for state in space.states}
+    held = {space.nodes[1].held_rows(state.locals[1], "kept") for state in space.states}
     assert {tuple(sorted(value for (value,) in rows)) for rows in held} == ALL_SUBSETS
 
 

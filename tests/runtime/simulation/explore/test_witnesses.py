@@ -6,17 +6,20 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import Address, Any, Key, Program, _, channel, input, notin, table, variables
-from bloomish.runtime.simulation.explore.space import ExplorationLimits
-from bloomish.runtime.simulation.explore.witness import (
-    OutcomeDifference,
-    Witness,
-    WitnessSchedule,
-    WitnessSearch,
-    WitnessTick,
-    differences,
-    find_witness,
+from bloomish.runtime.simulation.explore.counterexample_page import (
+    first_difference,
+    render_counterexample_page,
 )
-from bloomish.runtime.simulation.explore.witness_page import first_difference, witness_page
+from bloomish.runtime.simulation.explore.counterexamples import (
+    CounterexampleSearchResult,
+    OutcomeDifference,
+    RaceCounterexample,
+    ScheduledTick,
+    TickSchedule,
+    differences,
+    find_counterexample,
+)
+from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.workload import Insert
 from tests.runtime.simulation.small import nodes
 
@@ -35,12 +38,12 @@ class Together(Program):
 def test_a_search_for_a_witness_says_how_far_it_went() -> None:
     rows = [Insert(0, "a", "put", ((number,),)) for number in (1, 2)]
     limits = ExplorationLimits(losses=1, crashes=2)
-    whole = find_witness(nodes(Together, "a"), ["put"], limits, rows)
+    whole = find_counterexample(nodes(Together, "a"), ["put"], limits, rows)
     assert (whole.witness, whole.outcomes, whole.complete) == (None, 4, True)
     assert whole.bounds == (
         "1 input of at most 5 rows, 200,000 states each, 1 duplicate, 1 lost message, 2 crashes"
     )
-    cut = find_witness(nodes(Together, "a"), None, ExplorationLimits(states=1), rows)
+    cut = find_counterexample(nodes(Together, "a"), None, ExplorationLimits(states=1), rows)
     assert cut.witness is not None and cut.witness.inserts == tuple(rows) and not cut.complete
     (difference,) = cut.witness.differences
     assert (difference.first, difference.second) == (((1,),), ((2,),))
@@ -57,7 +60,7 @@ class Overwriting(Program):
 
 
 def test_a_witness_has_only_the_made_up_rows_that_it_needs_and_no_duplicate() -> None:
-    search = find_witness(nodes(Overwriting, "a"), ["kept", "last"])
+    search = find_counterexample(nodes(Overwriting, "a"), ["kept", "last"])
     assert search.witness is not None
     assert [one.rows for one in search.witness.inserts] == [(("a", 1),), (("a", 2),)]
     assert search.bounds.endswith("states each, 1 duplicate")
@@ -66,7 +69,7 @@ def test_a_witness_has_only_the_made_up_rows_that_it_needs_and_no_duplicate() ->
 def test_a_witness_keeps_the_given_rows_and_tells_1_from_true() -> None:
     rows = [Insert(0, "a", "put", (("a", value),)) for value in (1, True)]
     rows.append(Insert(0, "a", "other", ((1,),)))
-    witness = find_witness(nodes(Overwriting, "a"), ["last"], inserts=rows).witness
+    witness = find_counterexample(nodes(Overwriting, "a"), ["last"], inserts=rows).witness
     assert witness is not None and witness.inserts == tuple(rows)
     shown = {repr(rows) for one in witness.differences for rows in (one.first, one.second)}
     assert {"((0, 1),)", "((0, True),)"} <= shown
@@ -78,7 +81,7 @@ class Greeting(Program):
 
 def test_a_search_is_incomplete_if_any_input_had_too_many_states() -> None:
     """One of the first inputs also greets a stranger, and has four states. The last has two."""
-    search = find_witness(nodes(Greeting, "a"), limits=ExplorationLimits(states=2))
+    search = find_counterexample(nodes(Greeting, "a"), limits=ExplorationLimits(states=2))
     assert search.witness is None and not search.complete
 
 
@@ -87,11 +90,11 @@ def test_a_difference_leaves_out_the_rows_that_both_have() -> None:
     assert list(differences(first, second)) == [OutcomeDifference("a", "t", ((2,),), ((3,),))]
 
 
-TELLS = WitnessTick("b", (), (), (("a", "tell", (1,)), ("c", "tell", (1,))))
-HEARS = WitnessTick("a", (("tell", (1,)),), (), ())
+TELLS = ScheduledTick("b", (), (), (("a", "tell", (1,)), ("c", "tell", (1,))))
+HEARS = ScheduledTick("a", (("tell", (1,)),), (), ())
 AT_A, AT_C = (OutcomeDifference(node, "heard", ((41,),), ()) for node in "ac")
-WITNESS = Witness(
-    (), WitnessSchedule((TELLS, HEARS), ()), WitnessSchedule((TELLS,), ()), (AT_A, AT_C)
+WITNESS = RaceCounterexample(
+    (), TickSchedule((TELLS, HEARS), ()), TickSchedule((TELLS,), ()), (AT_A, AT_C)
 )
 
 
@@ -104,7 +107,7 @@ def test_a_witness_for_one_node_leaves_out_what_concerns_only_others() -> None:
 
 def test_the_page_marks_where_the_schedules_part() -> None:
     assert first_difference(WITNESS) == 1
-    found, none = (WitnessSearch(one, 5, 2, "few", True) for one in (WITNESS, None))
-    page = witness_page("title", [("found", found), ("none", none)])
+    found, none = (CounterexampleSearchResult(one, 5, 2, "few", True) for one in (WITNESS, None))
+    page = render_counterexample_page("title", [("found", found), ("none", none)])
     assert page.count("<rect") == 1  # the second schedule has ended before
     assert "<td>heard(41)</td><td>nothing</td>" in page and page.count("Not confirmed") == 1

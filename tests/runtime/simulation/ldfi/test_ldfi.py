@@ -11,13 +11,17 @@ from pysat.solvers import Solver
 
 from bloomish.ir.errors import ProgramError
 from bloomish.readers.dedalus import read_dedalus, read_dedalus_text
-from bloomish.runtime.simulation.ldfi.every_run import EveryRun
 from bloomish.runtime.simulation.ldfi.execution import execute
-from bloomish.runtime.simulation.ldfi.exhaustive import MOST_SETS, exhaust, number_of_sets
+from bloomish.runtime.simulation.ldfi.exhaustive import (
+    MOST_SETS,
+    count_fault_sets,
+    try_all_fault_sets,
+)
 from bloomish.runtime.simulation.ldfi.faults import Crash, FaultBounds
 from bloomish.runtime.simulation.ldfi.report import as_text
-from bloomish.runtime.simulation.ldfi.search import Attack, AttackResult
+from bloomish.runtime.simulation.ldfi.search import FaultSearch, FaultSearchResult
 from bloomish.runtime.simulation.ldfi.specification import violations
+from bloomish.runtime.simulation.ldfi.symbolic_execution import SymbolicRun
 from tests.runtime.simulation.ldfi.plain_dedalus import PlainProgram
 from tests.runtime.simulation.ldfi.random_dedalus import random_program
 
@@ -25,11 +29,11 @@ PROGRAMS = sorted((Path(__file__).parent / "ded").glob("*.ded"))
 HEADER = re.compile(r"// nodes (\S+) eot (\d+) eff (\d+) crashes (\d+) mode (zombie|frozen): (\w+)")
 
 
-def word(verdict: AttackResult) -> str:
+def word(verdict: FaultSearchResult) -> str:
     return "counterexample" if verdict.counterexample else "certified"
 
 
-def check_counterexample(attack: Attack, verdict: AttackResult) -> None:
+def check_counterexample(attack: FaultSearch, verdict: FaultSearchResult) -> None:
     """Check that it fails again, is within the bounds, and needs each of its faults."""
     found = verdict.counterexample
     assert found is not None
@@ -53,13 +57,13 @@ def test_search_and_exhaustion_agree(path: Path) -> None:
         mode,  # type: ignore[arg-type]
     )
     program = read_dedalus([path]).program
-    attack = Attack(program, bounds)
+    attack = FaultSearch(program, bounds)
     found = attack.search()
     assert found.goals and word(found) == expected
     if found.counterexample:
         check_counterexample(attack, found)
-    if number_of_sets(bounds) <= (MOST_SETS if expected == "counterexample" else 10_000):
-        assert word(exhaust(Attack(program, bounds))) == expected
+    if count_fault_sets(bounds) <= (MOST_SETS if expected == "counterexample" else 10_000):
+        assert word(try_all_fault_sets(FaultSearch(program, bounds))) == expected
 
 
 @pytest.mark.slow(quick=7)
@@ -70,7 +74,7 @@ def test_the_search_agrees_with_a_judge_that_shares_no_code_with_it(seed: int) -
     eff, crashes = [(2, 0), (3, 1), (2, 2), (1, 2), (3, 0), (3, 1)][seed % 6]
     bounds = FaultBounds(nodes, 4, eff, crashes, mode)
     text = random_program(seed, nodes)
-    found = Attack(read_dedalus_text(text).program, bounds).search()
+    found = FaultSearch(read_dedalus_text(text).program, bounds).search()
     plain = PlainProgram(text, nodes, bounds.eot, mode == "frozen")
     assert set(found.goals) == plain.goals
     if found.counterexample is None:
@@ -93,14 +97,14 @@ def test_exhaustion_runs_each_set_of_faults_that_differs_in_its_effect(
     """Two messages may be lost, and a node may crash at tick 1 or 2, which stops some anyway."""
     program = read_dedalus_text('p("a")@2; pre(X) :- p(X); post(X) :- p(X);').program
     bounds = FaultBounds(("a", "b"), 2, 2, 1, mode)  # type: ignore[arg-type]
-    assert number_of_sets(bounds) == 4 * 5
-    found = exhaust(Attack(program, bounds))
+    assert count_fault_sets(bounds) == 4 * 5
+    found = try_all_fault_sets(FaultSearch(program, bounds))
     assert (found.runs, word(found)) == (1 + runs, "certified")
 
 
-def attack(text: str, nodes: str, eot: int, eff: int = 1, crashes: int = 0) -> Attack:
+def attack(text: str, nodes: str, eot: int, eff: int = 1, crashes: int = 0) -> FaultSearch:
     bounds = FaultBounds(tuple(nodes.split(",")), eot, eff, crashes)
-    return Attack(read_dedalus_text(text).program, bounds)
+    return FaultSearch(read_dedalus_text(text).program, bounds)
 
 
 def test_facts_hold_at_their_tick_only() -> None:
@@ -239,19 +243,23 @@ def test_crash_is_known_to_all_at_every_tick() -> None:
     assert word(attack(text, "a,b", 4, crashes=0).search()) == "certified"
 
 
-@pytest.mark.parametrize("search", [Attack.search, exhaust])
-def test_a_frozen_node_misses_what_was_on_its_way(search: Callable[[Attack], AttackResult]) -> None:
+@pytest.mark.parametrize("search", [FaultSearch.search, try_all_fault_sets])
+def test_a_frozen_node_misses_what_was_on_its_way(
+    search: Callable[[FaultSearch], FaultSearchResult],
+) -> None:
     text = """
         go("a", "b")@2; got(Y)@async :- go(X, Y); start("b")@2; up(X) :- start(X); watch("a")@3;
         pre(X) :- watch(X), up("b")@2; post(X) :- watch(X), got("b");
     """
     bounds = FaultBounds(("a", "b"), 3, 1, 1, "frozen")
-    found = search(Attack(read_dedalus_text(text).program, bounds)).counterexample
+    found = search(FaultSearch(read_dedalus_text(text).program, bounds)).counterexample
     assert found is not None and found.faults == {Crash("b", 3)}
 
 
-@pytest.mark.parametrize("search", [Attack.search, exhaust])
-def test_a_crash_is_known_before_it_happens(search: Callable[[Attack], AttackResult]) -> None:
+@pytest.mark.parametrize("search", [FaultSearch.search, try_all_fault_sets])
+def test_a_crash_is_known_before_it_happens(
+    search: Callable[[FaultSearch], FaultSearchResult],
+) -> None:
     text = """
         go("a")@1; knew(X) :- go(X), crash(X, "b", 3);
         pre(X) :- go(X)@1; post(X) :- go(X)@1, notin knew(X)@1;
@@ -280,14 +288,14 @@ def test_a_counterexample_has_no_fault_to_spare() -> None:
         pre(X) :- go(X); post(X) :- go(X), notin broken(X);
     """
     started = attack(text, "a,b,c", 3, eff=3, crashes=3)
-    every = EveryRun(started.code, started.bounds)
+    every = SymbolicRun(started.code, started.bounds)
     broken = -every.rows("post", 3)["a",]
     clauses = [*every.gates.clauses([broken]), *every.faults.clauses()]
     many = frozenset((Crash("b", 3), Crash("c", 3), *every.faults.losses))
     with Solver(name="g4", bootstrap_with=clauses) as solver:
         # Left to itself, a solver often begins with few faults.
         assert solver.solve(assumptions=[broken, *every.faults.literals(many)])
-        assert started.break_with(started.fewest(solver, broken, every))
+        assert started.try_faults(started.minimize_faults(solver, broken, every))
     check_counterexample(started, started.result)
 
 
@@ -387,4 +395,4 @@ def test_names_that_are_ordered_are_not_symmetric() -> None:
     assert [str(fault) for fault in verdict.counterexample.faults] == [  # type: ignore[union-attr]
         "crash of a at 1"
     ] or word(verdict) == "certified"
-    assert word(verdict) == word(exhaust(attack(text, "a,b", 4, crashes=1)))
+    assert word(verdict) == word(try_all_fault_sets(attack(text, "a,b", 4, crashes=1)))

@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from bloomish.ir.errors import BloomishError
+from bloomish.runtime.simulation.ldfi.boolean_circuit import FALSE, TRUE, Circuit
 from bloomish.runtime.simulation.ldfi.execution import execute
 from bloomish.runtime.simulation.ldfi.explanation import Explanation
 from bloomish.runtime.simulation.ldfi.faults import Omission
-from bloomish.runtime.simulation.ldfi.gates import FALSE, TRUE, Gates
+from bloomish.runtime.simulation.ldfi.formatting import message_list
 from bloomish.runtime.simulation.ldfi.lineage import DerivedFact
-from bloomish.runtime.simulation.ldfi.text import message_list
-from bloomish.runtime.simulation.ldfi.trace_records import records
+from bloomish.runtime.simulation.ldfi.trace_records import trace_records
 from bloomish.runtime.trace.trace import TickRecord
 from tests.runtime.simulation.ldfi.test_ldfi import attack
 
@@ -21,8 +21,8 @@ LOSS = frozenset((Omission("a", "b", 1),))
 
 
 def test_formulas_with_a_known_value_are_constants_and_equal_ones_are_one() -> None:
-    gates = Gates()
-    one, other = gates.new(), gates.new()
+    gates = Circuit()
+    one, other = gates.new_variable(), gates.new_variable()
     assert gates.all_of((one, FALSE)) == gates.all_of((one, other, -one)) == FALSE
     assert gates.any_of((one, TRUE)) == TRUE
     assert gates.all_of((one, other)) == gates.all_of((other, TRUE, one))
@@ -72,7 +72,7 @@ def explained(text: str, eot: int = 2) -> list[str]:
     """Return why `post("b")` is missing if the first message from a to b is lost."""
     started = attack(f"{WATCHED} {text}", "a,b", eot)
     explanation = Explanation(started.good, execute(started.code, started.bounds, LOSS))
-    explanation.missing(DerivedFact("post", ("b",), eot))
+    explanation.explain_missing(DerivedFact("post", ("b",), eot))
     return [line.text for line in explanation.lines]
 
 
@@ -135,5 +135,7 @@ def test_a_trace_shows_only_the_collections_of_the_user() -> None:
         pre(X) :- total(X, _); post(X) :- total(X, _);
     """
     started = attack(text, "a", 1)
-    (tick,) = (one for one in records(started.good, started.bounds, "") if type(one) is TickRecord)
+    (tick,) = (
+        one for one in trace_records(started.good, started.bounds, "") if type(one) is TickRecord
+    )
     assert tick.added.keys() == {"p", "total"}

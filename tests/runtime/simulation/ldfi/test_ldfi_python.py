@@ -31,10 +31,10 @@ from bloomish.cli import ldfi as verb
 from bloomish.cli.main import run
 from bloomish.runtime.simulation.ldfi.compiled_program import compile_program
 from bloomish.runtime.simulation.ldfi.execution import execute
-from bloomish.runtime.simulation.ldfi.exhaustive import exhaust
+from bloomish.runtime.simulation.ldfi.exhaustive import try_all_fault_sets
 from bloomish.runtime.simulation.ldfi.faults import FaultBounds
 from bloomish.runtime.simulation.ldfi.global_program import global_program
-from bloomish.runtime.simulation.ldfi.search import Attack
+from bloomish.runtime.simulation.ldfi.search import FaultSearch
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
 from bloomish.runtime.simulation.world.workload import overlapping_inserts
 
@@ -165,12 +165,12 @@ def test_search_and_exhaustion_agree(
     cluster = load_cluster(f"{SPREAD}:{name}")
     bounds = FaultBounds(cluster.nodes, eot, eff, crashes)
     program = global_program(cluster, overlapping_inserts(cluster, 1), eot)
-    found = Attack(program, bounds).search()
+    found = FaultSearch(program, bounds).search()
     assert found.goals
     if expected is not None:
         assert (expected == "counterexample") == (found.counterexample is not None)
     if eff <= 3 and len(cluster.nodes) * eff < 9:
-        oracle = exhaust(Attack(program, bounds))
+        oracle = try_all_fault_sets(FaultSearch(program, bounds))
         assert (oracle.counterexample is None) == (found.counterexample is None)
 
 

@@ -13,9 +13,9 @@ from bloomish.runtime.simulation.ldfi.compiled_program import compile_program
 from bloomish.runtime.simulation.ldfi.execution import execute
 from bloomish.runtime.simulation.ldfi.explanation import Explanation
 from bloomish.runtime.simulation.ldfi.faults import Crash, FaultBounds, Omission
+from bloomish.runtime.simulation.ldfi.formatting import message_diagram, message_list
 from bloomish.runtime.simulation.ldfi.lineage import DerivedFact
 from bloomish.runtime.simulation.ldfi.report import bounds_text
-from bloomish.runtime.simulation.ldfi.text import diagram, message_list
 from bloomish.runtime.trace import trace
 
 DEDALUS = Path(__file__).parents[4] / "programs" / "dedalus"
@@ -144,7 +144,7 @@ def test_a_run_is_drawn_with_its_messages_losses_and_crashes() -> None:
     bounds = FaultBounds(("a", "b", "c"), 3, 2, 1, "zombie")
     faults = frozenset((Omission("a", "b", 1), Crash("c", 2)))
     played = execute(compile_program(program), bounds, faults)
-    assert diagram(played, bounds) == [
+    assert message_diagram(played, bounds) == [
         "   a       b  c",
         "1  →b✗ →c  |  |",
         "2  →b →c   |  silent",
@@ -172,7 +172,7 @@ def test_an_explanation_leads_from_what_is_missing_to_the_loss() -> None:
     code, bounds = compile_program(program), FaultBounds(("a", "b"), 3, 2, 0)
     bad = execute(code, bounds, frozenset((Omission("a", "b", 1),)))
     explanation = Explanation(execute(code, bounds), bad)
-    explanation.missing(DerivedFact("post", ("b",), 3))
+    explanation.explain_missing(DerivedFact("post", ("b",), 3))
     assert [(line.depth, line.text) for line in explanation.lines] == [
         (0, 'no post("b")@3'),
         (1, "needed by <program>:6: post(X) :- goal(X), notin late(X);"),

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from bloomish.runtime.simulation.ldfi.fault_sweep import sweep_faults
 from bloomish.runtime.simulation.ldfi.faults import CrashMode, FaultBounds, FaultSet
-from bloomish.runtime.simulation.ldfi.global_program import NotFollowed, global_program
-from bloomish.runtime.simulation.ldfi.search import Attack
-from bloomish.runtime.simulation.ldfi.sweep import sweep
+from bloomish.runtime.simulation.ldfi.global_program import LineageUnsupported, global_program
+from bloomish.runtime.simulation.ldfi.search import FaultSearch
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
 from bloomish.runtime.simulation.world.workload import overlapping_inserts
 
@@ -119,10 +119,10 @@ def test_both_ways_find_the_same_faults(
 ) -> None:
     cluster = two_roles(tmp_path, giver, taker)
     bounds, inserts = FaultBounds(cluster.nodes, *limits), overlapping_inserts(cluster, 1)
-    searched = Attack(global_program(cluster, inserts, bounds.eot), bounds).search()
+    searched = FaultSearch(global_program(cluster, inserts, bounds.eot), bounds).search()
     assert searched.goals and not searched.untested
     assert named(searched.counterexample and searched.counterexample.faults) == faults
-    swept = sweep(cluster, inserts, bounds)
+    swept = sweep_faults(cluster, inserts, bounds)
     assert swept.tried.complete
     assert named(swept.faults) == faults
     assert swept.broken == (() if faults is None else ("post(7,) at taker-0",))
@@ -144,7 +144,7 @@ def test_a_sweep_names_what_breaks_without_any_fault(
     taker: str, broken: str, tmp_path: Path
 ) -> None:
     cluster = two_roles(tmp_path, TELLS, taker)
-    swept = sweep(cluster, [], FaultBounds(cluster.nodes, 3, 3, 1))
+    swept = sweep_faults(cluster, [], FaultBounds(cluster.nodes, 3, 3, 1))
     assert swept.faults == frozenset()
     assert len(swept.broken) == 1 and swept.broken[0].startswith(broken)
 
@@ -152,14 +152,14 @@ def test_a_sweep_names_what_breaks_without_any_fault(
 def test_a_node_crashes_only_once(tmp_path: Path) -> None:
     twice = f"{BAD}; {CRASH}; bad(x) <= crash(node, n) & crash(node, x) & (n < x)"
     cluster = two_roles(tmp_path, "", twice)
-    assert sweep(cluster, [], FaultBounds(cluster.nodes, 3, 1, 2)).faults is None
+    assert sweep_faults(cluster, [], FaultBounds(cluster.nodes, 3, 1, 2)).faults is None
 
 
 def test_a_sweep_is_complete_only_if_the_limit_allows_every_state(tmp_path: Path) -> None:
     """There is one state before each tick, and one more after the first message is lost."""
     cluster = two_roles(tmp_path, TELLS, KEEPS)
     bounds = FaultBounds(cluster.nodes, 3, 2, 0)
-    assert [sweep(cluster, [], bounds, limit).complete for limit in (3, 4)] == [False, True]
+    assert [sweep_faults(cluster, [], bounds, limit).complete for limit in (3, 4)] == [False, True]
 
 
 @pytest.mark.parametrize(
@@ -172,5 +172,5 @@ def test_a_sweep_is_complete_only_if_the_limit_allows_every_state(tmp_path: Path
 )
 def test_what_has_no_lineage_is_left_to_the_sweep(rule: str, refused: str, tmp_path: Path) -> None:
     cluster = two_roles(tmp_path, "", f"{PROMISE}; {rule}")
-    with pytest.raises(NotFollowed, match=refused):
+    with pytest.raises(LineageUnsupported, match=refused):
         global_program(cluster, [], 1)

@@ -24,7 +24,7 @@ from bloomish.runtime.simulation.linearizability.history import (
     parse_history,
     read_history,
 )
-from bloomish.runtime.simulation.linearizability.records import InvalidHistory
+from bloomish.runtime.simulation.linearizability.history_formats import InvalidHistory
 
 VALUES = st.recursive(
     st.none() | st.booleans() | st.integers() | st.text(max_size=4),

@@ -26,7 +26,9 @@ from bloomish.runtime.simulation.linearizability.report import (
     report_lines,
     summary_line,
 )
-from bloomish.runtime.simulation.linearizability.sequential import sequentially_consistent
+from bloomish.runtime.simulation.linearizability.sequential_consistency import (
+    sequentially_consistent,
+)
 from tests.runtime.simulation.linearizability.histories import (
     FIRST,
     asked,

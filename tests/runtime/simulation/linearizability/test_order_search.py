@@ -15,7 +15,9 @@ from bloomish.runtime.simulation.linearizability.linearizable import (
 )
 from bloomish.runtime.simulation.linearizability.models import find_model
 from bloomish.runtime.simulation.linearizability.report import operation_text
-from bloomish.runtime.simulation.linearizability.sequential import sequentially_consistent
+from bloomish.runtime.simulation.linearizability.sequential_consistency import (
+    sequentially_consistent,
+)
 from tests.runtime.simulation.linearizability.histories import (
     before,
     brute_force,

@@ -10,13 +10,13 @@ import pytest
 
 from bloomish.analysis.checking import check
 from bloomish.notation.elaborate import Compiled
-from bloomish.runtime.simulation.maelstrom.program import program_of
+from bloomish.runtime.simulation.maelstrom.program_loading import load_program
 from bloomish.runtime.simulation.maelstrom.report import (
+    broadcast_latencies,
+    find_problems,
     phase_reports,
-    problems,
-    seconds_until_known,
 )
-from bloomish.runtime.simulation.maelstrom.run import Settings, run
+from bloomish.runtime.simulation.maelstrom.run import RunSettings, run_workload
 from bloomish.runtime.simulation.maelstrom.workloads import WORKLOADS
 from bloomish.targets.spec import TargetSpec
 
@@ -34,7 +34,7 @@ class Solution:
 
     @property
     def compiled(self) -> Compiled:
-        return program_of(TargetSpec(self.target, coordinate=self.coordinate))
+        return load_program(TargetSpec(self.target, coordinate=self.coordinate))
 
 
 SOLUTIONS = {
@@ -54,7 +54,7 @@ SOLUTIONS = {
 def wrong(compiled: Compiled, name: str) -> list[str]:
     """Return what is wrong with the answers of a program."""
     workload = WORKLOADS[name]
-    return problems(run(compiled, workload.clients, Settings()), workload)
+    return find_problems(run_workload(compiled, workload.clients, RunSettings()), workload)
 
 
 def test_every_workload_has_a_solution() -> None:
@@ -66,8 +66,8 @@ def test_every_workload_has_a_solution() -> None:
 @pytest.mark.parametrize("name", WORKLOADS)
 def test_workload(name: str) -> None:
     workload, solution = WORKLOADS[name], SOLUTIONS[name]
-    done = run(solution.compiled, workload.clients, Settings(varying=True))
-    assert problems(done, workload) == []
+    done = run_workload(solution.compiled, workload.clients, RunSettings(varying=True))
+    assert find_problems(done, workload) == []
     # Without coordination, both sides of a cut go on.  With a log, the majority does.
     answering = [phase.answering for phase in phase_reports(done)]
     assert answering == [5, 3 if solution.coordinate else 5, 5]
@@ -80,9 +80,11 @@ def test_workload_during_many_cuts(name: str, seed: int) -> None:
     workload = WORKLOADS[name]
     cuts = random.Random(seed).choices(("one", "minority", "ring"), k=6)
     for latency in (0.001, 0.05):
-        settings = Settings(latency=latency, varying=True, rate=30, seconds=5, cuts=cuts, seed=seed)
-        done = run(SOLUTIONS[name].compiled, workload.clients, settings)
-        assert problems(done, workload) == []
+        settings = RunSettings(
+            latency=latency, varying=True, rate=30, seconds=5, cuts=cuts, seed=seed
+        )
+        done = run_workload(SOLUTIONS[name].compiled, workload.clients, settings)
+        assert find_problems(done, workload) == []
 
 
 @pytest.mark.slow(quick=2)
@@ -122,7 +124,7 @@ def test_a_program_for_another_workload_is_wrong() -> None:
 def test_a_program_that_does_not_answer_is_wrong() -> None:
     # With a seal, a read waits until all clients have finished, and they never say so.
     sealed = TargetSpec(SOLUTIONS["pn-counter"].target, coordinate=True, mechanism="seal")
-    found = wrong(program_of(sealed), "pn-counter")
+    found = wrong(load_program(sealed), "pn-counter")
     assert "n0 does not answer the last request" in found
     assert "no `read` has succeeded: there is no answer" in found
 
@@ -139,9 +141,11 @@ def test_broadcast_to_25_nodes(
     program: str, most_messages: float, median: float, longest: float
 ) -> None:
     workload = WORKLOADS["broadcast"]
-    done = run(Solution(program).compiled, workload.clients, Settings(25, latency=0.1, rate=100))
-    assert problems(done, workload) == []
-    latencies = seconds_until_known(done)
+    done = run_workload(
+        Solution(program).compiled, workload.clients, RunSettings(25, latency=0.1, rate=100)
+    )
+    assert find_problems(done, workload) == []
+    latencies = broadcast_latencies(done)
     assert statistics.median(latencies) < median
     assert max(latencies) < longest
     whole = done.phases[0]

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from bloomish.programs.services import bank, feed, scheduler, shop, tickets, tpcc
-from bloomish.runtime.simulation.services.invent import Inventor
+from bloomish.runtime.simulation.services.call_generator import CallGenerator
 from tests.services.random_services import machine_of
 
 APPLICATIONS = [tickets.Tickets, shop.Shop, feed.Feed, bank.Bank, scheduler.Scheduler]
@@ -17,7 +17,7 @@ APPLICATIONS = [tickets.Tickets, shop.Shop, feed.Feed, bank.Bank, scheduler.Sche
 @pytest.mark.parametrize("service", [*APPLICATIONS, tpcc.Wholesale])
 def test_every_operation_succeeds_within_a_few_calls(service):
     machine = machine_of(service)
-    inventor, state, answered = Inventor(machine, random.Random(0)), machine.first, set()
+    inventor, state, answered = CallGenerator(machine, random.Random(0)), machine.first, set()
     for number in range(100):
         call = replace(inventor.call(state, number / 10), id=f"call {number}")
         outcome = machine.run(state, call)

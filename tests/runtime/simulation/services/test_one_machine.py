@@ -2,7 +2,7 @@
 
 import pytest
 
-from bloomish.runtime.simulation.services.machine import Call
+from bloomish.runtime.simulation.services.reference_machine import MachineCall
 from tests.services.programs.writes import Writes
 from tests.services.random_services import machine_of
 
@@ -11,7 +11,7 @@ BEFORE = {"plain": [(1, 3), (2, 0), (3, 3)], "high": [(1, 5)], "notes": [("old",
 
 
 def run(name, *args, id="new"):
-    return MACHINE.run(MACHINE.state(BEFORE), Call(name, args, id, 7.0))
+    return MACHINE.run(MACHINE.state(BEFORE), MachineCall(name, args, id, 7.0))
 
 
 @pytest.mark.parametrize(

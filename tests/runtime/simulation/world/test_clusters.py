@@ -13,8 +13,8 @@ from bloomish import Address, Program, _, channel, input, table, variables
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.elaborate import compiled
 from bloomish.runtime.simulation.explore.outcomes import outcomes
-from bloomish.runtime.simulation.explore.trust import trusted_collections
-from bloomish.runtime.simulation.world.relevant import Dependencies, only
+from bloomish.runtime.simulation.explore.trusted_verdicts import trusted_collections
+from bloomish.runtime.simulation.world.program_slicing import Dependencies, slice_cluster
 from bloomish.runtime.simulation.world.simulated_cluster import (
     SimulatedCluster,
     cluster_of_target,
@@ -92,8 +92,12 @@ def test_the_two_ends_of_a_channel_belong_together(
     made = {one.collection: one.rows for one in overlapping_inserts(cluster, 1)}
     assert made == {"put": ((7,),), "unrelated": (("sender-0", 1),)}
 
-    assert Dependencies(cluster).causes([("sender-0", "unrelated")]) == {("sender-0", "unrelated")}
-    part = only(cluster, Dependencies(cluster).causes([("receiver-0", "got")]))
+    assert Dependencies(cluster).transitive_dependencies([("sender-0", "unrelated")]) == {
+        ("sender-0", "unrelated")
+    }
+    part = slice_cluster(
+        cluster, Dependencies(cluster).transitive_dependencies([("receiver-0", "got")])
+    )
     assert [one.name for one in part.members[0].program.collections] == ["sent", "put"]
     (end,) = outcomes(explored(part, ("sender-0", "put", 7)))
     assert end.rows("receiver-0", "got") == ((7,),)

@@ -246,4 +246,4 @@ def test_replicas_of_a_log_notice_an_empty_disk_and_change_their_version_togethe
 def test_a_partition_cuts_only_the_links_between_its_groups(fault: str, cut: set[str]) -> None:
     network = VirtualNetwork(1, FaultRates(), parse_schedule(f"{fault};\n", "abc"))
     links = {sender + receiver for sender in "abc" for receiver in "abc"}
-    assert {link for link in links if not network.passes(link[0], link[1], 0)} == cut
+    assert {link for link in links if not network.is_link_up(link[0], link[1], 0)} == cut

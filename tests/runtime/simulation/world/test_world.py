@@ -13,14 +13,14 @@ import pytest
 
 from bloomish.cli.main import run
 from bloomish.ir.errors import BloomishError
+from bloomish.runtime.simulation.random.delta_debugging import shrink
 from bloomish.runtime.simulation.random.fault_rates import (
     PRESETS,
     FaultRates,
     draw_faults,
     parse_rates,
 )
-from bloomish.runtime.simulation.random.runs import SimulationSettings, run_seed
-from bloomish.runtime.simulation.random.shrink import shrink
+from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, run_seed
 from bloomish.runtime.simulation.world.fault_schedule import (
     SECOND,
     FaultSchedule,

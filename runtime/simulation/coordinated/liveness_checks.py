@@ -1,0 +1,155 @@
+"""Does a node wait for others without need, and does a run come to rest if the original does?
+
+Both checks run the original cluster beside the coordinated one, with the same inputs.
+
+A wait is needed if it is for a majority of stated copies, or for the roles of a stated transaction.
+Seals and windows wait for the producers of a final result, and are not judged here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from bloomish.runtime.simulation.coordinated.message_history import Deviation
+from bloomish.runtime.simulation.coordinated.original_program import ChangedRole, OriginalCluster
+from bloomish.runtime.simulation.world.fault_schedule import SECOND, NodeFault
+from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
+from bloomish.runtime.simulation.world.workload import Insert, random_inserts
+from bloomish.runtime.simulation.world.world import World
+
+CRASH = 3 * SECOND
+"""When some nodes stop in a trial."""
+END = 8 * SECOND
+"""When a trial ends."""
+ROWS = 4
+"""How many rows each input gets before the crash, and again after it."""
+GLANCE = SECOND // 8
+"""For how long a run is first watched for rest."""
+LOOK = 3 * SECOND
+"""For how long a run is watched for rest if it seems restless."""
+SPINNING = 1_000
+"""A node that takes more ticks than this in each second is not at rest.  Heartbeats take fewer."""
+
+State = dict[tuple[str, str], object]
+"""The user's tables and outputs, by node and name."""
+
+
+def needless_waits(cluster: SimulatedCluster) -> Iterator[tuple[Deviation, str]]:
+    """Yield each role at which a node stops working with its peers, unlike in the original.
+
+    Each comes with the lines that would settle whether that is meant, or "" if the author has said
+    that it is not.
+    """
+    original = cluster.original
+    if not original:
+        return
+    for name, role in original.roles.items():
+        assert original is not None and cluster.plain is not None
+        nodes = cluster.rosters[name]
+        if (
+            len(nodes) == 1
+            or not (role.shared_logs or role.transactional_collections)
+            or _may_wait(role, original)
+        ):
+            continue
+        for up in dict.fromkeys((nodes[-1], nodes[0])):
+            down = [node for node in nodes if node != up]
+            acts = _changed_collections(cluster.plain, original, down, up)
+            if acts and not _changed_collections(cluster, original, down, up):
+                text = (
+                    f"it does not change while {', '.join(down)} are down, unlike in the original"
+                )
+                yield (
+                    Deviation("needless wait:", up, acts[0], None, text),
+                    _intent_lines(role, original),
+                )
+                break
+
+
+def _may_wait(role: ChangedRole, original: OriginalCluster) -> bool:
+    is_copy = any(role.intent_of(table) == "copies" for table in role.tables)
+    return is_copy or not original.wires_stated("together").isdisjoint(role.stand_ins_by_wire)
+
+
+def _intent_lines(role: ChangedRole, original: OriginalCluster) -> str:
+    """Return the two lines between which the author has yet to choose, or ""."""
+    if role.transactional_collections:
+        if original.wires_stated("apart") & role.transactional_wires:
+            return ""
+        kinds = ("together", "apart")
+        names = sorted(role.transactional_wires)
+    else:
+        kinds = ("copies", "varies")
+        names = [name for name in role.tables if not role.intent_of(name)]
+        if len(names) < len(role.tables):
+            return ""
+    return " or ".join(f'`assume("{kind}", {", ".join(names)})`' for kind in kinds)
+
+
+def _changed_collections(
+    cluster: SimulatedCluster, original: OriginalCluster, down: Sequence[str], up: str
+) -> list[str]:
+    """Return the tables and outputs of `up` that new inputs change while others are down."""
+    world = World(cluster, planned=[NodeFault("crash", node, CRASH) for node in down])
+    inserts = random_inserts(cluster.plain or cluster, 0, 2 * ROWS, SECOND)
+    for number, insert in enumerate(inserts):
+        start = SECOND if number % 2 else CRASH + SECOND
+        world.at(start + insert.time, world.insert, insert.node, insert.collection, insert.rows)
+    world.run(CRASH + SECOND // 2)
+    before = _cluster_state(world, original)
+    world.run(END)
+    after = _cluster_state(world, original)
+    return [name for node, name in after if node == up and after[node, name] != before[node, name]]
+
+
+def check_quiescence(
+    world: World, original: OriginalCluster, inserts: Sequence[Insert]
+) -> list[Deviation]:
+    """Return an objection if a healed run does not come to rest, although the original does."""
+    if not (
+        _ongoing_activity(world, original, GLANCE) and _ongoing_activity(world, original, LOOK)
+    ):
+        return []
+    if not (found := _ongoing_activity(world, original, LOOK)):
+        return []
+    assert world.cluster.plain is not None
+    plain = World(world.cluster.plain, world.seed)
+    for insert in inserts:
+        plain.at(insert.time, plain.insert, insert.node, insert.collection, insert.rows)
+    plain.run(world.now, ticks=world.ticks)
+    return [] if _ongoing_activity(plain, original, LOOK) else [found]
+
+
+def _ongoing_activity(world: World, original: OriginalCluster, time: int) -> Deviation | None:
+    """Run on for some time.  Return what has changed, or that the nodes have spun."""
+    before = _cluster_state(world, original)
+    ticks = world.ticks
+    most = SPINNING * len(world.nodes) * time // SECOND
+    world.run(world.now + time, most)
+    for (node, name), rows in _cluster_state(world, original).items():
+        if rows != before.get((node, name)):
+            return Deviation(
+                "no rest:", node, name, None, "it keeps changing, unlike in the original"
+            )
+    if world.ticks - ticks >= most:
+        return Deviation(
+            "no rest:", "", "the nodes", None, "they keep ticking, unlike in the original"
+        )
+    return None
+
+
+def _cluster_state(world: World, original: OriginalCluster) -> State:
+    state: State = {}
+    for name, role in original.roles.items():
+        for node in world.cluster.rosters[name]:
+            if not world.nodes[node].up:
+                continue
+            state |= {
+                (node, collection): world.rows(node, collection)
+                for collection in role.state_collections
+            }
+            state |= {
+                (node, collection): len(world.outputs(node, collection))
+                for collection in sorted(role.event_outputs)
+            }
+    return state

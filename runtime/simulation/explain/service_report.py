@@ -1,0 +1,336 @@
+"""The report on a service: its plan, with a counterexample and fixes per ordered operation."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Container, Iterator
+from contextlib import AbstractContextManager, nullcontext, suppress
+from dataclasses import astuple, replace
+from functools import cache, cached_property, partial
+from itertools import chain, islice
+
+from bloomish import ir
+from bloomish.analysis.function_fingerprints import fingerprint
+from bloomish.analysis.progress import iterate_with_progress
+from bloomish.analysis.services.compiler.pagination_warnings import skipped_tie_warnings
+from bloomish.analysis.services.conflict_causes import cause_of
+from bloomish.analysis.services.counterexamples import ConflictExample
+from bloomish.analysis.services.escrow_bounds import escrow_counters
+from bloomish.analysis.services.explanation import ConflictWitness, Explained, OperationExplanation
+from bloomish.analysis.services.fixes import COST, OperationFixes
+from bloomish.analysis.services.partitioned_plan import explain_operations
+from bloomish.analysis.services.plan import BREAKS, ServicePlan, classify_operation, plan_of
+from bloomish.analysis.services.prover import PairQuestion, Prover
+from bloomish.analysis.services.solver_budget import OutOfSteps, SolverBudget
+from bloomish.analysis.services.stale_reads import revocation_warnings, stale_writes
+from bloomish.analysis.services.task_keys import unstable_key_warnings
+from bloomish.checks.lattice_elements import ElementGenerator
+from bloomish.ir.diagnostics import not_ignored
+from bloomish.ir.service import REFUSE, Written, part_name
+from bloomish.ir.walk import mentions
+from bloomish.notation.elaborate import Compiled
+from bloomish.runtime.evaluate.cost.cost_warnings import notes_on_program
+from bloomish.runtime.simulation.explain.counterexample_replay import CounterexampleReplay
+from bloomish.runtime.simulation.explain.counterexample_search import (
+    example_variants,
+    find_confirmed_example,
+)
+from bloomish.runtime.simulation.explain.reachable_states import StateTour
+from bloomish.runtime.simulation.services.reference_machine import Machine
+from bloomish.runtime.simulation.world.value_names import ValueNames
+
+QUESTIONS = 3
+"""For each operation, counterexamples are sought for at most this many prover questions."""
+EXAMPLE_STEPS = 3_000_000
+"""The budget of solver steps for all counterexamples of one service."""
+FIX_STEPS = 5_000_000
+"""The budget of solver steps for all fixes of one service."""
+UNFINISHED = "the search for a fix has used up its steps; `bloomish check --thorough` completes it"
+
+Share = Callable[[], AbstractContextManager[None]]
+"""Returns a context manager within which the solver may spend a part of its budget of steps."""
+
+
+def explain_service(service: Compiled) -> Explained:
+    """Return the class of each operation, and why.  Raise BloomishError for an outdated plan."""
+    return ServiceExplainer(service).full_report()
+
+
+class ServiceExplainer:
+    """Makes the report on a service: first the classes of operations and the costs, then fixes.
+
+    With `thorough`, the solver has no limit on its steps.
+    """
+
+    def __init__(
+        self, service: Compiled, thorough: bool = False, warnings: tuple[str, ...] = ()
+    ) -> None:
+        self._service = service
+        self._thorough = thorough
+        self._warnings = warnings
+        self.prover = Prover(Written(service.program), remembers=True)
+        self._is_split = self.prover.written.service.partition is not None
+        self.machine = Machine(service.program, service.externals)
+        self.elements = ElementGenerator(self.machine.values)
+        self.timed = frozenset(filter(self._reads_the_time, self.prover.calls))
+        self._nouns = ValueNames([self.machine.program])
+        self._tour = StateTour(self.machine, self._nouns)
+        self._witness = cache(self._cached_counterexample)
+        self._on_tour = cache(self._tour_counterexample)
+        self._python = fingerprint([(service.program, service.externals)])
+        """A digest of the functions that calls run, or None if their results may change."""
+        if self._python is not None:
+            self.prover.is_refuted = self._is_refuted
+
+    @cached_property
+    def plan(self) -> ServicePlan:
+        return plan_of(self._service, self.prover)
+
+    def classes(self) -> Explained:
+        """Return the classes with their counterexamples, and the costs, but no fixes."""
+        return self._classes
+
+    @cached_property
+    def _classes(self) -> Explained:
+        written = self.prover.written
+        costs = notes_on_program(self._service.program, self._service.externals)
+        if self._is_split:
+            split = replace(explain_operations(written), warnings=self._warnings, costs=costs)
+            return _with_wrong_results(split, written)
+        found = {
+            name: self._basic_explanation(operation)
+            for name, operation in written.operations.items()
+        }
+        names = [
+            name for name in self._ordered_operations() if not written.operations[name].ordered
+        ]
+        for name in iterate_with_progress("classing", names):
+            # Decide first, outside the budget, so that a cached plan does not change what the
+            # budget pays for.
+            classify_operation(self.prover, name)
+        budget = self._budget(EXAMPLE_STEPS)
+        for done, name in enumerate(iterate_with_progress("explaining", names)):
+            share = partial(budget.share, len(names) - done)
+            found[name] = self._add_timestamp_reason(found[name]) or self._add_obstacle(
+                found[name], share
+            )
+        warnings = (
+            *self._warnings,
+            *not_ignored(revocation_warnings(written, self.plan.free | self.plan.escrow)),
+        )
+        classes = Explained(written.program, tuple(found.values()), self.plan.file, warnings, costs)
+        return _with_wrong_results(classes, written)
+
+    def full_report(self, only: Container[str] | None = None) -> Explained:
+        """Return the whole report.  With `only`, fixes are sought just for these operations."""
+        found = {
+            explanation.operation.name: explanation for explanation in self._classes.operations
+        }
+        budget = self._budget(EXAMPLE_STEPS)
+        names = [name for name in self._ordered_operations() if only is None or name in only]
+        stamped = [name for name in names if self._add_timestamp_reason(found[name])]
+        for done, name in enumerate(iterate_with_progress("explaining", stamped)):
+            share = partial(budget.share, len(stamped) - done)
+            found[name] = self._add_obstacle(replace(found[name], rule=None), share)
+        budget = self._budget(FIX_STEPS)
+        for done, name in enumerate(iterate_with_progress("seeking a fix for", names)):
+            found[name] = self._add_fixes(found[name], partial(budget.share, len(names) - done))
+        for name in iterate_with_progress(
+            "trying again for", [name for name in names if found[name].advice == UNFINISHED]
+        ):
+            if budget.steps > 0:  # the other searches have left some steps
+                found[name] = self._add_fixes(found[name], partial(budget.share, 1))
+        return replace(self._classes, operations=tuple(found.values()))
+
+    def _ordered_operations(self) -> list[str]:
+        """Return the ordered operations that a change of the service might make free."""
+        operations = self.prover.written.operations
+        ordered = (
+            name
+            for name, operation_decision in self.plan.decisions.items()
+            if operation_decision.word == "ordered"
+        )
+        return [
+            name for name in ordered if operations[name].kind == "operation" and not self._is_split
+        ]
+
+    def _budget(self, steps: int) -> SolverBudget:
+        return SolverBudget(math.inf if self._thorough else steps)
+
+    def _reads_the_time(self, name: str) -> bool:
+        """Return whether the rules of an operation use the time for anything but storing it."""
+        faults = self.prover.stamps.faults(name)
+        due = self.prover.footprints.rules.get(f"{name}.due", ())
+        return any(mentions(rule, ir.Now) for rule in (*due, *(rule for rule, _, _ in faults)))
+
+    def _basic_explanation(self, operation: ir.Operation) -> OperationExplanation:
+        name = operation.name
+        span = self.prover.written.collections[operation.name].span
+        if operation.kind == "query":
+            return OperationExplanation(
+                operation, "query", "answered at once, from its replica", span
+            )
+        plain = OperationExplanation(operation, *self.plan.decisions[name], span)
+        if plain.word == "escrow":
+            return replace(plain, notes=(f"without rights it uses the log; {COST}",))
+        return plain
+
+    def _prover_of(self, name: str) -> Prover:
+        """Return the prover for an operation.
+
+        If the operation lowers a counter with escrow, the prover ignores that counter's bound,
+        because escrow keeps the bound without ordering.
+        """
+        lowered = self.prover.lowered_counters(name, escrow_counters(self.prover.written))
+        return self.prover.with_escrow() if lowered else self.prover
+
+    def _add_fixes(self, found: OperationExplanation, share: Share) -> OperationExplanation:
+        operation = found.operation
+        fixes = OperationFixes(self._prover_of(operation.name), self.plan.free | self.plan.escrow)
+        notes = dict.fromkeys((*fixes.escrow_notes(operation.name), *found.notes))
+        found = replace(found, fixes=(), advice="", notes=tuple(notes))
+        try:
+            with share():
+                for fix in chain(fixes.cheapest_fix(operation), fixes.escrow_fixes(operation)):
+                    found = replace(found, fixes=(*found.fixes, fix))
+                if found.fixes:
+                    return found
+                if operation.ordered:
+                    found = self._add_obstacle(found, nullcontext)
+                return replace(found, advice=fixes.advice(found))
+        except OutOfSteps:
+            return replace(found, advice=UNFINISHED)
+
+    def _add_timestamp_reason(self, found: OperationExplanation) -> OperationExplanation | None:
+        """Add the rule that needs the time, if that alone has decided the class; else None."""
+        name = found.operation.name
+        if found.operation.ordered or stale_writes(self.prover.written, name):
+            return None
+        return next(
+            (replace(found, rule=rule) for rule, _, _ in self.prover.stamps.faults(name)), None
+        )
+
+    def _add_obstacle(self, found: OperationExplanation, share: Share) -> OperationExplanation:
+        """Add the reason why an operation cannot be free, even if it is declared as ordered."""
+        name = found.operation.name
+        prover = self._prover_of(found.operation.name)
+        for table in stale_writes(prover.written, name):
+            return replace(found, rule=prover.footprints.of(name).changes[table][0].rule)
+        if prover.never_succeeds(name):
+            rules = prover.written.rules_of(name)
+            refusals = [rule for rule in rules if rule.head == part_name(name, REFUSE)]
+            invariants = prover.footprints.of(name).invariants
+            return replace(found, rules=tuple(refusals or rules), invariants=invariants)
+        questions = []
+        obstacles = islice(prover.obstacles(name), QUESTIONS)
+        # The first obstacle has decided the class, and its example is cached.  So it is free.
+        is_decisive = not (found.operation.ordered or any(self.prover.stamps.faults(name)))
+        limits = (nullcontext, share) if is_decisive else (share,)
+        for limit in limits:
+            with suppress(OutOfSteps), limit():
+                obstacles_to_try = obstacles if limit is share else islice(obstacles, 1)
+                for question, _ in obstacles_to_try:
+                    questions.append(question)
+                    if witness := self._witness(prover, question.canonical()):
+                        return _add_witness(found, prover, question, witness)
+        for rule, _, _ in self.prover.stamps.faults(name):
+            return replace(found, rule=rule)
+        return _add_cause(found, prover, questions[0]) if questions else found
+
+    def _is_refuted(self, question: PairQuestion) -> bool:
+        what = f"refuted {self._python}"
+        return bool(
+            self.prover.cached_result(what, question, lambda: bool(self._on_tour(question)))
+        )
+
+    def _tour_counterexample(self, question: PairQuestion) -> ConflictExample | None:
+        story = CounterexampleReplay(self.machine, question.condition, self.timed).describe_failure
+        return next(filter(story, self._tour.call_pairs(question.operation, question.other)), None)
+
+    def _cached_counterexample(
+        self, prover: Prover, question: PairQuestion
+    ) -> ConflictWitness | None:
+        """Return the counterexample for a question, from the cache if the functions allow that."""
+        if self._python is None:
+            return self._find_counterexample(prover, question)
+
+        def sought() -> object:
+            return (found := self._find_counterexample(prover, question)) and astuple(found)
+
+        if (data := prover.cached_result(f"witness {self._python}", question, sought)) is None:
+            return None
+        condition, state, (first, second), story, refusal = data
+        return ConflictWitness(condition, tuple(state), (first, second), story, refusal)
+
+    def _candidate_examples(
+        self, prover: Prover, question: PairQuestion
+    ) -> Iterator[ConflictExample]:
+        """Yield the examples of the solver and of the tour, the cheaper ones first."""
+        if prover.is_hard(question):
+            yield from filter(None, [self._on_tour(question)])
+        solved = prover.examples(question, lambda type_: self.elements.small_elements(type_)[-1])
+        yield from example_variants(self.machine, islice(solved, 1))
+        yield from filter(None, [self._on_tour(question)])
+        yield from example_variants(self.machine, solved)
+
+    def _find_counterexample(
+        self, prover: Prover, question: PairQuestion
+    ) -> ConflictWitness | None:
+        replay = CounterexampleReplay(self.machine, question.condition, self.timed)
+        _, f, g = question
+        examples = self._candidate_examples(prover, question)
+        found = find_confirmed_example(
+            self.machine, self._nouns, f, g, examples, replay.describe_failure
+        )
+        if found is None:
+            return None
+        is_unstable = question.condition == "commuting" and replay.changes_the_outcome(found)
+        return ConflictWitness(
+            "stable" if is_unstable else question.condition,
+            tuple(replay.rows(self.machine.state(found.state))),
+            (replay.call_text(found, found.g), replay.call_text(found, found.f)),
+            replay.describe_failure(found),
+            replay.refusal_reason(found),
+        )
+
+
+def _with_wrong_results(service: Explained, written: Written) -> Explained:
+    """Add the warnings about wrong results.  Each is also a note on its operation."""
+    warnings = list(service.warnings)
+    operations = []
+    for explanation in service.operations:
+        operation = explanation.operation
+        found = not_ignored(
+            (*skipped_tie_warnings(written, operation), *unstable_key_warnings(written, operation))
+        )
+        warnings += found
+        operations.append(replace(explanation, notes=(*explanation.notes, *found)))
+    return replace(service, operations=tuple(operations), warnings=tuple(warnings))
+
+
+def _add_witness(
+    found: OperationExplanation, prover: Prover, question: PairQuestion, witness: ConflictWitness
+) -> OperationExplanation:
+    if witness.condition != question.canonical().condition:  # more than a race
+        is_own = question.canonical().operation == found.operation.name
+        question = question._replace(condition="stable" if is_own else "harmless")
+    breaks = BREAKS[question.condition].format(other=question.other)
+    reason = found.reason if found.operation.ordered else breaks
+    witness = replace(witness, condition=question.condition)
+    return _add_cause(replace(found, reason=reason, witness=witness), prover, question)
+
+
+def _add_cause(
+    explanation: OperationExplanation, prover: Prover, question: PairQuestion
+) -> OperationExplanation:
+    cause = cause_of(
+        prover.footprints, question, explanation.witness.refusal if explanation.witness else None
+    )
+    unknown = () if explanation.witness else cause.unknown
+    return replace(
+        explanation,
+        other=question.other,
+        rules=cause.rules,
+        invariants=cause.invariants,
+        unknown=unknown,
+    )

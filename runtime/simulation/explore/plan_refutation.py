@@ -1,0 +1,104 @@
+"""Refuses a plan of coordination if a few runs of the result contradict it.
+
+`coordinate` and the start of a cluster both ask here, so they refuse the same plans.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.checking import Checkable, check, load_for_analysis
+from bloomish.analysis.compiled_services import target_for_cluster
+from bloomish.analysis.coordinate import Coordinated
+from bloomish.analysis.coordination.plan import InsertionRefusal
+from bloomish.analysis.result import Report
+from bloomish.ir.inserted_waits import reclaimed_tables
+from bloomish.ir.text import row_text
+from bloomish.runtime.network.node_directory import role_name
+from bloomish.runtime.simulation.explore.verdict_testing import FLAGGED, drop_refuted_verdicts
+from bloomish.runtime.simulation.world.fault_schedule import SECOND
+from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
+from bloomish.runtime.simulation.world.workload import random_inserts
+from bloomish.runtime.simulation.world.world import World
+from bloomish.targets.load import Target
+from bloomish.targets.spec import TargetSpec
+
+CONTRADICTED = "no flagged rule is left to settle, but {}: see `bloomish check --coordinate`"
+NOT_FINAL = "it is declared `final=True`, but a simulated run hands out {}, and then takes it back"
+RUNS = 3
+"""How many runs try the final outputs."""
+ROWS = 4
+"""How many rows each input gets in such a run."""
+TICKS = 2_000
+"""How many ticks such a run may take."""
+
+
+def test_coordinated_plan(coordinated: Coordinated, original: Checkable) -> Coordinated:
+    """Return a result of `coordinate`, with a refusal for each verdict that runs contradict."""
+    if not coordinated.runs:
+        return coordinated
+    result = target_for_cluster(TargetSpec(coordinated.plan.name), coordinated.deployed)
+    after, refusals = _collect_refusals(
+        coordinated.after, result if coordinated.plan.insertions else original
+    )
+    if not refusals:
+        return coordinated
+    before = coordinated.before if coordinated.plan.insertions else after
+    refused = {refusal.rule for refusal in refusals}
+    gaps = tuple(gap for gap in coordinated.plan.not_proved if gap.collection not in refused)
+    plan = replace(coordinated.plan, refusals=refusals, not_proved=gaps)
+    return replace(coordinated, plan=plan, before=before, after=after)
+
+
+def refusals_of(result: Checkable) -> tuple[InsertionRefusal, ...]:
+    """Return a refusal for each verdict on a coordinated program that runs contradict."""
+    return _collect_refusals(check(result), result)[1]
+
+
+def _collect_refusals(
+    report: Report, result: Checkable
+) -> tuple[Report, tuple[InsertionRefusal, ...]]:
+    if not report.status:
+        report = drop_refuted_verdicts(report, result)
+        refuted = (verdict for verdict in report.verdicts if verdict.counterexample is not None)
+        return report, tuple(
+            InsertionRefusal(
+                "", verdict.collection, verdict.span, CONTRADICTED.format(verdict.advice)
+            )
+            for verdict in refuted
+        )
+    # What only lacks a proof runs with a warning.  But nobody can take back a final row.
+    system = AnalysisGraph(load_for_analysis(result).data)
+    flagged = (verdict for verdict in report.verdicts if verdict.word == FLAGGED)
+    final = [verdict for verdict in flagged if system.is_final_view(verdict.collection)]
+    wrong = _retracted_final_rows(result) if final and isinstance(result, Target) else {}
+    return report, tuple(
+        InsertionRefusal(
+            "", verdict.collection, verdict.span, NOT_FINAL.format(wrong[verdict.collection])
+        )
+        for verdict in final
+        if verdict.collection in wrong
+    )
+
+
+def _retracted_final_rows(result: Target) -> dict[str, str]:
+    """Return, for each final output, a row that a simulated run hands out and takes back."""
+    cluster = cluster_of_target(result, ())
+    if any(reclaimed_tables(member.program) for member in cluster.members):
+        return {}  # closed windows remove output rows, too, so a removal shows no mistake
+    wrong: dict[str, str] = {}
+    for seed in range(RUNS):
+        world = World(cluster, seed)
+        for insert in random_inserts(cluster, seed, ROWS, SECOND):
+            world.at(insert.time, world.insert, insert.node, insert.collection, insert.rows)
+        world.run(4 * SECOND, TICKS)
+        for member, output in cluster.collections("output"):
+            node = member.node
+            name = output.name
+            if output.final and world.nodes[node].up:
+                for row in {*world.outputs(node, name)} - {*world.rows(node, name)}:
+                    text = row_text(name, row)
+                    id = f"{role_name(node)}.{name}"
+                    wrong[id] = min(wrong.get(id, text), text)
+    return wrong

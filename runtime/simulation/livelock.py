@@ -1,0 +1,91 @@
+"""Which rules keep a program busy?  For runs that never come to rest.
+
+A collection is restless if its rows still change.  The rules to blame are the sources of that
+change: they form a cycle, or a timer drives them.  Rules that only pass the change on are not
+blamed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.checks.stratification import strongly_connected_components
+from bloomish.ir.errors import location_text
+from bloomish.ir.order import order_key
+from bloomish.ir.text import rule_text
+from bloomish.runtime.simulation.coverage import is_embedded
+from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
+from bloomish.runtime.simulation.world.world import World
+
+WATCHED_TICKS = 150
+"""How many ticks to watch for changes.  Any cycle of changes is shorter than this."""
+
+
+def changing_collections(world: World) -> set[tuple[str, str]]:
+    """Let a world go on for some ticks; return what changes, as (node, collection)."""
+    seen: dict[tuple[str, str], set[object]] = {}
+    for _ in range(WATCHED_TICKS):
+        world.run(ticks=1)
+        for member in world.cluster.members:
+            for collection in member.program.collections:
+                if collection.kind != "periodic":
+                    place = (member.node, collection.name)
+                    rows = order_key(tuple(world.rows(*place)))
+                    seen.setdefault(place, set()).add(rows)
+    return {place for place, contents in seen.items() if len(contents) > 1}
+
+
+def busy_rules(cluster: SimulatedCluster, restless: Iterable[tuple[str, str]]) -> list[str]:
+    """Return the rules that keep these collections changing, with their places in the source.
+
+    Embedded protocols send heartbeats forever.  Their files are named if no other rule is to blame.
+    """
+    program_of = {member.node: member.program for member in cluster.members}
+    programs = {program.name: program for program in program_of.values()}
+    changing = {_collection_key(program_of[node], name) for node, name in restless}
+    reads: dict[str, list[str]] = {place: [] for place in changing}
+    rules: dict[str, list[ir.Rule]] = {place: [] for place in changing}
+    for program in programs.values():
+        for rule in program.rules:
+            head = _collection_key(program, rule.head)
+            if head in changing and not _is_persistence_rule(rule):
+                read = {
+                    _collection_key(program, literal.collection)
+                    for literal in rule.body
+                    if isinstance(literal, ir.Atom)
+                }
+                reads[head] += sorted(read & changing)
+                rules[head].append(rule)
+    busy: list[str] = []
+    protocols: list[str] = []
+    for group in strongly_connected_components(sorted(changing), reads):
+        # No changing collection outside this group feeds it, so the change starts here.
+        if all(place in group for head in group for place in reads[head]):
+            found = [rule for head in group for rule in rules[head]]
+            own = [rule for rule in found if not is_embedded(rule)]
+            blamed = [rule for rule in own if rule.op != "<="] or own
+            busy += (f"{location_text(rule.span)}: {_one_line_rule(rule)}" for rule in blamed)
+            protocols += (
+                location_text(replace(rule.span, line=0)) for rule in found if is_embedded(rule)
+            )
+    return [*dict.fromkeys(busy or protocols)]
+
+
+def _one_line_rule(rule: ir.Rule) -> str:
+    return " ".join((rule.span.text or rule_text(rule)).split())
+
+
+def _collection_key(program: ir.Program, name: str) -> str:
+    """Identify a collection in the cluster; a channel is the same for all roles."""
+    collection = next(
+        declaration for declaration in program.collections if declaration.name == name
+    )
+    wire = collection.wire or name
+    return f"channel {wire}" if collection.kind == "channel" else f"{program.name}.{name}"
+
+
+def _is_persistence_rule(rule: ir.Rule) -> bool:
+    """Return whether a rule only keeps the rows of its head."""
+    return rule.op != "<-" and rule.body == (ir.Atom(rule.head, rule.args),)  # type: ignore[arg-type]

@@ -1,0 +1,128 @@
+"""Did a run end well?  Lets a run come to rest, and checks what should hold there.
+
+That is `eventually`, `pre` and `post`, and `converged`.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import NamedTuple
+
+from bloomish.runtime.simulation.random.pre_post import PromisedRows
+from bloomish.runtime.simulation.world.convergence import (
+    ConvergedCollection,
+    Disagreement,
+    converged_collections,
+    find_disagreement,
+)
+from bloomish.runtime.simulation.world.fault_schedule import SECOND
+from bloomish.runtime.simulation.world.property_collections import POST
+from bloomish.runtime.simulation.world.world import Violation, World
+
+REST = 3 * SECOND
+"""How long nothing must change before a run is at rest."""
+MORE_RESTS = 30
+"""Replicas that differ get this many further periods of REST to agree."""
+
+
+class ComparedReplicas(NamedTuple):
+    """The result of comparing the replicas at the end of a run."""
+
+    violations: list[Violation]
+    tested: frozenset[str]
+    """The collections that several nodes held at rest."""
+
+
+def run_until_quiet(world: World, ticks: int) -> bool:
+    """Run a healed world until nothing changes any more; return whether that happened.
+
+    Give up after `ticks` ticks.  The world is at rest if the state of all nodes is the same before
+    and after a pause that is longer than every timer and every repeated send.
+    """
+    pause = _quiet_period(world)
+    last_tick = world.ticks + ticks
+    before: object = None
+    while world.ticks < last_tick:
+        world.run(world.now + pause, last_tick - world.ticks)
+        now = (world.fingerprint(), len(world.violations))
+        if now == before:
+            return True
+        # Vary the pause.  Otherwise each pause might end just when a repeated row arrives.
+        if before is not None:
+            pause += SECOND // 7
+        before = now
+    return False
+
+
+def _quiet_period(world: World) -> int:
+    periods = [round(timer.period * SECOND) for _, timer in world.cluster.collections("periodic")]
+    return max([REST, *(2 * period for period in periods)])
+
+
+def final_violations(world: World, promised: PromisedRows) -> list[Violation]:
+    """Return a violation for each property that must hold at the end of a run, but does not."""
+    broken = [
+        Violation("broken promise:", node, POST, row, world.now)
+        for node, row in promised.violating_rows
+    ]
+    return [*_unmet_eventually(world), *broken]
+
+
+def compare_replicas(world: World, ticks: int) -> ComparedReplicas:
+    """Test whether replicas agree on the collections that must converge.
+
+    A node that gossips with random peers is never quite at rest, and may need time.  So replicas
+    that differ get more time.  They differ for good if their rows no longer change.
+    """
+    running = {name for name, node in world.nodes.items() if node.up and not node.stopped}
+    running_only = (
+        replace(table, nodes=tuple(node for node in table.nodes if node in running))
+        for table in converged_collections(world.cluster)
+    )
+    compared = [
+        table
+        for table in running_only
+        if len(table.nodes) > 1 and any(world.rows(node, table.collection) for node in table.nodes)
+    ]
+    last_tick = world.ticks + ticks
+    apart: dict[ConvergedCollection, Disagreement] = {}
+    for _ in range(MORE_RESTS):
+        before = apart
+        apart = {table: found for table in compared if (found := _disagreement(world, table))}
+        if not apart:
+            break
+        world.run(world.now + _quiet_period(world), last_tick - world.ticks)
+    at_rest = {table: found for table, found in apart.items() if before.get(table) == found}
+    violations = [
+        Violation(
+            "replicas differ:",
+            difference.first,
+            difference.collection,
+            None,
+            world.now,
+            str(difference),
+        )
+        for difference in at_rest.values()
+    ]
+    tested = frozenset(
+        table.collection for table in compared if table in at_rest or table not in apart
+    )
+    return ComparedReplicas(violations, tested)
+
+
+def _disagreement(world: World, table: ConvergedCollection) -> Disagreement | None:
+    return find_disagreement(
+        table, {node: world.rows(node, table.collection) for node in table.nodes}
+    )
+
+
+def _unmet_eventually(world: World) -> list[Violation]:
+    """Return a violation for each `eventually` collection that is empty on a running node."""
+    violations = []
+    for member, collection in world.cluster.collections("eventually"):
+        node = world.nodes[member.node]
+        if node.up and not node.stopped and not world.rows(member.node, collection.name):
+            violations.append(
+                Violation("never came:", member.node, collection.name, None, world.now)
+            )
+    return violations

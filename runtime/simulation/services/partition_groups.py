@@ -1,0 +1,150 @@
+"""Watches the groups of a partitioned service in a simulation, and merges their logs into one.
+
+A call is decided in one log, while it holds the locks of all its keys.  So the calls of all logs,
+in the order in which they were first run anywhere, must be a run of one machine.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any
+
+from bloomish.programs.serving.partitions.commits import TOO_LARGE
+from bloomish.programs.serving.partitions.records import COMMIT
+from bloomish.runtime.simulation.services.call_history import LoggedCall, ServiceViolation, Tables
+from bloomish.runtime.simulation.services.reference_machine import (
+    Machine,
+    MachineCall,
+    MachineState,
+)
+from bloomish.runtime.simulation.services.replica_observer import LOG, ReplicaObserver
+from bloomish.runtime.simulation.world.fault_schedule import SECOND
+from bloomish.runtime.simulation.world.world import World
+
+UNFINISHED = ("locks", "queue", "debts")
+"""The tables of the protocol that are empty at rest."""
+CLOCK_ERROR = 2 * SECOND
+"""While no clock is further from the true time, the time of a key must never go back."""
+
+
+def call_from_row(machine: Machine, row: Sequence[Any], time: float) -> MachineCall | None:
+    """Convert an (id, name, arguments) row to a `MachineCall`; None for a call of the protocol."""
+    id, name, arguments = row
+    name = name.removesuffix(COMMIT)
+    if name not in machine.declared:
+        return None
+    return machine.decode_call(name, arguments, id, time)
+
+
+def union_tables(parts: Iterable[Tables]) -> Tables:
+    """Return the tables that have the rows of all parts."""
+    whole: dict[str, list[Any]] = {}
+    parts = list(parts)
+    for tables in parts:
+        for name, rows in tables.items():
+            whole.setdefault(name, []).extend(rows)
+    return {name: rows for name, rows in whole.items() if all(name in part for part in parts)}
+
+
+def merged_replica_tables(groups: Sequence[Mapping[str, Tables]]) -> Iterator[tuple[str, Tables]]:
+    """Yield each replica's name with the tables of the whole service.
+
+    These are its own tables, united with those of the first replica of every other group.
+    """
+    first = [next(iter(group.values())) for group in groups]
+    for number, group in enumerate(groups):
+        for node, tables in group.items():
+            yield node, union_tables([*first[:number], tables, *first[number + 1 :]])
+
+
+class PartitionGroups(ReplicaObserver):
+    """The nodes of one partitioned service."""
+
+    def __init__(self, world: World, groups: Sequence[Sequence[str]], machine: Machine) -> None:
+        super().__init__(world, groups, machine)
+        self.history.is_partitioned = self.history.has_whole_log = True
+        self._group_of = {node: number for number, nodes in enumerate(groups) for node in nodes}
+        self._merged: dict[tuple[int, int, str], int] = {}
+        """Maps (group, position in that group's log, id of a call) to the position in the merged
+        log.
+        """
+        self._furthest = [0] * len(groups)
+        self._reads_clock = any(map(machine.reads_clock, machine.operations))
+
+    def replica_view(self, node: str) -> None:
+        return None
+
+    def query_state(self, node: str) -> MachineState:
+        running = (self._running_nodes(group)[:1] for group in self.groups)
+        return self.machine.state(
+            union_tables(self._tables(address) for nodes in running for address in nodes)
+        )
+
+    def on_tick(self, node: str) -> None:
+        history = self.history
+        group = self._group_of[node]
+        history.has_wrong_clock |= abs(self.world.nodes[node].clock_offset) > CLOCK_ERROR
+        if self._reads_clock:
+            for row in self.rows(node, "local.call"):
+                if call := call_from_row(
+                    self.machine, row, self._protocol_value(node, "local.now", 0.0)
+                ):
+                    history.record_query_time(call)
+        for (position,) in self.rows(node, "round_end"):
+            agreed = self._protocol_value(node, "logged.now", 0.0)
+            self.agreed = max(self.agreed, agreed)
+            oversized = self.rows(node, "oversized_commit")
+            for row in self.rows(node, "logged.call"):
+                call = call_from_row(self.machine, row, agreed)
+                if call is not None and (call.id,) not in oversized:
+                    self._record_executed_call(node, (group, position, call.id), call)
+            self._furthest[group] = max(self._furthest[group], position)
+
+    def _record_executed_call(
+        self, node: str, place: tuple[int, int, str], call: MachineCall
+    ) -> None:
+        history = self.history
+        group, position, _ = place
+        if self.machine.declared[call.operation].kind == "query":
+            return history.record_query_time(call)
+        entries = (LoggedCall(call, call.time, group=group),)
+        if place not in self._merged and position >= self._furthest[group]:
+            merged = self._merged[place] = len(history.log) + 1
+            history.log[merged] = entries
+            history.begun[merged] = self.next_event_number()
+            history.reached[merged] = self.next_event_number()
+        elif history.log.get(self._merged.get(place, 0)) != entries:
+            text = f"only {node} has run {call} at position {position}, at the time {call.time}"
+            self.findings.append(ServiceViolation("logs differ", text))
+        return None
+
+    def unsettled_reason(self, position: int) -> str:
+        for group in self.groups:
+            running = self._running_nodes(group)
+            if not running:
+                return f"{group[0]} and its group are down"
+            furthest = max(map(self._log_position, running))
+            for node in running:
+                if not self.rows(node, f"{LOG}.voting") or self.rows(node, "order.installed"):
+                    return f"{node} is no member"
+                if self._log_position(node) < furthest or self.rows(node, "round_end"):
+                    return f"{node} has not reached position {furthest}"
+                for name in UNFINISHED:
+                    if rows := self.rows(node, name):
+                        return f"{node} has {name}{rows[0]}"
+        return ""
+
+    def finish_history(self, at_rest: bool) -> None:
+        for exchange in self.history.exchanges:
+            if exchange.answer and exchange.answer.reason == TOO_LARGE:
+                exchange.answer = None  # a single machine has no such size limit
+        if at_rest:
+            groups = [
+                {node: self._tables(node) for node in self._running_nodes(group)}
+                for group in self.groups
+            ]
+            end = len(self.history.log)
+            self.history.rested = self.next_event_number()
+            self.history.bases += (
+                (node, end, tables) for node, tables in merged_replica_tables(groups)
+            )

@@ -1,0 +1,135 @@
+"""The judge objects to plans that do not give what the author meant, and not to ours."""
+
+from dataclasses import replace
+
+import pytest
+
+from bloomish import coordinate, ir
+from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
+from bloomish.programs import backups
+from bloomish.runtime.simulation.coordinated.load import attach_original, verdicts_of
+from bloomish.runtime.simulation.random.fault_rates import parse_rates
+from bloomish.runtime.simulation.random.seeded_run import SimulationSettings
+from bloomish.runtime.simulation.random.summary import run_seeds
+from bloomish.runtime.simulation.world.fault_schedule import SECOND
+from bloomish.runtime.simulation.world.workload import Insert
+from bloomish.targets.spec import TargetSpec
+from tests.analysis.coordination.case_files import Case
+from tests.runtime.simulation.coordinated import planted
+
+pytestmark = pytest.mark.slow
+TALLY = """  server:
+    value <= [(0, 0), (1, 0)]
+    value(k, n + v) <+- a(_, k, v) & value(k, n)
+  client * 2:
+    a(x, k, v) <~ put(k, v) & servers(x)
+"""
+RELAYED = """  server:
+    value(k, v) <+- a(_, k, v)
+    b(x, k, v) <~ a(_, k, v) & gateways(x)
+  gateway:
+    c(x, k, v) <~ b(_, k, v) & caches(x)
+  cache * 2:
+    value(k, v) <+- c(_, k, v)
+  client * 2:
+    a(x, k, v) <~ put(k, v) & servers(x)
+"""
+BOARDS = """  server * 3:
+    {}
+    value(k, v) <+- a(_, k, v)
+  client * 2:
+    a(x, k, v) <~ put(k, v) & servers(x)
+"""
+BROKERS = """  server * 3:
+    assume("copies", value)
+    value(k, v) <+- a(_, k, v)
+    b(x, k, v) <~ a(_, k, v) & workers(x)
+  worker:
+    other <= [(0, 0)]
+    other(0, n + 1) <+- b(_, _, _) & other(0, n)
+  client * 2:
+    a(x, k, v) <~ put(k, v) & servers(x)
+"""
+
+
+def report(target, mechanism="", spoil=lambda deployed: deployed, row=lambda n: (n % 2, n + 1)):
+    target = Case("", target, {}).cluster() if isinstance(target, str) else target
+    made = coordinate(target, mechanism)
+    cluster = attach_original(target, spoil(made.deployed), verdicts_of(made), TargetSpec("judged"))
+    inserts = [
+        Insert(SECOND // 2 + n * 900, f"client-{n // 2 % 2}", "put", (row(n),)) for n in range(12)
+    ]
+    rates = parse_rates("duplicate=0.2,reorder=0.5")
+    return run_seeds(
+        SimulationSettings(cluster, rates, 20_000, inserts=inserts), range(4), None
+    ).report
+
+
+def objection(*arguments, **options):
+    return "".join(report(*arguments, **options)["violations"][:1])
+
+
+@pytest.mark.parametrize(
+    ("text", "left_out", "words"),
+    [
+        (TALLY, {"required_guarantees": []}, "counted twice: value"),
+        (BROKERS, {"deduplicated_channels": {}}, "counted twice: other"),
+    ],
+    ids=["a plain channel before a queue", "three voices"],
+)
+def test_an_effect_must_not_be_counted_twice(text, left_out, words, monkeypatch):
+    assert not objection(text)
+    for name, result in left_out.items():
+        monkeypatch.setattr(ChannelGuarantees, name, lambda *arguments, result=result: result)
+    assert objection(text).startswith(words)
+
+
+def test_an_order_must_be_kept_through_a_relay():
+    assert not objection(RELAYED)
+    one_cache = RELAYED.replace("cache * 2", "cache")
+    assert objection(one_cache, spoil=planted.no_channel_is_fifo).startswith("overtaken: value")
+
+
+def test_a_log_must_keep_the_order_of_its_primary(monkeypatch):
+    def row(number):
+        return number, "ab"[number % 2], str(number)
+
+    assert not objection(backups.cluster, row=row)
+    monkeypatch.setattr(ChannelGuarantees, "log_entry_guarantee", lambda *arguments: None)
+    assert objection(backups.cluster, row=row).startswith("overtaken: store")
+
+
+def test_stated_copies_must_be_equal_and_others_get_a_warning(monkeypatch):
+    stated = BOARDS.format('assume("copies", value)')
+    assert not objection(stated)
+    monkeypatch.setattr(
+        "bloomish.analysis.coordination.replicated_tables.TableReplication.needs_log", False
+    )
+    assert objection(stated).startswith("copies differ: value")
+    unstated = report(BOARDS.format("pass"))
+    assert not unstated["violations"] and '`assume("copies", value)`' in unstated["warnings"][0]
+    assert not report(BOARDS.format('assume("varies", value)'))["warnings"]
+
+
+def test_a_wait_is_needless_only_if_the_author_says_so():
+    assert objection(BOARDS.format('assume("varies", value)'), "paxos").startswith("needless wait:")
+    unstated = report(BOARDS.format("pass"))
+    assert not unstated["violations"] and '`assume("varies", value)`' in unstated["warnings"][0]
+    assert not report(BOARDS.format('assume("copies", value)'))["warnings"]
+
+
+def test_a_run_must_rest_if_the_original_does():
+    @planted.in_programs
+    def spinning(program):
+        column, n = ir.Column("n", ir.Plain("int")), ir.Var("n")
+        flip = ir.Binary("-", ir.Const(1), n)
+        rule = ir.Rule("spin", "spin", (flip,), "<+", (ir.Atom("spin", (n,)),))
+        gone = replace(rule, name="gone", args=(n,), op="<-")
+        return replace(
+            program,
+            collections=(*program.collections, ir.Collection("spin", "table", (column,))),
+            rules=(*program.rules, rule, gone),
+            facts=(*program.facts, ir.Facts("spin", ((0,),))),
+        )
+
+    assert objection(TALLY, spoil=spinning).startswith("no rest:")
