@@ -16,7 +16,7 @@ from bloomish.analysis.streams.window_analysis import (
 from bloomish.ir.errors import BloomishError, Message, ProgramError
 from bloomish.runtime.client.errors import RequestFailed, TimedOut
 from bloomish.runtime.store.errors import StoreDamaged
-from bloomish.runtime.store.shapes import UpgradeRefused
+from bloomish.runtime.store.schema_compatibility import UpgradeRefused
 from bloomish.runtime.web.api.problems import Problem
 
 ROOT = Path(__file__).parent.parent

@@ -28,7 +28,7 @@ from bloomish.runtime.operate.import_checks import SpooledLines, add_replica_nam
 from bloomish.runtime.operate.overwrite_guard import require_replaceable
 from bloomish.runtime.store.completeness import accept_gap, gap_in, missing_endings
 from bloomish.runtime.store.errors import StoreError, StoreInUse
-from bloomish.runtime.store.transfer import export_rows, import_rows
+from bloomish.runtime.store.export_import import export_rows, import_rows
 from bloomish.runtime.store.upgrade import is_format_2
 
 

@@ -22,7 +22,7 @@ from bloomish.runtime.node.replica.program_versions import ChangedFunction
 from bloomish.runtime.node.startup import NodeOptions, serve
 from bloomish.runtime.node.step import event_loop
 from bloomish.runtime.operate.overwrite_guard import TRACE, file_prefix_test, require_replaceable
-from bloomish.runtime.store.shapes import UpgradeRefused
+from bloomish.runtime.store.schema_compatibility import UpgradeRefused
 
 WAY_BACK = "  help: if you have just gone back to this version, apply the newer version again"
 """The last line that a node prints if its version does not fit its data.  Supervisors show it."""

@@ -1,4 +1,4 @@
-"""Fetches a copy of a node's store: see `runtime/store/copies.py`.
+"""Fetches a copy of a node's store: see `runtime/store/online_copy.py`.
 
 The node keeps a copy open for a while, so only the pieces in transit must be fetched again after a
 lost connection.
@@ -16,8 +16,8 @@ from zlib import crc32
 
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
-from bloomish.runtime.store.copies import CopyWriter, count_pieces
-from bloomish.runtime.store.disk import make_private
+from bloomish.runtime.store.disk_files import create_private_file
+from bloomish.runtime.store.online_copy import CopyWriter, count_pieces
 
 WINDOW = 16
 """How many pieces are on their way at a time."""
@@ -82,7 +82,7 @@ async def fetch_copy(
 ) -> None:
     """Write a copy as the new store `path`.  Raise RequestFailed or OSError."""
     if isinstance(copy, bytes):
-        make_private(path)
+        create_private_file(path)
         path.write_bytes(copy)
         return
     writer = CopyWriter(path, copy.sizes)

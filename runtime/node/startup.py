@@ -97,8 +97,8 @@ from bloomish.runtime.node.status.clock_monitor import ClockMonitor, reference_c
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 from bloomish.runtime.node.step.suspended_views import SuspendedViews
 from bloomish.runtime.node.stored_timers import TimerPlan, plan_for_export, plan_for_store
-from bloomish.runtime.store.copies import ENDINGS
 from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.online_copy import ENDINGS
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.trace.keys import blank_keys_in, new_key
 from bloomish.runtime.trace.trace import TraceFile

@@ -24,7 +24,7 @@ from bloomish.ir.json import parse_stored_program
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.keeper_program import hosted_text
 from bloomish.runtime.node.replica.stored_plan import dropped_coordination, plan_like_stored
-from bloomish.runtime.store.shapes import durable_tables
+from bloomish.runtime.store.schema_compatibility import durable_tables
 from bloomish.runtime.store.upgrade import saved_program
 from bloomish.targets.load import Target, load
 from bloomish.targets.roles import roles

@@ -49,8 +49,8 @@ from bloomish.runtime.operate.backup_files import (
 )
 from bloomish.runtime.operate.backup_rotation import cluster_marks, replace_backup
 from bloomish.runtime.operate.repartitioning import SETBACKS
-from bloomish.runtime.store.copies import NOT_ALL_ROWS, require_whole
 from bloomish.runtime.store.database import CLOSED, YES
+from bloomish.runtime.store.online_copy import NOT_ALL_ROWS, require_self_contained
 from bloomish.runtime.store.upgrade import TIME, saved_note
 from bloomish.targets.roles import Roles, roles
 
@@ -266,7 +266,7 @@ def _check_copies(
             sources[0].program, [backup.store.lazy_rows() for backup in sources]
         )
     for path in paths:
-        require_whole(path, target)
+        require_self_contained(path, target)
         if saved_note(path, CLOSED) != YES:  # a restore would take it for a part of a store
             raise WriteFailed(None, NOT_ALL_ROWS, target)
     return rows, position

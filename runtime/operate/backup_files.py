@@ -18,13 +18,13 @@ from bloomish.readers.text_decoding import file_lines
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.import_checks import require_complete_export
-from bloomish.runtime.store.copies import ENDINGS
 from bloomish.runtime.store.database import META, PROGRAM, RELEASE
-from bloomish.runtime.store.disk import make_private
+from bloomish.runtime.store.disk_files import create_private_file
 from bloomish.runtime.store.errors import DiskProblem, StoreDamaged, StoreError
+from bloomish.runtime.store.export_import import import_rows
+from bloomish.runtime.store.online_copy import ENDINGS
+from bloomish.runtime.store.sql_tables import quote_identifier
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.tables import quoted
-from bloomish.runtime.store.transfer import import_rows
 from bloomish.runtime.store.upgrade import open_store, saved_note, saved_program
 
 SQLITE = b"SQLite format 3\0"
@@ -62,7 +62,7 @@ def is_backup(path: Path) -> bool:
             with ZipFile(path) as archive:
                 return not {archive_member_name(0), NODES}.isdisjoint(archive.namelist())
         with closing(sqlite3.connect(f"{path.absolute().as_uri()}?immutable=1", uri=True)) as db:
-            db.execute(f"SELECT 1 FROM {quoted(META)}")
+            db.execute(f"SELECT 1 FROM {quote_identifier(META)}")
             return True
     return False
 
@@ -99,7 +99,7 @@ def backup_drafts(backup: Path) -> Iterator[Path]:
 
 def archive_stores(stores: Sequence[Path], path: Path) -> Path:
     """Move the stores of all groups into one new file, and return it."""
-    make_private(path)
+    create_private_file(path)
     with ZipFile(path, "w") as archive:
         for number, store in enumerate(stores):
             archive.write(store, archive_member_name(number))
@@ -122,7 +122,7 @@ def unpack_stores(backup: Path, folder: Path) -> list[Path]:
         with ZipFile(backup) as archive:
             groups = max(len(archive.namelist()), 1)
             for number in range(groups):
-                make_private(folder / archive_member_name(number))
+                create_private_file(folder / archive_member_name(number))
             return [
                 Path(archive.extract(archive_member_name(number), folder))
                 for number in range(groups)
@@ -172,7 +172,7 @@ def copy_store(store: Path, folder: Path, name: str = "copy") -> Path:
         files = {copy.with_suffix(ending): store.with_suffix(ending) for ending in ENDINGS}
     for new, old in files.items():
         if old.exists():
-            make_private(new)
+            create_private_file(new)
             shutil.copyfile(old, new)
     return copy
 

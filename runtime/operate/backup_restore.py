@@ -30,8 +30,8 @@ from bloomish.runtime.operate.lost_calls import pending_calls
 from bloomish.runtime.operate.repartitioning import group_count, repartition
 from bloomish.runtime.operate.restored_state import restored_replica_tables
 from bloomish.runtime.store.completeness import accept_gap, gap_in, missing_endings
-from bloomish.runtime.store.copies import put_in_place, require_whole, sync_file
-from bloomish.runtime.store.disk import make_private
+from bloomish.runtime.store.disk_files import create_private_file
+from bloomish.runtime.store.online_copy import install_store, require_self_contained, sync_file
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import saved_program
 
@@ -70,7 +70,7 @@ def restore_backup(
                 progress(f"writing the stores of {group.role}")
                 drafts |= _create_replica_stores(group, opened, identity, time.time(), salt)
         for name, draft in drafts.items():
-            require_whole(draft, stores[name])
+            require_self_contained(draft, stores[name])
         place_stores({stores[name]: draft for name, draft in drafts.items()}, shutil.move)
     return identity
 
@@ -142,7 +142,7 @@ def _group_source_stores(
         version = group.version
         layout = (group.role, version.program, version.values, TABLES)
         store = stack.enter_context(closing(Store(path, *layout)))
-        store.hand_over(*layout, {**tables, **{table.name: [] for table in TABLES}}, {})
+        store.reassign_to_node(*layout, {**tables, **{table.name: [] for table in TABLES}}, {})
         yield OpenedBackup("", store, version.program)
 
 
@@ -171,7 +171,7 @@ def _create_replica_stores(
     ]
     drafts = {}
     for number, (name, rows) in enumerate(made, 1):
-        store.hand_over(name, program, version.values, TABLES, rows, notes)
+        store.reassign_to_node(name, program, version.values, TABLES, rows, notes)
         drafts[name] = store.path
         if number < len(made):
             drafts[name] = store.path.with_name(f"{store.path.stem}-{number}.sqlite")
@@ -198,10 +198,10 @@ def place_stores(drafts: Mapping[Path, Path], transfer: Callable[[Path, Path], o
         for place, fresh in staged.items():
             for ending in (".sqlite", ".mark"):
                 with writing(place):
-                    make_private(file := fresh.with_suffix(ending))
+                    create_private_file(file := fresh.with_suffix(ending))
                     cleanup.callback(file.unlink, missing_ok=True)
                     transfer(drafts[place].with_suffix(ending), file)
                     sync_file(file)
         for place, fresh in staged.items():
             with writing(place):
-                put_in_place(fresh, place)
+                install_store(fresh, place)

@@ -26,10 +26,10 @@ from bloomish.runtime.node.replica.log_bootstrap import DISKS
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.operate.backup_files import ZIP, archive_member_name
 from bloomish.runtime.operate.overwrite_guard import file_prefix_test
-from bloomish.runtime.store.copies import sync_file
 from bloomish.runtime.store.database import META
-from bloomish.runtime.store.disk import sync_folder
-from bloomish.runtime.store.tables import quoted
+from bloomish.runtime.store.disk_files import sync_folder
+from bloomish.runtime.store.online_copy import sync_file
+from bloomish.runtime.store.sql_tables import quote_identifier
 
 Marks = frozenset[str]
 UNSALTED = ""
@@ -42,7 +42,9 @@ def cluster_marks(store: Path) -> Marks:
     """Return the marks of a closed store that is one file.  Raise sqlite3.Error."""
     with closing(sqlite3.connect(f"{store.absolute().as_uri()}?immutable=1", uri=True)) as db:
         notes = dict(
-            db.execute(f"SELECT * FROM {quoted(META)} WHERE name IN (?, ?)", (NOTE, DISKS))
+            db.execute(
+                f"SELECT * FROM {quote_identifier(META)} WHERE name IN (?, ?)", (NOTE, DISKS)
+            )
         )
         disks = [json.loads(notes.get(NOTE, "{}")).get("disk")]
         disks += json.loads(notes.get(DISKS, "{}")).values()
@@ -53,7 +55,7 @@ def _marks_of_logs(db: sqlite3.Connection) -> Iterator[str]:
     tables = {name for (name,) in db.execute("SELECT name FROM sqlite_master")}
 
     def values(table: str) -> list[str]:
-        rows = db.execute(f"SELECT * FROM {quoted(table)}") if table in tables else ()
+        rows = db.execute(f"SELECT * FROM {quote_identifier(table)}") if table in tables else ()
         return [str(row[0]) for row in rows]
 
     for table in tables:

@@ -19,7 +19,7 @@ from bloomish.runtime.client.store_download import UnknownRequest, request_if_su
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.bootstrap_wait import SENT
-from bloomish.runtime.store.copies import PIECE
+from bloomish.runtime.store.online_copy import PIECE
 
 POLL = 0.5
 GLANCE = 3.0

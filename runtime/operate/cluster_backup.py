@@ -53,8 +53,8 @@ from bloomish.runtime.operate.backup_restore import place_stores, require_no_sto
 from bloomish.runtime.operate.backup_rotation import cluster_marks, replace_backup
 from bloomish.runtime.operate.bootstrap import require_waiting, send_stores
 from bloomish.runtime.operate.cluster.status_polling import as_operator, fetch_statuses
-from bloomish.runtime.store.copies import require_whole
-from bloomish.runtime.store.disk import make_private
+from bloomish.runtime.store.disk_files import create_private_file
+from bloomish.runtime.store.online_copy import require_self_contained
 from bloomish.targets.roles import Roles, TargetRole
 
 FORMAT = 1
@@ -242,7 +242,7 @@ def _write_archive(
     draft = folder / "all.zip"
     rows = 0
     marks = []
-    make_private(draft)
+    create_private_file(draft)
     with ZipFile(draft, "w") as archive, suppress_marker_warning():
         for source in sources:
             path = folder / f"{source}.sqlite"
@@ -251,7 +251,7 @@ def _write_archive(
             version = version_of(role.program, role.externals)
             with open_backup(path, target, version, as_written=True) as opened:
                 rows += opened.store.count()
-            require_whole(path, target)
+            require_self_contained(path, target)
             marks.append(cluster_marks(path))
             archive.write(path, path.name)
             path.unlink()
@@ -331,7 +331,7 @@ def _unpack_stores(backup: Path, declared: Roles, folder: Path) -> Iterator[Path
                 )
             _require_same_nodes(backup, declared, about["nodes"], about["rosters"])
             for node in about["nodes"]:
-                make_private(folder / f"{node}.sqlite")
+                create_private_file(folder / f"{node}.sqlite")
                 yield Path(archive.extract(f"{node}.sqlite", folder))
     except (BadZipFile, KeyError, TypeError, EOFError, ValueError) as fault:
         raise BloomishError(f"{backup} is damaged: {fault}", cure="use another backup") from fault
@@ -365,5 +365,5 @@ def _renew_identity(draft: Path, backup: Path, role: TargetRole, identity: str) 
                 name: [*rows] for name, rows in new_identity(log, tables, identity, None).items()
             }
             notes[IDENTITY] = identity
-        store.hand_over(node, program, version.values, TABLES, renewed, notes)
-    require_whole(draft, backup)
+        store.reassign_to_node(node, program, version.values, TABLES, renewed, notes)
+    require_self_contained(draft, backup)

@@ -27,7 +27,7 @@ from bloomish.runtime.node.replica.log_lookup import log_prefixes, membership_in
 from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.errors import StoreError
-from bloomish.runtime.store.transfer import export_rows
+from bloomish.runtime.store.export_import import export_rows
 from bloomish.runtime.store.upgrade import saved_program
 
 

@@ -36,8 +36,8 @@ from bloomish.runtime.node.replica.log_lookup import log_prefixes
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.store.lazy_rows import LazyRows
 from bloomish.runtime.store.migrations import Tables
-from bloomish.runtime.store.shapes import durable_tables, first_rows
-from bloomish.runtime.store.upgrade import BATCHES, TIME, converter
+from bloomish.runtime.store.schema_compatibility import durable_tables, initial_rows
+from bloomish.runtime.store.upgrade import BATCHES, TIME, table_converter
 
 ANSWERS, SPANS, HORIZON, TASK_RESULTS, FAILURES, SETBACKS = (
     f"{SERVING}.{name}"
@@ -71,7 +71,7 @@ def repartition(
     groups = [tables for _, tables in old]
     whole = Version(_merged_program([version.program for version in new]), first.externals)
     before = _merged_program([old_program for old_program, _ in old])
-    convert = converter(before, whole.program, first.values, whole.restored, backup)
+    convert = table_converter(before, whole.program, first.values, whole.restored, backup)
     tables = convert(_merge_group_tables(program, groups))
     _require_room(first.program, tables)
     start = _initial_log_rows(program, groups, first.program)
@@ -79,7 +79,7 @@ def repartition(
         own = _tables_of_group(version.program, number, tables)
         yield {
             name: own.get(
-                name, start.get(name) or first_rows(version.program, collection, first.values)
+                name, start.get(name) or initial_rows(version.program, collection, first.values)
             )
             for name, collection in durable_tables(version.program).items()
         }

@@ -53,18 +53,18 @@ from bloomish.runtime.operate.backup_files import (
 )
 from bloomish.runtime.operate.task_key_analysis import rekeyed_tasks
 from bloomish.runtime.store.errors import StoreError
-from bloomish.runtime.store.history import misread_rows, missing_migrations
-from bloomish.runtime.store.migrations import Tables, migrated
-from bloomish.runtime.store.shapes import UpgradeRefused, first_lines
+from bloomish.runtime.store.migration_history import misreading_reasons, missing_migrations
+from bloomish.runtime.store.migrations import Tables, run_migrations
+from bloomish.runtime.store.rollback_checks import is_rollback, rollback_obstacles
+from bloomish.runtime.store.schema_compatibility import UpgradeRefused, reasons_without_help
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import (
     check_upgrade,
+    data_loss_problems,
     saved_note,
     saved_program,
-    unfit_rows,
-    upgraded,
+    upgrade_tables,
 )
-from bloomish.runtime.store.way_back import is_rollback, obstacles
 from bloomish.targets.external_lookup import find_external
 from bloomish.targets.roles import roles
 from bloomish.targets.spec import TargetSpec
@@ -282,7 +282,7 @@ def _compare_programs(
         check_upgrade(old, new, Path(), tables)
     except UpgradeRefused as refusal:
         _extend_unique(found.refused, refusal.problems)
-        if is_source and not any(obstacles(new, old)):
+        if is_source and not any(rollback_obstacles(new, old)):
             note = "if this version has run before, it is a rollback; only the rows can tell that"
             _extend_unique(found.notes, [note])
         return False
@@ -292,11 +292,11 @@ def _compare_programs(
 def _rollback_obstacles(old: ir.Program, new: ir.Program) -> Iterable[str]:
     """Return the reasons why a rollback from `new` to `old` would be refused."""
     if source_services(old, new):
-        return obstacles(old, new)
+        return rollback_obstacles(old, new)
     try:
         check_upgrade(new, old, Path())
     except UpgradeRefused as refusal:
-        return first_lines(refusal.problems)
+        return reasons_without_help(refusal.problems)
     return ()
 
 
@@ -339,11 +339,11 @@ def _try_upgrade(
     """Upgrade the rows of one store in memory."""
     found.has_tried = True
     _extend_unique(found.missing_migrations, missing_migrations(old, new.program, tables))
-    _extend_unique(found.refused, misread_rows(old, new.program, tables))
-    _extend_unique(found.refused, unfit_rows(old, new.program, tables))
+    _extend_unique(found.refused, misreading_reasons(old, new.program, tables))
+    _extend_unique(found.refused, data_loss_problems(old, new.program, tables))
     try:
-        between, moved = migrated(old, new.program, tables, new.externals)
-        rows = upgraded(between, new.program, moved, new.values, Path())
+        between, moved = run_migrations(old, new.program, tables, new.externals)
+        rows = upgrade_tables(between, new.program, moved, new.values, Path())
         after = {
             name: list(table_rows) for name, table_rows in rows.items() if not name.startswith(OWN)
         }

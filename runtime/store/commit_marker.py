@@ -23,7 +23,7 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import NamedTuple
 
-from bloomish.runtime.store.disk import make_private, sync_folder
+from bloomish.runtime.store.disk_files import create_private_file, sync_folder
 
 SECTOR = 512
 CHECKSUM_BYTES = 16
@@ -84,7 +84,7 @@ class CommitMarker:
         # Replace the whole file atomically, so that both slots are valid again.
         fresh = path.with_name(path.name + ".new")
         fresh.unlink(missing_ok=True)
-        make_private(fresh)
+        create_private_file(fresh)
         with open(fresh, "wb") as file:
             file.write(_slot(commit).ljust(2 * SECTOR, b"\0"))
             file.flush()
@@ -98,9 +98,9 @@ class CommitMarker:
     def write(self, commit: CommitId) -> None:
         """Record in the marker a commit that has reached the disk."""
         os.pwrite(self.file, _slot(commit), self.next_slot)
-        self.has_written()
+        self.advance_slot()
 
-    def has_written(self) -> None:
+    def advance_slot(self) -> None:
         """Switch to the other slot after a write.  Sync the file at most once per `SYNC_EVERY`."""
         self.next_slot ^= SECTOR
         now = time.monotonic()

@@ -15,11 +15,11 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.runtime.store.commit_marker import CommitId, MarkerDamaged, read_marker
-from bloomish.runtime.store.copies import ENDINGS
 from bloomish.runtime.store.database import CLOSED, NEXT, NO, YES, Database, commits_in
-from bloomish.runtime.store.journal import Recovered, journal_paths
-from bloomish.runtime.store.net import NetChanges
-from bloomish.runtime.store.transfer import values_of
+from bloomish.runtime.store.export_import import values_of
+from bloomish.runtime.store.journal import RecoveredCommits, journal_paths
+from bloomish.runtime.store.net_changes import NetChanges
+from bloomish.runtime.store.online_copy import ENDINGS
 from bloomish.runtime.store.upgrade import saved_note, saved_program
 
 
@@ -93,7 +93,7 @@ def _reached_and_needed(store: Path) -> tuple[int | None, int]:
         last, omitted = commits_in(saved_note(store, "state"))
     except ValueError:
         return None, 0
-    return Recovered(journal_paths(store), last).last.number, omitted.until if omitted else 0
+    return RecoveredCommits(journal_paths(store), last).last.number, omitted.until if omitted else 0
 
 
 def accept_gap(
@@ -130,6 +130,8 @@ def _forget_omitted_rows(copy: Path, own: Sequence[ir.Collection]) -> None:
     database.connect()
     with closing(database):
         database.take(content, content.last)
-        no_changes = NetChanges(database.tables, Recovered(journal_paths(copy), content.last).find)
+        no_changes = NetChanges(
+            database.tables, RecoveredCommits(journal_paths(copy), content.last).read_long_value
+        )
         for _ in database.write(no_changes, content.last):
             pass

@@ -1,8 +1,8 @@
 """Keeps the durable tables of a node in an SQLite file, and notices if it is damaged.
 
 SQLite does not check the content of its pages, and it opens a damaged log as if the log just ended
-earlier.  So each table has a digest of its rows (`tables.py`), and the *state* in the table META
-has all digests, the last commit, and a checksum of both.
+earlier.  So each table has a digest of its rows (`sql_tables.py`), and the *state* in the table
+META has all digests, the last commit, and a checksum of both.
 """
 
 from __future__ import annotations
@@ -25,22 +25,22 @@ from bloomish import ir
 from bloomish.ir.json import serialize_program
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.store import erasing
+from bloomish.runtime.store import secure_erase
 from bloomish.runtime.store.commit_marker import CHECKSUM_BYTES, CommitId
-from bloomish.runtime.store.copies import StoreCopy
 from bloomish.runtime.store.errors import StoreError, store_error
-from bloomish.runtime.store.invariants import require
-from bloomish.runtime.store.net import NetChanges
-from bloomish.runtime.store.pages import PageReader, committed_pages, pragma_number
-from bloomish.runtime.store.tables import (
+from bloomish.runtime.store.invariants import require_invariant
+from bloomish.runtime.store.net_changes import NetChanges
+from bloomish.runtime.store.online_copy import StoreCopy
+from bloomish.runtime.store.sql_tables import (
     DIGESTS,
     ENGINE,
     SqlRow,
     StoredTable,
-    quoted,
+    quote_identifier,
     sql_names,
     stored_table,
 )
+from bloomish.runtime.store.sqlite_pages import PageReader, committed_pages, pragma_number
 from bloomish.version import __version__
 
 if TYPE_CHECKING:
@@ -81,15 +81,15 @@ RELEASE = "release"
 CLOSED = "closed"
 YES = "yes"
 NO = "no"
-_META = quoted(META)
+_META = quote_identifier(META)
 _META_SCHEMA = f"CREATE TABLE {_META} (name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID"
 SET_META = f"INSERT OR REPLACE INTO {_META} VALUES (?, ?)"
 
 
-class Omitted(NamedTuple):
+class OmittedRows(NamedTuple):
     """Rows that were never written to SQLite, because the next journal removes them anyway.
 
-    They still belong to the file's last commit.  See `moving.py`.
+    They still belong to the file's last commit.  See `journal_checkpoint.py`.
     """
 
     until: int
@@ -99,23 +99,23 @@ class Omitted(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Content:
+class VerifiedContent:
     """What the file holds, after all checks."""
 
     last: CommitId
     state: str
     digests: Mapping[str, int]
-    omitted: Omitted | None
+    omitted: OmittedRows | None
     has_next: bool
     """Whether an upgrade is unfinished: the tables are not yet those of the NEXT program."""
 
 
-def commits_in(state: str) -> tuple[CommitId, Omitted | None]:
+def commits_in(state: str) -> tuple[CommitId, OmittedRows | None]:
     """Return the last commit and the omitted rows that a state names.  Raise ValueError."""
     head, _, note = state.partition(" omits ")
     number, checksum, *_ = head.split(" ")
     until, _, rows = note.partition(" ")
-    omitted = Omitted(int(until), bytes.fromhex(rows)) if note else None
+    omitted = OmittedRows(int(until), bytes.fromhex(rows)) if note else None
     return CommitId(int(number), bytes.fromhex(checksum)), omitted
 
 
@@ -141,7 +141,7 @@ def insert_rows(
             values = values[whole:]
 
 
-def outcome_of(work: Callable[[], None]) -> futures.Future[None]:
+def run_as_future(work: Callable[[], None]) -> futures.Future[None]:
     """Run `work` now, and return a finished future that holds its exception, if any."""
     outcome = futures.Future[None]()
     try:
@@ -164,7 +164,7 @@ class Database:
         own: Sequence[ir.Collection],
     ) -> None:
         self.path = path
-        self._describe(address, program, values, own)
+        self._define_tables(address, program, values, own)
         self._digests = dict.fromkeys(self.tables, 0)
         self._number = 0
         """The number of the last commit that the file holds."""
@@ -181,7 +181,7 @@ class Database:
         self._db: sqlite3.Connection
         self._file: IO[bytes]
 
-    def _describe(
+    def _define_tables(
         self, address: str, program: ir.Program, values: Values, own: Sequence[ir.Collection]
     ) -> None:
         durable = [
@@ -208,7 +208,7 @@ class Database:
 
     # -- reading and checking
 
-    def read(self) -> Content | None:
+    def read(self) -> VerifiedContent | None:
         """Return what the file holds, or None if nothing was committed.  Do not change it.
 
         Raise StoreError if the file does not hold exactly what was committed.
@@ -241,7 +241,7 @@ class Database:
         if problem := _sqlite_check(db, "quick_check(3)"):
             raise self._error(problem, self._damaged_tables(db))
 
-    def _read(self, db: sqlite3.Connection) -> Content | None:
+    def _read(self, db: sqlite3.Connection) -> VerifiedContent | None:
         schemas = dict(db.execute("SELECT name, sql FROM sqlite_master"))
         if not schemas:
             return None  # the node was killed before its first commit
@@ -268,26 +268,28 @@ class Database:
             reader = committed_pages(db, file)
             for name, table in self.tables.items():
                 if table.sql_name in missing:
-                    self._compare(table, 0, digests[name])
+                    self._verify_digest(table, 0, digests[name])
                 elif (found := self._digest_of_pages(db, reader, table)) and found[0] == digests[
                     name
                 ]:
                     self._found[name] = found
                 else:
-                    for _ in self._selected(db, table, digests[name], False):
+                    for _ in self._select_rows(db, table, digests[name], False):
                         pass
-        return Content(last, meta["state"], digests, omitted, bool(meta.get(NEXT)))
+        return VerifiedContent(last, meta["state"], digests, omitted, bool(meta.get(NEXT)))
 
     def _damaged_tables(self, db: sqlite3.Connection) -> str:
         """Return the tables that SQLite's check finds damaged, or "" for the whole file."""
         names = [*(table.sql_name for table in self.tables.values()), META]
-        damaged = [name for name in names if _sqlite_check(db, f"quick_check({quoted(name)})")]
+        damaged = [
+            name for name in names if _sqlite_check(db, f"quick_check({quote_identifier(name)})")
+        ]
         return "" if damaged == names else ", ".join(damaged)
 
     def _parse_state(
         self, meta: Mapping[str, str]
-    ) -> tuple[CommitId, dict[str, int], Omitted | None]:
-        """Return the last commit, the table digests and the `Omitted` rows, as stored in META.
+    ) -> tuple[CommitId, dict[str, int], OmittedRows | None]:
+        """Return the last commit, the table digests and the `OmittedRows` rows, as stored in META.
 
         Raise StoreError if they do not match their checksum.
         """
@@ -301,7 +303,7 @@ class Database:
             }
         except (KeyError, ValueError) as fault:
             raise self._error(f"its state is missing or invalid ({fault})", META) from fault
-        if proof != self._proof(last, digests, omitted):
+        if proof != self._state_checksum(last, digests, omitted):
             raise self._error("its state does not match its checksum", META)
         return last, digests, omitted
 
@@ -315,11 +317,13 @@ class Database:
         if ENGINE:
             error = partial(self._error, table=table.name)
             with suppress(ValueError):
-                pages = table.pages(_tree(db, reader, table), progress_of("checked", table), error)
+                pages = table.page_reader(
+                    _table_btree(db, reader, table), progress_logger("checked", table), error
+                )
                 return pages.digest(), pages
         return None
 
-    def _selected(
+    def _select_rows(
         self, db: sqlite3.Connection, table: StoredTable, digest: int, wanted: bool
     ) -> Iterator[list[Row]]:
         """Read a table through SQLite, and yield its rows in batches.
@@ -327,11 +331,11 @@ class Database:
         Raise StoreError if the rows do not match the table's `digest`.
         """
         found = count = 0
-        progress = progress_of("loaded" if wanted else "checked", table)
+        progress = progress_logger("loaded" if wanted else "checked", table)
         try:
             cursor = db.execute(table.select)
             while rows := cursor.fetchmany(MANY):
-                found = found + table.digest_read(rows)
+                found = found + table.digest_of_sql_rows(rows)
                 count = count + len(rows)
                 yield table.from_sql(rows) if wanted else []
                 progress(count)
@@ -339,9 +343,9 @@ class Database:
             raise self._error(fault, table.name) from fault
         except ValueError as fault:
             raise self._error(str(fault), table.name) from fault
-        self._compare(table, found, digest)
+        self._verify_digest(table, found, digest)
 
-    def _compare(self, table: StoredTable, found: int, digest: int) -> None:
+    def _verify_digest(self, table: StoredTable, found: int, digest: int) -> None:
         if found % DIGESTS != digest:
             raise self._error(
                 "its rows do not match the digest that was committed with them", table.name
@@ -364,7 +368,7 @@ class Database:
         """The open file, for work that changes no row."""
         return self._db
 
-    def take(self, content: Content | None, last: CommitId) -> None:
+    def take(self, content: VerifiedContent | None, last: CommitId) -> None:
         """Lock the file for this process, and create the tables that it lacks.
 
         `content` is the result of `read`, and `last` is its last commit.  Without `content`, the
@@ -375,7 +379,7 @@ class Database:
         run("PRAGMA locking_mode = EXCLUSIVE")
         run("PRAGMA journal_mode = WAL")
         run("PRAGMA synchronous = FULL")
-        self._limit_log()
+        self._limit_wal_size()
         run("BEGIN IMMEDIATE")
         if content is not None:
             self._digests = dict(content.digests)
@@ -386,7 +390,7 @@ class Database:
         for name in self._schemas.keys() - there:
             run(self._schemas[name])
         if content is None:
-            self._db.executemany(SET_META, [*self._meta.items(), ("state", self._state(last))])
+            self._db.executemany(SET_META, [*self._meta.items(), ("state", self._state_text(last))])
         run(SET_META, self._program)
         run(SET_META, (RELEASE, __version__))
         run(SET_META, (CLOSED, NO))
@@ -400,13 +404,15 @@ class Database:
         self.path.with_name(self.path.name + "-shm").unlink(missing_ok=True)
 
     def write(
-        self, changes: NetChanges, last: CommitId, omitted: Omitted | None = None
+        self, changes: NetChanges, last: CommitId, omitted: OmittedRows | None = None
     ) -> Iterator[None]:
         """Write the changes up to this commit, a few at a time, in one transaction.
 
         If this fails, the file stays as it was, and nothing more can be written to it.
         """
-        require(last.number >= self._number, "a file never goes back to an older commit", self.path)
+        require_invariant(
+            last.number >= self._number, "a file never goes back to an older commit", self.path
+        )
         try:
             self._db.execute("PRAGMA temp_store = MEMORY")  # each REPLACE saves its pages first
             self._db.execute("BEGIN IMMEDIATE")
@@ -414,12 +420,12 @@ class Database:
                 self._write_rows(self.tables[name], removed, added)
                 self._digests[name] = (self._digests[name] + change) % DIGESTS
                 yield
-            self._db.execute(SET_META, ("state", self._state(last, omitted)))
+            self._db.execute(SET_META, ("state", self._state_text(last, omitted)))
             yield from self._commit()
             self._number = last.number
             self._db.execute("PRAGMA temp_store = DEFAULT")
         except (sqlite3.Error, OSError, StoreError) as fault:
-            self._undo()
+            self._roll_back()
             raise fault if isinstance(fault, StoreError) else self._error(fault) from fault
 
     def _commit(self) -> Iterator[None]:
@@ -427,23 +433,23 @@ class Database:
         if self.path.with_name(f"{self.path.name}-wal").stat().st_size <= HEAVY:
             self._db.execute("COMMIT")
             return
-        committing = self.in_thread(self._commit_and_cut_log)
+        committing = self.run_in_thread(self._commit_and_truncate_wal)
         while not futures.wait([committing], GLANCE).done:
             yield
         committing.result()
 
-    def _commit_and_cut_log(self) -> None:
+    def _commit_and_truncate_wal(self) -> None:
         self._db.execute("COMMIT")
-        self.cut_log()
+        self.truncate_wal()
 
-    def cut_log(self) -> None:
+    def truncate_wal(self) -> None:
         """Move the write-ahead log to the file, unless a copy is open."""
         if not self.copies:
             with suppress(sqlite3.Error):  # the log keeps what does not fit into the file
-                self._limit_log()
+                self._limit_wal_size()
                 self._db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
 
-    def _limit_log(self) -> None:
+    def _limit_wal_size(self) -> None:
         pages = LOGGED_BYTES // pragma_number(self._db, "page_size")
         self._db.execute(f"PRAGMA wal_autocheckpoint = {pages}")
 
@@ -463,26 +469,26 @@ class Database:
         self.copies.add(copy)
         return copy
 
-    def in_thread(self, work: Callable[[], None]) -> futures.Future[None]:
+    def run_in_thread(self, work: Callable[[], None]) -> futures.Future[None]:
         """Run `work` in the database's thread.  Nobody else may use the file until it ends."""
         todo = [work]  # a failed `submit` may still queue the work, which must not run twice
         try:
             job = self._thread.submit(lambda: todo.pop()())
         except RuntimeError:  # the interpreter is about to exit, or no thread can start now
-            return outcome_of(todo.pop())
+            return run_as_future(todo.pop())
         self._jobs.add(job)
         job.add_done_callback(self._jobs.discard)
         return job
 
     def start_rewriting(self) -> futures.Future[None]:
-        """Let the database's thread rewrite the file: see `erasing.py`."""
+        """Let the database's thread rewrite the file: see `secure_erase.py`."""
 
         def rewrite() -> None:
-            self.erasure_problem = erasing.rewrite(self._db, self.path)
+            self.erasure_problem = secure_erase.rewrite(self._db, self.path)
 
-        return self.in_thread(rewrite)
+        return self.run_in_thread(rewrite)
 
-    def _undo(self) -> None:
+    def _roll_back(self) -> None:
         if self._db.in_transaction:
             try:
                 self._db.execute("ROLLBACK")
@@ -490,7 +496,7 @@ class Database:
                 raise self._error(fault) from fault
 
     def _write_rows(self, table: StoredTable, old: list[SqlRow], new: list[SqlRow]) -> None:
-        insert = partial(insert_rows, self._db, quoted(table.sql_name))
+        insert = partial(insert_rows, self._db, quote_identifier(table.sql_name))
         if old and new and table.key is not None:
             # If a removed row and an added row have the same key, replace the row.  That takes one
             # statement instead of two.
@@ -506,19 +512,25 @@ class Database:
             raise self._error("a row that should be deleted is missing", table.name)
         insert(new)
 
-    def _proof(self, last: CommitId, digests: Mapping[str, int], omitted: Omitted | None) -> str:
+    def _state_checksum(
+        self, last: CommitId, digests: Mapping[str, int], omitted: OmittedRows | None
+    ) -> str:
         """Return a checksum of the last commit and all tables' digests.
 
         The sum of the digests is enough, because each digest depends on its table's name.
         """
         text = f"{last.number}\0{last.checksum.hex()}\0{sum(digests.values()) % DIGESTS:x}"
-        return blake2b((text + _note(omitted)).encode(), digest_size=CHECKSUM_BYTES).hexdigest()
+        return blake2b(
+            (text + _omission_note(omitted)).encode(), digest_size=CHECKSUM_BYTES
+        ).hexdigest()
 
-    def _state(self, last: CommitId, omitted: Omitted | None = None) -> str:
+    def _state_text(self, last: CommitId, omitted: OmittedRows | None = None) -> str:
         """Return what is stored with the tables: the last commit, the checksum and the digests."""
         digests = [f"{digest:x}" for digest in self._digests.values()]
-        proof = self._proof(last, self._digests, omitted)
-        return " ".join([str(last.number), last.checksum.hex(), proof, *digests]) + _note(omitted)
+        proof = self._state_checksum(last, self._digests, omitted)
+        return " ".join([str(last.number), last.checksum.hex(), proof, *digests]) + _omission_note(
+            omitted
+        )
 
     def rows(self) -> dict[str, Iterator[Row]]:
         """Return an iterator over the rows of each table.  Consume them before any write."""
@@ -534,14 +546,16 @@ class Database:
         if found is None or found[0] != digest:
             found = self._digest_of_pages(self._db, reader, table)
         if found is None or found[0] != digest:
-            return chain.from_iterable(self._selected(self._db, table, digest, True))
+            return chain.from_iterable(self._select_rows(self._db, table, digest, True))
         changed = self._error("its rows have changed since they were checked", table.name)
-        found[1].again(_tree(self._db, reader, table), progress_of("loaded", table), changed)
+        found[1].again(
+            _table_btree(self._db, reader, table), progress_logger("loaded", table), changed
+        )
         return found[1]
 
     def count(self) -> int:
         """Return how many rows all tables have."""
-        names = (quoted(table.sql_name) for table in self.tables.values())
+        names = (quote_identifier(table.sql_name) for table in self.tables.values())
         return sum(self._db.execute(f"SELECT count(*) FROM {name}").fetchone()[0] for name in names)
 
     # -- notes
@@ -569,16 +583,18 @@ class Database:
         self._file.close()
 
 
-def _note(omitted: Omitted | None) -> str:
+def _omission_note(omitted: OmittedRows | None) -> str:
     return f" omits {omitted.until} {omitted.rows.hex()}" if omitted else ""
 
 
-def _tree(db: sqlite3.Connection, reader: PageReader, table: StoredTable) -> tuple[PageReader, int]:
+def _table_btree(
+    db: sqlite3.Connection, reader: PageReader, table: StoredTable
+) -> tuple[PageReader, int]:
     found = db.execute("SELECT rootpage FROM sqlite_master WHERE name = ?", (table.sql_name,))
     return reader, found.fetchone()[0]
 
 
-def progress_of(done: str, table: StoredTable) -> Callable[[int], None]:
+def progress_logger(done: str, table: StoredTable) -> Callable[[int], None]:
     """Return a callback that logs a count of rows, at most once per `NEWS_EVERY` seconds."""
     told = time.monotonic()
 

@@ -6,7 +6,7 @@ import sqlite3
 from pathlib import Path
 
 from bloomish.ir.errors import HELP, CurableError, Message
-from bloomish.runtime.store.disk import disk_problem
+from bloomish.runtime.store.disk_files import disk_problem
 
 REPLACE = (
     "move it away to start with empty tables; a replica of a log then needs "
@@ -43,7 +43,8 @@ class StoreDamaged(StoreError):
         self.table = table
         self.cure = cure
         self.what = (
-            f"{_place(path, table)}: {problem}; the file is damaged, or bloomish did not write it"
+            f"{_location_text(path, table)}: {problem}; the file is damaged, or bloomish did not "
+            "write it"
         )
 
     def __str__(self) -> str:
@@ -53,16 +54,16 @@ class StoreDamaged(StoreError):
 def store_error(path: Path, fault: Exception | str, table: str = "") -> StoreError:
     """Return the error that the user sees."""
     if isinstance(fault, Exception) and (text := disk_problem(fault, path)):
-        return DiskProblem(f"{_place(path, table)}: {text}", Message.of(text).what)
+        return DiskProblem(f"{_location_text(path, table)}: {text}", Message.of(text).what)
     if is_locked(fault):
         return StoreInUse(
-            f"{_place(path, table)}: another process uses it",
+            f"{_location_text(path, table)}: another process uses it",
             cure="let each process run a node of its own, or run one node, and `connect` to it",
         )
     return StoreDamaged(path, str(fault), table)
 
 
-def _place(path: Path, table: str) -> str:
+def _location_text(path: Path, table: str) -> str:
     return f"{path}: table {table}" if table else f"{path}"
 
 

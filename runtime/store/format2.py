@@ -35,7 +35,7 @@ from bloomish.runtime.store.commit_marker import (
 )
 from bloomish.runtime.store.database import META
 from bloomish.runtime.store.errors import StoreError, store_error
-from bloomish.runtime.store.tables import DIGESTS, SqlRow, quoted, stored_table
+from bloomish.runtime.store.sql_tables import DIGESTS, SqlRow, quote_identifier, stored_table
 
 log = logging.getLogger("bloomish.store")
 
@@ -52,7 +52,7 @@ MOST_GUESSES = 4096
 
 
 @dataclass(frozen=True)
-class OldStore:
+class Format2Store:
     """What a store of format 2 holds."""
 
     number: int
@@ -62,14 +62,14 @@ class OldStore:
     rows: Mapping[str, Sequence[Row]]
 
 
-class _Unchecked(Values):
+class _UncheckedValues(Values):
     """Leaves values as they are stored, because a log's values fit only after conversion."""
 
     def conform(self, type_: ir.Type) -> Callable[[Any], Any]:
         return lambda value: value
 
 
-def read_format_2(path: Path, program: ir.Program | None) -> OldStore:
+def read_format_2(path: Path, program: ir.Program | None) -> Format2Store:
     """Check and read a store, without changing it.  Raise StoreError if it is damaged or in use."""
     if program is None:
         log.warning(
@@ -80,8 +80,8 @@ def read_format_2(path: Path, program: ir.Program | None) -> OldStore:
     try:
         uri = f"{path.absolute().as_uri()}?mode=ro"
         with closing(sqlite3.connect(uri, timeout=1.0, uri=True)) as db:
-            number, stored = _read(db, path)
-        return _converted(number, stored, program)
+            number, stored = _read_tables(db, path)
+        return _convert_tables(number, stored, program)
     except (sqlite3.Error, OSError, MarkerDamaged, KeyError, ValueError) as fault:
         raise store_error(path, fault) from fault
 
@@ -95,9 +95,9 @@ class _Table:
     digest: int
 
 
-def _read(db: sqlite3.Connection, path: Path) -> tuple[int, list[_Table]]:
+def _read_tables(db: sqlite3.Connection, path: Path) -> tuple[int, list[_Table]]:
     """Return the number of the last commit, and the tables.  Their digests are not checked yet."""
-    meta = dict(db.execute(f"SELECT name, value FROM {quoted(META)}"))
+    meta = dict(db.execute(f"SELECT name, value FROM {quote_identifier(META)}"))
     if meta["node"] != path.stem:
         raise StoreError(f"{path}: its node is {meta['node']}", cure="give the file its old name")
     number, checksum, *texts = meta["state"].split(" ")
@@ -113,29 +113,33 @@ def _read(db: sqlite3.Connection, path: Path) -> tuple[int, list[_Table]]:
     created = db.execute("SELECT name, sql FROM sqlite_master WHERE name != ?", (META,)).fetchall()
     tables = []
     for (table, schema), digest in zip(created, digests, strict=True):
-        described = db.execute(f"PRAGMA table_info({quoted(table)})")
+        described = db.execute(f"PRAGMA table_info({quote_identifier(table)})")
         columns = [(name.strip("~"), sql_type) for _, name, sql_type, *_ in described]
-        rows = db.execute(f"SELECT * FROM {quoted(table)}").fetchall()
+        rows = db.execute(f"SELECT * FROM {quote_identifier(table)}").fetchall()
         tables.append(_Table(names[schema], columns, rows, digest))
     return last.number, tables
 
 
-def _converted(number: int, stored: Sequence[_Table], program: ir.Program | None) -> OldStore:
+def _convert_tables(
+    number: int, stored: Sequence[_Table], program: ir.Program | None
+) -> Format2Store:
     declared = _declared_types(program)
     names = {table.name for table in stored}
     # A program file that `coordinate -o` printed in a release with format 2 contains its own copy
     # of the old log's rules.  So the rows of that log are not converted.
-    paxos = _logs(names, PAXOS)
+    paxos = _log_prefixes(names, PAXOS)
     paxos = [path for path in paxos if declared.get((f"{path}promised", "ballot")) != OLD_BALLOT]
     sequencers = [
-        path for path in _logs(names, SEQUENCER) if (f"{path}log", "command") not in declared
+        path
+        for path in _log_prefixes(names, SEQUENCER)
+        if (f"{path}log", "command") not in declared
     ]
     of_sequencers = [f"{path}{name}" for path in sequencers for name in ("log", "unstored")]
     declared |= {(name, "command"): ANY for name in of_sequencers}
     tables: dict[str, ir.Collection] = {}
     rows: dict[str, Sequence[Row]] = {}
     for table in stored:
-        tables[table.name], rows[table.name] = _typed(table, declared)
+        tables[table.name], rows[table.name] = _infer_column_types(table, declared)
     for name in of_sequencers:
         *others, command = tables[name].columns
         tables[name] = replace(tables[name], columns=(*others, replace(command, name="entries")))
@@ -143,11 +147,11 @@ def _converted(number: int, stored: Sequence[_Table], program: ir.Program | None
         # only when it makes an entry.
         rows[name] = [(*row[:-1], (("", 0, row[-1]),)) for row in rows[name]]
     for path in paxos:
-        rows |= _paxos_rows(path, rows)
+        rows |= _convert_paxos_rows(path, rows)
         for name, *columns in ((f"{path}disk", "disk"), (f"{path}running", "one", "version")):
             typed = (ir.Column(column, declared.get((name, column), ANY)) for column in columns)
             tables[name] = ir.Collection(name, "table", tuple(typed), durable=True)
-    return OldStore(number, ir.Program("", tuple(tables.values()), ()), rows)
+    return Format2Store(number, ir.Program("", tuple(tables.values()), ()), rows)
 
 
 def _declared_types(program: ir.Program | None) -> dict[tuple[str, str], ir.Type]:
@@ -164,13 +168,13 @@ def _declared_types(program: ir.Program | None) -> dict[tuple[str, str], ir.Type
     return found
 
 
-def _logs(names: set[str], tables: Sequence[str]) -> list[str]:
+def _log_prefixes(names: set[str], tables: Sequence[str]) -> list[str]:
     """Return the module prefixes under which all of `tables` exist."""
     paths = {name[: name.rfind(".") + 1] for name in names}
     return sorted(path for path in paths if names.issuperset(path + table for table in tables))
 
 
-def _paxos_rows(path: str, rows: Mapping[str, Sequence[Any]]) -> dict[str, Sequence[Row]]:
+def _convert_paxos_rows(path: str, rows: Mapping[str, Sequence[Any]]) -> dict[str, Sequence[Row]]:
     def ballot(old: tuple[int, str]) -> Row:
         return (0 if old == (0, "") else 1, *old)
 
@@ -187,7 +191,7 @@ def _paxos_rows(path: str, rows: Mapping[str, Sequence[Any]]) -> dict[str, Seque
     }
 
 
-def _typed(
+def _infer_column_types(
     table: _Table, declared: Mapping[tuple[str, str], ir.Type]
 ) -> tuple[ir.Collection, list[Row]]:
     """Return a table with the types under which its rows match their digest, and the rows."""
@@ -207,8 +211,8 @@ def _typed(
             for place, (name, _) in enumerate(table.columns)
         )
         collection = ir.Collection(table.name, "table", columns, durable=True)
-        sql = stored_table(collection, table.name, _Unchecked())
-        if sql.digest_read(table.rows) % DIGESTS == table.digest:
+        sql = stored_table(collection, table.name, _UncheckedValues())
+        if sql.digest_of_sql_rows(table.rows) % DIGESTS == table.digest:
             return collection, sql.from_sql(table.rows)
     raise ValueError(f"the rows of {table.name} do not match the digest that was committed")
 
@@ -219,7 +223,7 @@ def _subsets(items: Sequence[int]) -> Iterator[tuple[int, ...]]:
 
 def _sql_type(type_: ir.Type) -> str:
     table = ir.Collection("", "table", (ir.Column("", type_),))
-    return stored_table(table, "", _Unchecked()).columns[0].sql_type
+    return stored_table(table, "", _UncheckedValues()).columns[0].sql_type
 
 
 def _holds_json(texts: Sequence[Any]) -> bool:

@@ -14,7 +14,7 @@ class BrokenInvariant(StoreError):
     """A step that moves rows has stopped before it wrote anything, because of a bug in bloomish."""
 
 
-def require(holds: object, invariant: str, subject: object) -> None:
+def require_invariant(holds: object, invariant: str, subject: object) -> None:
     """Raise BrokenInvariant unless an invariant `holds` for the `subject`, a table or a file."""
     if not holds:
         raise BrokenInvariant(

@@ -22,8 +22,8 @@ from zlib import crc32
 
 from bloomish.runtime.evaluate.changes import TUPLE, LongValueLocation, split_changes
 from bloomish.runtime.store.commit_marker import CHECKSUM_BYTES, CommitId
-from bloomish.runtime.store.disk import make_private
-from bloomish.runtime.store.tables import ENGINE
+from bloomish.runtime.store.disk_files import create_private_file
+from bloomish.runtime.store.sql_tables import ENGINE
 
 if ENGINE:
     from bloomish import _engine
@@ -46,7 +46,7 @@ def journal_paths(store: Path) -> list[Path]:
     return [store.with_suffix(f".{number}.journal") for number in (1, 2)]
 
 
-def next_commit(last: CommitId, content: bytes) -> CommitId:
+def next_commit_id(last: CommitId, content: bytes) -> CommitId:
     """Return the id of the commit that follows `last` and has this content."""
     if ENGINE:
         return CommitId(last.number + 1, _engine.checksum(last.checksum, content))
@@ -66,13 +66,13 @@ def read_journal(path: Path, last: CommitId) -> Iterator[tuple[CommitId, bytes]]
             if file.tell() + size > end:
                 return
             content = file.read(size)
-            last = next_commit(last, content)
+            last = next_commit_id(last, content)
             if last.checksum != checksum:
                 return
             yield last, content
 
 
-class Recovered:
+class RecoveredCommits:
     """The commits that the two journals of a closed store have after the commit `last`.
 
     Their long values stay in the files until somebody needs them.
@@ -87,19 +87,21 @@ class Recovered:
             for commit, content in read_journal(path, self.last):
                 places, tables = split_changes(content)
                 for serial, place in places.items():
-                    self._long[serial] = path, *_in_file(place, content, first)
+                    self._long[serial] = path, *_locate_long_value(place, content, first)
                 self.last = commit
                 first = first + len(content) + _HEADER.size
                 self.contents.append(tables)
 
-    def find(self, serial: int) -> object:
+    def read_long_value(self, serial: int) -> object:
         """Read a long value.  Raise OSError if it is not the one that was checked."""
         path, place, checksum = self._long[serial]
         with path.open("rb", buffering=0) as file:
-            return _long_value(path, file.fileno(), place, checksum)
+            return _read_long_value(path, file.fileno(), place, checksum)
 
 
-def _in_file(place: LongValueLocation, content: bytes, first: int) -> tuple[LongValueLocation, int]:
+def _locate_long_value(
+    place: LongValueLocation, content: bytes, first: int
+) -> tuple[LongValueLocation, int]:
     """Return the position of a long value in the file, and the value's checksum.
 
     `place` is its position within `content`, a commit that begins at the offset `first`.
@@ -110,7 +112,7 @@ def _in_file(place: LongValueLocation, content: bytes, first: int) -> tuple[Long
     )
 
 
-def _long_value(path: Path, file: int, place: LongValueLocation, checksum: int) -> object:
+def _read_long_value(path: Path, file: int, place: LongValueLocation, checksum: int) -> object:
     data = os.pread(file, place.end - place.start, place.start)
     if crc32(data) != checksum:
         raise OSError(errno.EIO, f"{path.name} has lost a value that was written to it")
@@ -121,7 +123,7 @@ class Journal:
     """The journal of an open store."""
 
     def __init__(self, path: Path) -> None:
-        make_private(path)
+        create_private_file(path)
         self.path = path
         self.file = os.open(path, os.O_RDWR)
         self.allocated = os.fstat(self.file).st_size
@@ -147,7 +149,7 @@ class Journal:
         return self.room <= ROOM // 2
 
     @property
-    def early_room(self) -> int:
+    def bytes_until_checkpoint_due(self) -> int:
         """How many more bytes may be committed before the other journal's rows should be in SQLite.
 
         The last quarter of `ROOM` is reserved for SQLite's own commit.  The result is never 0, or
@@ -156,11 +158,11 @@ class Journal:
         return max(self.room - ROOM // 4, ROOM // 64)
 
     def write(self, commit: CommitId, content: bytes) -> None:
-        """Write the next commit.  Then sync `file`, and call `synced`."""
+        """Write the next commit.  Then sync `file`, and call `mark_synced`."""
         header = _HEADER.pack(len(content), commit.checksum)
         end = self._end + _HEADER.size + len(content)
         if end <= self.allocated and len(content) <= STEP:
-            _write(self.file, header + content, self._end)
+            _write_fully(self.file, header + content, self._end)
             return
         room = bytes(-end % STEP if end > self.allocated else 0)
         parts = (header, content, room)
@@ -168,10 +170,10 @@ class Journal:
         # Joining the parts costs a copy, and writing them apart costs more system calls.
         pieces = parts if len(content) > STEP else [b"".join(parts)]
         for part in pieces:
-            _write(self.file, part, place)
+            _write_fully(self.file, part, place)
             place += len(part)
 
-    def synced(self, content: bytes) -> int:
+    def mark_synced(self, content: bytes) -> int:
         """Note that the last written commit is on disk.
 
         Return how many bytes of the journal's `room` the commit uses.
@@ -180,7 +182,7 @@ class Journal:
         first = self._end + _HEADER.size
         light = 0
         for serial, place in places.items():
-            self.long[serial] = _in_file(place, content, first)
+            self.long[serial] = _locate_long_value(place, content, first)
             light += 0 if place.form == TUPLE else place.end - place.start
         self._end = first + len(content)
         if self._end > self.allocated:
@@ -190,9 +192,9 @@ class Journal:
         self.contents.append(tables)
         return weight
 
-    def find(self, serial: int) -> object:
+    def read_long_value(self, serial: int) -> object:
         """Read a long value.  Raise OSError if it is not the one that was written."""
-        return _long_value(self.path, self.file, *self.long[serial])
+        return _read_long_value(self.path, self.file, *self.long[serial])
 
     def clear(self) -> None:
         """Start again at the first byte, because SQLite has all changes."""
@@ -215,7 +217,7 @@ class Journal:
             self.path.unlink()
 
 
-def _write(file: int, data: bytes, place: int) -> None:
+def _write_fully(file: int, data: bytes, place: int) -> None:
     """Write all of the data.  A single write may store only a part if the disk is nearly full."""
     done = os.pwrite(file, data, place) if data else 0
     while done < len(data):

@@ -12,7 +12,7 @@ from bloomish import ir
 from bloomish.runtime.evaluate.evaluator import Evaluator, HeldInMemory, Row, parts_of
 from bloomish.runtime.evaluate.garbage_collection import collector_paused
 from bloomish.runtime.evaluate.selection import Comparison, Selection
-from bloomish.runtime.store.invariants import require
+from bloomish.runtime.store.invariants import require_invariant
 
 
 @dataclass(frozen=True, eq=False)
@@ -29,15 +29,15 @@ class LazyRows:
     `steps` of a new table must not read from that evaluator.
     """
     unlike: Callable[[Mapping[int, object]], LazyRows] | None = None
-    """Lets the store filter its own rows for `mostly_unlike`."""
+    """Lets the store filter its own rows for `rows_unlike_default`."""
 
     @staticmethod
-    def of(evaluator: Evaluator, table: ir.Collection) -> LazyRows:
+    def from_evaluator(evaluator: Evaluator, table: ir.Collection) -> LazyRows:
         """Return the rows of a collection of an evaluator."""
         rows = LazyRows(lambda: evaluator.select([Selection(table.name)], maxsize)[0])
-        return rows.also_in(evaluator, table)
+        return rows.with_memory_copy(evaluator, table)
 
-    def also_in(self, evaluator: Evaluator, table: ir.Collection) -> LazyRows:
+    def with_memory_copy(self, evaluator: Evaluator, table: ir.Collection) -> LazyRows:
         """Return the same rows, with a note that `evaluator` holds them in memory.
 
         Another evaluator can then take them from there, and need not read the store.
@@ -53,7 +53,7 @@ class LazyRows:
 
 
 @dataclass(frozen=True, eq=False)
-class Rearranged:
+class RearrangedRows:
     """Rows with rearranged columns.  Each new column is an old column or a constant."""
 
     rows: Iterable[Row]
@@ -67,9 +67,9 @@ class Rearranged:
         return held and replace(held, places=self.places, constants=self.constants)
 
     def __iter__(self) -> Iterator[Row]:
-        return chain.from_iterable(map(self._step, steps_of(self.rows)))
+        return chain.from_iterable(map(self._rearrange_chunk, chunks_of(self.rows)))
 
-    def _step(self, rows: list[Row]) -> Iterator[Row]:
+    def _rearrange_chunk(self, rows: list[Row]) -> Iterator[Row]:
         columns = (
             repeat(constant, len(rows)) if place is None else map(itemgetter(place), rows)
             for place, constant in zip(self.places, self.constants, strict=True)
@@ -78,7 +78,7 @@ class Rearranged:
 
 
 @dataclass(frozen=True, eq=False)
-class Joined:
+class ConcatenatedRows:
     """The rows of a table, in parts that come from different places."""
 
     parts: Sequence[Iterable[Row]]
@@ -87,18 +87,22 @@ class Joined:
         return chain.from_iterable(self.parts)
 
 
-def steps_of(rows: Iterable[Row]) -> Iterable[list[Row]]:
+def chunks_of(rows: Iterable[Row]) -> Iterable[list[Row]]:
     """Return the steps of `LazyRows`, or any other rows as a single step."""
     return rows.steps() if isinstance(rows, LazyRows) else [list(rows)]
 
 
-def mostly_unlike(rows: Iterable[Row], usual: Mapping[int, object]) -> Iterable[Row]:
+def rows_unlike_default(rows: Iterable[Row], usual: Mapping[int, object]) -> Iterable[Row]:
     """Return the rows that differ from the `usual` value of some column.
 
     Only a store can filter quickly.  Rows from elsewhere are all returned, so the caller must test
     each row again.
     """
-    if isinstance(rows, Rearranged) and isinstance(source := rows.rows, LazyRows) and source.unlike:
+    if (
+        isinstance(rows, RearrangedRows)
+        and isinstance(source := rows.rows, LazyRows)
+        and source.unlike
+    ):
         stored = {
             at: value for column, value in usual.items() if (at := rows.places[column]) is not None
         }
@@ -107,12 +111,12 @@ def mostly_unlike(rows: Iterable[Row], usual: Mapping[int, object]) -> Iterable[
     return rows
 
 
-def held_rows(rows: Iterable[Row]) -> HeldInMemory | None:
+def memory_location(rows: Iterable[Row]) -> HeldInMemory | None:
     """Return where an evaluator holds these rows in memory, if one does."""
-    return rows.held if isinstance(rows, (LazyRows, Rearranged)) else None
+    return rows.held if isinstance(rows, (LazyRows, RearrangedRows)) else None
 
 
-def from_memory(
+def convert_from_memory(
     evaluator: Evaluator,
     shapes: Mapping[str, ir.Collection],
     convert: Callable[[Mapping[str, Iterable[Row]]], Mapping[str, Iterable[Row]]],
@@ -124,7 +128,8 @@ def from_memory(
     """
     evaluator.keep_only({*shapes})
     held = {
-        name: stored[name].also_in(evaluator, collection) for name, collection in shapes.items()
+        name: stored[name].with_memory_copy(evaluator, collection)
+        for name, collection in shapes.items()
     }
     with collector_paused():
         tables = convert({**stored, **held})
@@ -149,36 +154,40 @@ def _check_hand_over(
     revealing = held.revealing
     read = [held.collection, revealing.collection if revealing else ""]
     are_durable = any(read) and all(table in shapes for table in read if table)
-    require(are_durable, "an engine hands over only its durable tables", name)
+    require_invariant(are_durable, "an engine hands over only its durable tables", name)
     if held.collection:
         width = len(shapes[held.collection].columns) + (len(revealing.defaults) if revealing else 0)
         are_known = all(place is None or 0 <= place < width for place in held.places)
-        require(are_known, "an engine hands over only columns that it has", name)
-    source = rows.rows if isinstance(rows, Rearranged) else rows
+        require_invariant(are_known, "an engine hands over only columns that it has", name)
+    source = rows.rows if isinstance(rows, RearrangedRows) else rows
     if isinstance(source, LazyRows) and not (revealing or held.hiding):
         # The old engine is empty by the time that the store reads these rows.
-        require(source.stored_as, "the store reads no rows from the old engine", name)
+        require_invariant(source.stored_as, "the store reads no rows from the old engine", name)
 
 
-def rearranged(rows: Iterable[Row], places: Sequence[int | None], constants: Row) -> Rearranged:
+def rearrange_columns(
+    rows: Iterable[Row], places: Sequence[int | None], constants: Row
+) -> RearrangedRows:
     """Return `rows` with other columns.  Two rearrangements in a row are merged into one."""
-    if not isinstance(rows, Rearranged):
-        return Rearranged(rows, places, constants)
+    if not isinstance(rows, RearrangedRows):
+        return RearrangedRows(rows, places, constants)
     cells = [
         (None, constant) if place is None else (rows.places[place], rows.constants[place])
         for place, constant in zip(places, constants, strict=True)
     ]
-    return Rearranged(rows.rows, [place for place, _ in cells], tuple(value for _, value in cells))
+    return RearrangedRows(
+        rows.rows, [place for place, _ in cells], tuple(value for _, value in cells)
+    )
 
 
-def selected(
+def select_rows(
     rows: Iterable[Row], tests: Sequence[Comparison] = (), limit: int | None = None
 ) -> list[Row]:
     """Return the rows that pass some tests, or any `limit` of them.
 
     If an evaluator holds the rows, it must still have them, and must not change them any more.
     """
-    held = held_rows(rows)
+    held = memory_location(rows)
     if held is None or held.revealing or held.hiding:
         passing = (row for row in rows if all(test.holds(row) for test in tests))
         return [*islice(passing if tests else rows, limit)]
@@ -189,4 +198,4 @@ def selected(
     stored = tuple(test._replace(column=place) for test, place in pairs if place is not None)
     wanted = [Selection(held.collection, stored, limit)]
     found = LazyRows(lambda: held.evaluator.select(wanted, maxsize)[0])
-    return [*Rearranged(found, held.places, held.constants)]
+    return [*RearrangedRows(found, held.places, held.constants)]

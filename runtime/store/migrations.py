@@ -33,18 +33,18 @@ from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.store.lazy_rows import LazyRows
-from bloomish.runtime.store.shapes import (
+from bloomish.runtime.store.schema_compatibility import (
     UpgradeRefused,
-    converted,
-    declaration,
+    common_tables,
+    convert_rows,
+    declaration_text,
     durable_tables,
-    first_rows,
-    kept_tables,
-    misfits,
+    incompatibilities,
+    initial_rows,
     old_name,
-    rounded,
-    taken_names,
-    widened,
+    rename_conflicts,
+    rounding_losses,
+    widened_columns,
 )
 
 Tables = Mapping[str, Iterable[Row]]
@@ -58,14 +58,14 @@ def needs_trial(old: ir.Program, new: ir.Program) -> bool:
 
     The service takes no calls during that trial.
     """
-    may_round = any(any(widened(*pair)) for pair in kept_tables(old, new))
+    may_round = any(any(widened_columns(*pair)) for pair in common_tables(old, new))
     return bool(new_migrations(old, new)) or (may_round and CLOSING in durable_tables(old))
 
 
-def rounded_rows(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str]:
+def rounding_problems(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str]:
     """Yield a problem for each column in which the program `new` would round a stored value."""
-    for before, after in kept_tables(old, new):
-        yield from rounded(before, after, tables.get(before.name, ()))
+    for before, after in common_tables(old, new):
+        yield from rounding_losses(before, after, tables.get(before.name, ()))
 
 
 def migrated_program(old: ir.Program, new: ir.Program, is_backup: bool = False) -> ir.Program:
@@ -74,11 +74,11 @@ def migrated_program(old: ir.Program, new: ir.Program, is_backup: bool = False) 
     Raise UpgradeRefused if a migration declares a table differently from how it is stored.  With
     `is_backup`, a declared table may be missing, because the backup may be older than the table.
     """
-    state = _Migrating(old, new, None, Externals(), is_backup)
+    state = _MigrationRun(old, new, None, Externals(), is_backup)
     return state.run(new_migrations(old, new)).program()
 
 
-def migrated(
+def run_migrations(
     old: ir.Program, new: ir.Program, tables: Tables, externals: Externals, is_backup: bool = False
 ) -> tuple[ir.Program, dict[str, Iterable[Row]]]:
     """Return the program of `migrated_program`, and its rows.
@@ -87,25 +87,25 @@ def migrated(
     """
     wanted = new_migrations(old, new)
     if not wanted:
-        _refuse(rounded_rows(old, new, tables))
+        _refuse_if_any(rounding_problems(old, new, tables))
         return old, dict(tables)
     finished = {row[0]: row[1] for row in tables.get(FINISHED, ())}
     marks = {migration.name: migration_digest(migration) for migration in wanted}
     for name, mark in marks.items():
         if finished.get(name, mark) not in (mark, RETIRED):
-            raise UpgradeRefused(has_run(name))
-    state = _Migrating(old, new, tables, externals, is_backup)
+            raise UpgradeRefused(reused_name_message(name))
+    state = _MigrationRun(old, new, tables, externals, is_backup)
     state.run([migration for migration in wanted if migration.name not in finished])
     if old.service and not state.changed.isdisjoint(old.service.feed):
         # The feed has no changes for these rows, so all cursors must end.
         state.rows[FEED_ORIGIN] = []
     state.shapes[FINISHED] = durable_tables(new)[FINISHED]
     state.rows[FINISHED] = [*(finished | marks).items()]
-    _refuse(rounded_rows(between := state.program(), new, state.rows))
+    _refuse_if_any(rounding_problems(between := state.program(), new, state.rows))
     return between, state.rows
 
 
-def _refuse(problems: Iterable[str]) -> None:
+def _refuse_if_any(problems: Iterable[str]) -> None:
     if found := [*problems]:
         raise UpgradeRefused("\n".join(found), found)
 
@@ -134,13 +134,13 @@ def edited_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
         )
         if (
             was.keys() != declared.keys()
-            or any(any(misfits(was[name], declared[name])) for name in was)
+            or any(any(incompatibilities(was[name], declared[name])) for name in was)
             or (
                 migration_digest(before) != migration_digest(after)
                 and tables(before) <= tables(after)
             )
         ):
-            yield has_run(after.name)
+            yield reused_name_message(after.name)
 
 
 def misleading_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
@@ -180,7 +180,7 @@ def misleading_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
             )
 
 
-def has_run(name: str) -> str:
+def reused_name_message(name: str) -> str:
     """Return the error text for a migration whose name an earlier migration already had."""
     return Message(
         f"another migration with the name `{name}` has run already, so this one would not",
@@ -188,7 +188,7 @@ def has_run(name: str) -> str:
     )
 
 
-def at_switch(
+def migrate_at_switch(
     old: ir.Program, new: ir.Program, version: str, tables: Tables, externals: Externals
 ) -> tuple[ir.Program, dict[str, Iterable[Row]]]:
     """Run the new migrations for a replica whose log has switched to another version.
@@ -201,10 +201,14 @@ def at_switch(
     attempt = decided_attempt(tables, version)
     tables = {**tables, CLOSING: []}
     if attempt is not None:
-        return migrated(old, new, tables, externals)
+        return run_migrations(old, new, tables, externals)
     program = migrated_program(old, new)
     empty: Tables = {name: [] for name in durable_tables(program) if "." not in name}
-    own = {name: rows for name, rows in tables.items() if "." in name or name not in _names(old)}
+    own = {
+        name: rows
+        for name, rows in tables.items()
+        if "." in name or name not in _collection_names(old)
+    }
     return program, {**own, **empty, VOID: [(True,)]}
 
 
@@ -217,11 +221,11 @@ def decided_attempt(tables: Tables, version: str) -> object:
     return None
 
 
-def _names(program: ir.Program) -> set[str]:
+def _collection_names(program: ir.Program) -> set[str]:
     return {collection.name for collection in program.collections}
 
 
-class _Migrating:
+class _MigrationRun:
     """The tables while migrations are applied one by one.
 
     Without `tables`, it tracks only their columns, and no rows.
@@ -244,22 +248,22 @@ class _Migrating:
         self.shapes = durable_tables(old)
         self.rows: dict[str, Iterable[Row]] = dict(tables or {})
 
-    def run(self, migrations: Sequence[ir.Migration]) -> _Migrating:
+    def run(self, migrations: Sequence[ir.Migration]) -> _MigrationRun:
         for place, migration in enumerate(migrations):
-            _refuse(taken_names(self.shapes, self._new))
+            _refuse_if_any(rename_conflicts(self.shapes, self._new))
             self._find_tables(migration)
             later = (
                 table
                 for later_migration in migrations[place + 1 :]
                 for table in old_tables(later_migration)
             )
-            wanted = {self._stored(collection) for collection in later}
+            wanted = {self._stored_name(collection) for collection in later}
             wanted |= {
                 old_name(collection, self.shapes)
                 for collection in durable_tables(self._new).values()
             }
-            self._step(migration, wanted)
-        _refuse(taken_names(self.shapes, self._new))
+            self._apply_migration(migration, wanted)
+        _refuse_if_any(rename_conflicts(self.shapes, self._new))
         return self
 
     def program(self) -> ir.Program:
@@ -288,7 +292,7 @@ class _Migrating:
         with_facts = {facts.collection for facts in self._new.facts}
         for table in old_tables(migration):
             name = stored_name(table.name)
-            stored = self._stored(table)
+            stored = self._stored_name(table)
             if stored in self.shapes:
                 self.shapes[name] = replace(self.shapes.pop(stored), name=name)
                 self.rows[name] = self.rows.pop(stored, ())
@@ -296,24 +300,24 @@ class _Migrating:
                 self.shapes[name] = replace(table, name=name, durable=True)
                 self.rows[name] = []
 
-    def _step(self, migration: ir.Migration, wanted: set[str]) -> None:
+    def _apply_migration(self, migration: ir.Migration, wanted: set[str]) -> None:
         assert self._new.service is not None
         declared = {stored_name(table.name): table for table in old_tables(migration)}
         heads = {written_table(self._new.service, rule.head) for rule in migration.rules}
         tables = [collection for collection in migration.collections if collection.kind == "table"]
         written = [table for table in tables if table.name in heads]
         given = {
-            collection.name: self._declared(migration, collection)
+            collection.name: self._declared_old_rows(migration, collection)
             for collection in declared.values()
         }
         for table in tables:
             if table in written:
                 is_replaced = not declared.keys().isdisjoint((stored_name(table.name), table.was))
-                given[_KEPT + table.name] = [] if is_replaced else self._kept(table)
+                given[_KEPT + table.name] = [] if is_replaced else self._unchanged_rows(table)
             elif table.name not in given:
-                given[table.name] = self._kept(table)
-        derived = self._derived(migration, written, given) if self._has_rows else {}
-        gone = declared.keys() - wanted | {self._stored(collection) for collection in written}
+                given[table.name] = self._unchanged_rows(table)
+        derived = self._derive_tables(migration, written, given) if self._has_rows else {}
+        gone = declared.keys() - wanted | {self._stored_name(collection) for collection in written}
         for name in gone:
             self.shapes.pop(name, None)
             self.rows.pop(name, None)
@@ -323,11 +327,11 @@ class _Migrating:
             self.rows[name] = derived.get(table.name, [])
         self.changed |= gone | {stored_name(collection.name) for collection in written}
 
-    def _stored(self, table: ir.Collection) -> str:
+    def _stored_name(self, table: ir.Collection) -> str:
         """Return the name under which a table of a migration has its rows now."""
         return old_name(replace(table, name=stored_name(table.name)), self.shapes)
 
-    def _declared(self, migration: ir.Migration, table: ir.Collection) -> Iterable[Row]:
+    def _declared_old_rows(self, migration: ir.Migration, table: ir.Collection) -> Iterable[Row]:
         """Return the stored rows of a table that a migration declares in its old shape."""
         name = stored_name(table.name)
         stored = self.shapes.get(name)
@@ -338,16 +342,16 @@ class _Migrating:
             )
         # Do not advise an edit of the declaration, because later versions fit it as it is.
         if self._is_backup:
-            _refuse(misfits(stored, table))
-        if any(misfits(stored, table)):
+            _refuse_if_any(incompatibilities(stored, table))
+        if any(incompatibilities(stored, table)):
             raise UpgradeRefused(
                 f"the migration `{migration.name}` declares {name} otherwise than it is stored",
-                cure=f"write `{name}={declaration(stored)}`, or delete a migration that this "
+                cure=f"write `{name}={declaration_text(stored)}`, or delete a migration that this "
                 "data does not need",
             )
-        return self._as(name, table)
+        return self._rows_in_shape(name, table)
 
-    def _is_split_alike(self, stored: ir.Collection, table: ir.Collection) -> bool:
+    def _has_same_partitioning(self, stored: ir.Collection, table: ir.Collection) -> bool:
         old, new = self._old.service, self._new.service
         if not (old and old.partition and new and new.partition):
             return True
@@ -357,16 +361,16 @@ class _Migrating:
         by = new.partition.by if stored.name in self.changed else old.partition.by
         return (was.name == by) == is_split and (keeps_first_column(stored, table) or not is_split)
 
-    def _kept(self, table: ir.Collection) -> Iterable[Row]:
+    def _unchanged_rows(self, table: ir.Collection) -> Iterable[Row]:
         """Return the rows of a table that a migration uses without declaring its old shape."""
-        name = self._stored(table)
+        name = self._stored_name(table)
         if name not in self.shapes:
-            return first_rows(self._new, table, self._values) if self._has_rows else []
-        _refuse(misfits(self.shapes[name], table))
-        return self._as(name, table)
+            return initial_rows(self._new, table, self._values) if self._has_rows else []
+        _refuse_if_any(incompatibilities(self.shapes[name], table))
+        return self._rows_in_shape(name, table)
 
-    def _as(self, name: str, table: ir.Collection) -> Iterable[Row]:
-        if not self._is_split_alike(self.shapes[name], table):
+    def _rows_in_shape(self, name: str, table: ir.Collection) -> Iterable[Row]:
+        if not self._has_same_partitioning(self.shapes[name], table):
             raise UpgradeRefused(
                 f"{name} is split by another column than before",
                 cure="keep its first column, and the column that `partition` names",
@@ -375,14 +379,14 @@ class _Migrating:
             return []
         stored = self.shapes[name]
         rows = self.rows.get(name, ())
-        _refuse(rounded(stored, table, rows))
-        return converted(stored, table, rows, self._values)
+        _refuse_if_any(rounding_losses(stored, table, rows))
+        return convert_rows(stored, table, rows, self._values)
 
     @property
     def _values(self) -> Values:
         return Values(self._new.lattices, self._externals.lattices)
 
-    def _derived(
+    def _derive_tables(
         self, migration: ir.Migration, written: Sequence[ir.Collection], given: Tables
     ) -> Tables:
         evaluator = make_evaluator(_as_program(self._new, migration, written), self._externals)
@@ -393,7 +397,10 @@ class _Migrating:
         except TickFailed as failure:
             raise UpgradeRefused(f"the migration `{migration.name}` fails: {failure}") from None
         evaluator.keep_only({collection.name for collection in written})
-        return {collection.name: LazyRows.of(evaluator, collection) for collection in written}
+        return {
+            collection.name: LazyRows.from_evaluator(evaluator, collection)
+            for collection in written
+        }
 
 
 def _as_program(
@@ -419,7 +426,7 @@ def _as_program(
         adds = [
             rule for rule in migration.rules if written_table(new.service, rule.head) == table.name
         ]
-        amounts, summing = _sums(table, [copy, *adds])
+        amounts, summing = _counter_sum_rules(table, [copy, *adds])
         collections[amounts.name] = amounts
         rules += summing
     read = {atom.collection for rule in rules for atom in atoms_of(rule)}
@@ -438,7 +445,7 @@ def _as_program(
     )
 
 
-def _sums(
+def _counter_sum_rules(
     counter: ir.Collection, adds: Sequence[ir.Rule]
 ) -> tuple[ir.Collection, Iterator[ir.Rule]]:
     """Return a scratch for the amounts that each rule adds, and rules that sum them up."""

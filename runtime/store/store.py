@@ -36,7 +36,8 @@ from bloomish.ir.json import serialize_program
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.changes import join_changes
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.store import shrinking
+from bloomish.runtime.store import vacuum
+from bloomish.runtime.store.background_sync import Syncer, timed_sync
 from bloomish.runtime.store.commit_marker import (
     CHECKSUM_BYTES,
     CommitId,
@@ -44,23 +45,26 @@ from bloomish.runtime.store.commit_marker import (
     MarkerDamaged,
     read_marker,
 )
-from bloomish.runtime.store.copies import CopyWriter, StoreCopy
-from bloomish.runtime.store.database import CLOSED, NEXT, PAGE_SIZE, YES, Content
-from bloomish.runtime.store.disk import make_private
+from bloomish.runtime.store.database import CLOSED, NEXT, PAGE_SIZE, YES, VerifiedContent
+from bloomish.runtime.store.disk_files import create_private_file
 from bloomish.runtime.store.errors import StoreError, store_error
-from bloomish.runtime.store.invariants import require
-from bloomish.runtime.store.journal import Journal, Recovered, journal_paths, next_commit
+from bloomish.runtime.store.invariants import require_invariant
+from bloomish.runtime.store.journal import Journal, RecoveredCommits, journal_paths, next_commit_id
+from bloomish.runtime.store.journal_checkpoint import JournalCheckpoint
 from bloomish.runtime.store.lazy_rows import LazyRows
-from bloomish.runtime.store.moving import Moving
-from bloomish.runtime.store.net import NetChanges
-from bloomish.runtime.store.rewriting import Postponed, RewritableDatabase, commit_of
-from bloomish.runtime.store.shapes import durable_tables
-from bloomish.runtime.store.syncer import Syncer, timed_sync
+from bloomish.runtime.store.net_changes import NetChanges
+from bloomish.runtime.store.online_copy import CopyWriter, StoreCopy
+from bloomish.runtime.store.schema_compatibility import durable_tables
+from bloomish.runtime.store.schema_rewrite import (
+    DeferredWork,
+    RewritableDatabase,
+    rewrite_commit_id,
+)
 
 log = logging.getLogger("bloomish.store")
 TIDY_STEP = 0.01
-"""Seconds that one call of `tidy` may spend on moving a journal."""
-COPY_PATIENCE = 0.05
+"""Seconds that one call of `reclaim_space` may spend on moving a journal."""
+COPY_TIMEOUT = 0.05
 """Seconds that `open_copy` waits for the thread that writes to SQLite."""
 SLOW_SYNC = 0.005
 """If syncs take more seconds than this, another thread does them."""
@@ -72,7 +76,7 @@ Commit = tuple[bytes, bytes, float]
 """A commit of the native loop: its checksum, its content, and how long its sync has taken."""
 
 
-class Lent(NamedTuple):
+class JournalLoan(NamedTuple):
     """Where the native loop writes the next commit: see `journal.rs` in the engine."""
 
     file: int
@@ -114,21 +118,21 @@ class Store:
         """The commit that the syncer works on, and its content."""
         self._slow_syncs = 0
         """A bit mask of the last eight syncs, with a 1 for each slow one."""
-        self._moving: Moving | None = None
+        self._moving: JournalCheckpoint | None = None
         """The move of the other journal's contents to SQLite, if one is under way."""
         self._unmoved = 0
-        """The journal space that the last commit used.  `move` does work in proportion to it, and
-        resets it.
+        """The journal space that the last commit used.  `checkpoint_step` does work in proportion
+        to it, and resets it.
         """
         self._must_rewrite = False
         self._rewriting: Future[None] | None = None
         """The job that writes the SQLite file anew, or truncates its log.  Meanwhile, the journal
         takes commits."""
         self._is_erasing = False
-        """Whether the job `_rewriting` serves `erase`."""
+        """Whether the job `_rewriting` serves `request_erasure`."""
         self._was_copied = False
         """Whether an open copy has kept SQLite from truncating its write-ahead log."""
-        self._new_tables: Postponed | None = None
+        self._new_tables: DeferredWork | None = None
         """The job that writes the tables of a new program.  Until it ends, the journal takes all
         commits."""
         self._new_rows: Mapping[str, Iterable[Row]] | None = None
@@ -139,7 +143,7 @@ class Store:
         try:
             content = self._database.read()
             before = self._last = self._last if content is None else content.last
-            journals = Recovered(self._journal_paths, before)
+            journals = RecoveredCommits(self._journal_paths, before)
         except OSError as fault:
             raise store_error(self.path, fault) from fault
         if content is not None and content.has_next:
@@ -164,28 +168,30 @@ class Store:
             self._files.close()
             raise error from fault
 
-    def _open(self, content: Content | None, before: CommitId, journals: Recovered) -> None:
+    def _open(
+        self, content: VerifiedContent | None, before: CommitId, journals: RecoveredCommits
+    ) -> None:
         """Take the files for this process alone, and write what is in the journals to SQLite.
 
         The commits in the journals follow the commit `before`.
         """
-        make_private(self.path)
+        create_private_file(self.path)
         self._database.connect()
         self._files.callback(self._database.close)
         if content is None:
             self._database.connection.execute(f"PRAGMA page_size = {PAGE_SIZE}")
-            shrinking.prepare(self._database.connection)
+            vacuum.enable_incremental_vacuum(self._database.connection)
         self._database.take(content, before)
-        if Recovered(self._journal_paths, before).last != journals.last:
+        if RecoveredCommits(self._journal_paths, before).last != journals.last:
             raise StoreError(f"{self.path}: another process has just written to its journal")
         if journals.contents:
             omitted = [content.omitted.rows] if content and content.omitted else []
-            net = NetChanges(self._database.tables, journals.find)
+            net = NetChanges(self._database.tables, journals.read_long_value)
             for commit_content in (*omitted, *journals.contents):
                 net.add(commit_content)
             for _ in self._database.write(net, self._last):
                 pass
-        shrinking.shrink_at_once(self._database.connection, self.path)
+        vacuum.vacuum_fully(self._database.connection, self.path)
         self.is_new = not self._last.number or (content is None and not journals.contents)
         self._journal, self._other = map(Journal, self._journal_paths)
         for journal in (self._journal, self._other):
@@ -193,7 +199,7 @@ class Store:
         self._marker = CommitMarker(self.marker_path, self._last)
         self._files.callback(self._marker.close)
 
-    def _check_marker(self, content: Content | None) -> None:
+    def _check_marker(self, content: VerifiedContent | None) -> None:
         """Raise StoreError if the files lack the commit that the marker names."""
         try:
             marked = read_marker(self.marker_path)
@@ -252,7 +258,7 @@ class Store:
             self._pending.append(packed)
 
     @property
-    def uncommitted(self) -> bool:
+    def has_uncommitted(self) -> bool:
         """Whether changes have been applied and not committed."""
         return bool(self._pending)
 
@@ -263,7 +269,7 @@ class Store:
         """
         self.finish_commit()
         if self._pending:
-            self._committed(*self._write(), partial(timed_sync, self._journal.file))
+            self._complete_commit(*self._write_journal(), partial(timed_sync, self._journal.file))
 
     @property
     def is_slow(self) -> bool:
@@ -275,8 +281,10 @@ class Store:
 
         Return a file descriptor that becomes readable once `finish_commit` would not block.
         """
-        require(self._syncing is None, "a commit begins after the last one has ended", self.path)
-        written = self._write()
+        require_invariant(
+            self._syncing is None, "a commit begins after the last one has ended", self.path
+        )
+        written = self._write_journal()
         try:
             if self._syncer is None:
                 self._syncer = Syncer()
@@ -291,13 +299,13 @@ class Store:
         """Wait for the commit that has been started, if there is one.  It fails like `commit`."""
         syncing, self._syncing = self._syncing, None
         if syncing is not None and self._syncer is not None:
-            self._committed(*syncing, self._syncer.wait)
+            self._complete_commit(*syncing, self._syncer.wait)
 
-    def _write(self) -> tuple[CommitId, bytes]:
+    def _write_journal(self) -> tuple[CommitId, bytes]:
         """Write the applied changes to the journal.  Return the commit and the changes."""
         content = join_changes(*self._pending, known=self._journal.long)
         self._pending = []
-        commit = next_commit(self._last, content)
+        commit = next_commit_id(self._last, content)
         self._has_unsynced = True
         try:
             self._journal.write(commit, content)
@@ -305,10 +313,10 @@ class Store:
             raise store_error(self.path, fault) from fault
         return commit, content
 
-    def _committed(self, commit: CommitId, content: bytes, sync: Callable[[], float]) -> None:
+    def _complete_commit(self, commit: CommitId, content: bytes, sync: Callable[[], float]) -> None:
         """Wait for the sync of a commit, and then record the commit as done."""
         try:
-            weight = self._count(commit, content, sync())
+            weight = self._record_commit(commit, content, sync())
             self._marker.write(commit)
         except OSError as fault:
             raise store_error(self.path, fault) from fault
@@ -319,20 +327,22 @@ class Store:
         """Whether the native loop may take the next steps, because no commit is under way."""
         return bool(self._last.number) and not (self._pending or self._has_unsynced)
 
-    def lend(self) -> tuple[Lent, Mapping[int, object]]:
+    def lend(self) -> tuple[JournalLoan, Mapping[int, object]]:
         """Return where the next commit goes, and the long values that the journal has."""
         journal = self._journal
         marker = self._marker
         files = journal.file, journal.allocated, journal.size, marker.file, marker.next_slot
-        return Lent(*files, *self._last), journal.long
+        return JournalLoan(*files, *self._last), journal.long
 
-    def take_back(self, commits: Sequence[Commit], error: int | None) -> None:
+    def record_native_commits(self, commits: Sequence[Commit], error: int | None) -> None:
         """Record the commits of the native loop as done.  Raise StoreError if one has failed."""
         weight = 0
         try:
             for checksum, content, seconds in commits:
-                weight += self._count(CommitId(self._last.number + 1, checksum), content, seconds)
-                self._marker.has_written()
+                weight += self._record_commit(
+                    CommitId(self._last.number + 1, checksum), content, seconds
+                )
+                self._marker.advance_slot()
             if error is not None:
                 self._has_unsynced = True
                 raise OSError(error, os.strerror(error))
@@ -340,7 +350,7 @@ class Store:
             raise store_error(self.path, fault) from fault
         self._make_room(weight)
 
-    def _count(self, commit: CommitId, content: bytes, seconds: float) -> int:
+    def _record_commit(self, commit: CommitId, content: bytes, seconds: float) -> int:
         """Record a synced commit as the last one.  The commit marker is written afterwards.
 
         Return how much room the commit uses in the journal.
@@ -348,23 +358,23 @@ class Store:
         self._slow_syncs = (self._slow_syncs << 1 | (seconds > SLOW_SYNC)) & 0xFF
         self._last = commit
         self._has_unsynced = False
-        return self._journal.synced(content)
+        return self._journal.mark_synced(content)
 
     def _make_room(self, weight: int) -> None:
         if self._is_rewriting or self._new_tables:
             return
         if self._journal.room <= 0:
-            self._change_journals()
+            self._rotate_journals()
         elif self._moving is not None and self._other.contents:
-            self.move()
+            self.checkpoint_step()
             self._unmoved = weight
 
     @property
-    def wants_move(self) -> bool:
-        """Whether `move` has work."""
+    def needs_checkpoint(self) -> bool:
+        """Whether `checkpoint_step` has work."""
         return bool(self._unmoved)
 
-    def move(self, in_thread: bool = False) -> None:
+    def checkpoint_step(self, in_thread: bool = False) -> None:
         """Move a part of the full journal to SQLite, in proportion to the size of the last commit.
 
         Call this after the answers that waited for the commit have left.  Otherwise the next commit
@@ -372,18 +382,18 @@ class Store:
         """
         weight, self._unmoved = self._unmoved, 0
         if weight and self._moving is not None:
-            self._moving.go_on(weight, self._journal.early_room, in_thread)
+            self._moving.advance(weight, self._journal.bytes_until_checkpoint_due, in_thread)
 
     @property
     def _is_rewriting(self) -> bool:
         return self._rewriting is not None and not self._rewriting.done()
 
-    def _change_journals(self) -> None:
-        self._finish_moving()
+    def _rotate_journals(self) -> None:
+        self._finish_checkpoint()
         self._journal, self._other = self._other, self._journal
-        self._moving = Moving(self._other, self._database, self._last, self._journal)
+        self._moving = JournalCheckpoint(self._other, self._database, self._last, self._journal)
 
-    def _finish_moving(self) -> None:
+    def _finish_checkpoint(self) -> None:
         """Empty the other journal.  Raise StoreError if that has failed."""
         if self._new_tables is not None:
             self._new_tables.finish()
@@ -396,33 +406,35 @@ class Store:
         if self._other.contents:
             raise StoreError(f"{self.path}: earlier commits could not be written to it")
 
-    def erase(self) -> None:
-        """Let `tidy` remove from all files the bytes of the rows deleted so far."""
+    def request_erasure(self) -> None:
+        """Let `reclaim_space` remove from all files the bytes of the rows deleted so far."""
         self._must_rewrite = self._journal.must_erase = self._other.must_erase = True
 
     @property
     def is_erasing(self) -> bool:
-        """Whether the last `erase` has work left."""
+        """Whether the last `request_erasure` has work left."""
         return self._must_rewrite or (self._is_rewriting and self._is_erasing)
 
     @property
     def erasure_problem(self) -> str:
-        """Why the last `erase` has failed, or ""."""
+        """Why the last `request_erasure` has failed, or ""."""
         return self._database.erasure_problem
 
     def _erase_journals(self) -> None:
         """Take one step of erasing old bytes from the journals."""
-        require(not self._other.contents, "a journal is erased after it is moved", self.path)
+        require_invariant(
+            not self._other.contents, "a journal is erased after it is moved", self.path
+        )
         if self._other.must_erase:
             self._other.clear()
         elif self._syncing is not None:
             self._journal.room = 0  # so the commit that is under way switches journals
         elif self._journal.contents:
-            self._change_journals()
+            self._rotate_journals()
         else:
             self._journal.clear()
 
-    def tidy(self) -> bool:
+    def reclaim_space(self) -> bool:
         """Take a short step towards smaller files.  Return whether another step is needed.
 
         Each commit moves a part of a full journal to SQLite.  This method is needed too, because
@@ -432,23 +444,23 @@ class Store:
             if self._is_rewriting:
                 pass
             elif self._new_tables is not None:
-                if self._new_tables.go_on():
-                    self._finish_moving()
+                if self._new_tables.start():
+                    self._finish_checkpoint()
             elif self._moving is not None and self._other.contents:
-                self._moving.hurry(TIDY_STEP, unless_moved=not self._must_rewrite)
+                self._moving.run_for(TIDY_STEP, unless_moved=not self._must_rewrite)
             elif self._journal.must_erase or self._other.must_erase:
                 self._erase_journals()
             elif self._database.copies:
                 pass
             elif self._was_copied:
                 self._was_copied = self._is_erasing = False
-                self._rewriting = self._database.in_thread(self._database.cut_log)
+                self._rewriting = self._database.run_in_thread(self._database.truncate_wal)
             elif self._must_rewrite:
                 self._must_rewrite = False
                 self._is_erasing = True
                 self._rewriting = self._database.start_rewriting()
             else:
-                return shrinking.shrink(self._database.connection, self.path)
+                return vacuum.vacuum_step(self._database.connection, self.path)
             return True
         except (sqlite3.Error, OSError) as fault:
             raise store_error(self.path, fault) from fault
@@ -458,7 +470,7 @@ class Store:
 
         An erasure that is under way begins anew after the copy.  Raise OSError.
         """
-        if self._new_tables is not None and not self._new_tables.go_on():
+        if self._new_tables is not None and not self._new_tables.start():
             return None
         if self._is_rewriting and self._is_erasing:
             self._must_rewrite = True
@@ -466,7 +478,7 @@ class Store:
         journals = sorted((self._journal, self._other), key=lambda journal: journal.path)
         sizes = [*(journal.size for journal in journals), self.marker_path.stat().st_size]
         self._was_copied = True
-        return self._database.open_copy(sizes, COPY_PATIENCE)
+        return self._database.open_copy(sizes, COPY_TIMEOUT)
 
     def save_as(self, path: Path) -> None:
         """Copy the store to `path`.  No running node may be using the store."""
@@ -480,10 +492,10 @@ class Store:
         except OSError as fault:
             raise store_error(path, fault) from fault
 
-    def make_whole(self) -> bool:
+    def checkpoint_fully(self) -> bool:
         """Write all commits to the SQLite file itself.  Return False if a copy prevents that."""
         self.empty_journals()
-        self._database.cut_log()
+        self._database.truncate_wal()
         log = self.path.with_suffix(".sqlite-wal")
         return not (log.exists() and log.stat().st_size)
 
@@ -494,8 +506,8 @@ class Store:
     def empty_journals(self) -> None:
         """Write all commits to SQLite."""
         self.finish_commit()
-        self._finish_moving()
-        Moving(self._journal, self._database, self._last).finish()
+        self._finish_checkpoint()
+        JournalCheckpoint(self._journal, self._database, self._last).finish()
 
     def rewrite(
         self,
@@ -509,27 +521,27 @@ class Store:
         """Switch the store to another program.  `convert` makes the new tables from the old ones.
 
         A crash leaves the old tables or the new ones.  After a failure, only `close` may follow.
-        With `later`, the tables are written by later calls of `tidy`, or by `finish_rewrite` after
-        a crash.
+        With `later`, the tables are written by later calls of `reclaim_space`, or by
+        `finish_rewrite` after a crash.
         """
         self.empty_journals()
         if self._pending or self._has_unsynced:
             raise StoreError(f"{self.path}: it lacks the last changes of the old version")
         rows = convert(self.lazy_rows())
-        commit = commit_of(serialize_program(program), self._last)
+        commit = rewrite_commit_id(serialize_program(program), self._last)
         self._database.check_rows(program, own, rows)
         for name in rows.keys() - durable_tables(program).keys() - {table.name for table in own}:
-            require(not any(rows[name]), "a rewrite drops no rows that it is given", name)
+            require_invariant(not any(rows[name]), "a rewrite drops no rows that it is given", name)
         write = partial(self._database.rewrite, program, values, own, rows, commit, notes)
         if later:
             self._database.set_note(NEXT, serialize_program(program))
-            self._new_tables = Postponed(write, self._database)
+            self._new_tables = DeferredWork(write, self._database)
             self._new_rows = rows
         else:
             write()
-        self._has_rewritten(commit)
+        self._record_rewrite(commit)
 
-    def hand_over(
+    def reassign_to_node(
         self,
         address: str,
         program: ir.Program,
@@ -544,14 +556,18 @@ class Store:
         A table is not rewritten if `rows` has this store's own `lazy_rows` for it.  `after` is the
         last commit number of the store that this one will replace; new commits get higher numbers.
         """
-        require(not self._pending, "a store is handed over with all changes committed", self.path)
+        require_invariant(
+            not self._pending, "a store is handed over with all changes committed", self.path
+        )
         self._database.check_rows(program, own, rows)
         self.empty_journals()
-        commit = commit_of(address, self._last._replace(number=max(self._last.number, after)))
+        commit = rewrite_commit_id(
+            address, self._last._replace(number=max(self._last.number, after))
+        )
         self._database.rewrite(program, values, own, rows, commit, notes, address)
-        self._has_rewritten(commit)
+        self._record_rewrite(commit)
 
-    def _has_rewritten(self, commit: CommitId) -> None:
+    def _record_rewrite(self, commit: CommitId) -> None:
         self._last = commit
         self.is_new = False
         try:
@@ -565,7 +581,7 @@ class Store:
 
     def set_note(self, name: str, text: str) -> None:
         """Save a text on disk."""
-        self._finish_moving()  # so that no row changes are being written at the same time
+        self._finish_checkpoint()  # so that no row changes are being written at the same time
         self._database.set_note(name, text)
 
     @property

@@ -3,8 +3,8 @@
 The file holds the program that wrote it.  If that program has other durable tables, the tables that
 differ are rewritten in one transaction.  New tables get the program's facts, and new columns their
 defaults.  Nothing is dropped silently: what the new program cannot hold is a reason to refuse the
-start, unless a rollback hides it (`hidden.py`).  A file of an older format is copied into a new
-one.
+start, unless a rollback hides it (`rollback_hiding.py`).  A file of an older format is copied into
+a new one.
 """
 
 from __future__ import annotations
@@ -36,38 +36,44 @@ from bloomish.programs.log.interface import LOCAL_ORDER
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.selection import Comparison
-from bloomish.runtime.store.copies import put_in_place, require_whole
 from bloomish.runtime.store.database import FORMAT, META, NEXT, PROGRAM, RELEASE
 from bloomish.runtime.store.errors import StoreError, is_locked, store_error
 from bloomish.runtime.store.format2 import read_format_2
-from bloomish.runtime.store.hidden import hidden_conflicts, with_hidden
-from bloomish.runtime.store.history import misread_rows, with_past_version
-from bloomish.runtime.store.lazy_rows import selected
+from bloomish.runtime.store.lazy_rows import select_rows
+from bloomish.runtime.store.migration_history import misreading_reasons, with_past_version
 from bloomish.runtime.store.migrations import (
     Tables,
     edited_migrations,
     migrated_program,
     misleading_migrations,
-    rounded_rows,
+    rounding_problems,
 )
-from bloomish.runtime.store.rewriting import RewritableDatabase, commit_of
-from bloomish.runtime.store.shapes import (
+from bloomish.runtime.store.online_copy import install_store, require_self_contained
+from bloomish.runtime.store.rollback_checks import (
+    GUIDE,
+    has_run_before,
+    is_rollback,
+    rollback_obstacles,
+    with_tables_of,
+)
+from bloomish.runtime.store.rollback_hiding import apply_hiding, hidden_conflicts
+from bloomish.runtime.store.schema_compatibility import (
     UpgradeRefused,
-    converted,
+    common_tables,
+    convert_rows,
     durable_tables,
-    first_rows,
+    incompatibilities,
+    initial_rows,
     keeps_key,
-    kept_tables,
     migration_help,
-    misfits,
     old_name,
+    rename_conflicts,
     rounded_cells,
-    taken_names,
 )
+from bloomish.runtime.store.schema_rewrite import RewritableDatabase, rewrite_commit_id
+from bloomish.runtime.store.sql_tables import quote_identifier
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.tables import quoted
-from bloomish.runtime.store.way_back import GUIDE, has_run, is_rollback, obstacles, with_tables_of
-from bloomish.runtime.store.windows import changed_windows
+from bloomish.runtime.store.window_compatibility import changed_windows
 from bloomish.version import __version__
 
 log = logging.getLogger("bloomish.store")
@@ -91,7 +97,7 @@ def saved_note(path: Path, name: str) -> str:
     """
     if not path.exists():
         return ""
-    select = f"SELECT value FROM {quoted(META)} WHERE name = ?"
+    select = f"SELECT value FROM {quote_identifier(META)} WHERE name = ?"
     try:
         uri = f"{path.absolute().as_uri()}?mode=ro"
         with closing(sqlite3.connect(uri, timeout=1.0, uri=True)) as db:
@@ -108,7 +114,7 @@ def is_format_2(path: Path) -> bool:
     return saved_note(path, "format") == "2"
 
 
-def _refuse_newer(path: Path) -> None:
+def _refuse_newer_release(path: Path) -> None:
     """Raise StoreError if a later release has opened a store.  Its data may mean something else."""
 
     def numbers(text: str) -> list[int]:
@@ -127,11 +133,11 @@ def _refuse_newer(path: Path) -> None:
 
 def saved_program(path: Path) -> ir.Program | None:
     """Return the program that wrote a store, or None if the file does not tell."""
-    _refuse_newer(path)
-    return _program_in(saved_note(path, PROGRAM))
+    _refuse_newer_release(path)
+    return _parse_program(saved_note(path, PROGRAM))
 
 
-def _program_in(text: str) -> ir.Program | None:
+def _parse_program(text: str) -> ir.Program | None:
     try:
         program = parse_stored_program(text) if text else None
     except BloomishError:
@@ -149,19 +155,21 @@ def open_store(
 ) -> Store:
     """Open the store of a node, after rewriting the durable tables that have changed."""
     if is_format_2(path):
-        _migrate(path, address, program, values, own)
-    _refuse_newer(path)
+        _migrate_format_2(path, address, program, values, own)
+    _refuse_newer_release(path)
     text = saved_note(path, PROGRAM)
-    saved = None if text == serialize_program(program) else _program_in(text)
+    saved = None if text == serialize_program(program) else _parse_program(text)
     if saved:
-        _refuse([*changed_windows(saved, program)], path)
+        _refuse_if_any([*changed_windows(saved, program)], path)
     if saved and migrate is None and new_migrations(saved, program):
-        _refuse(["it has no log\n  help: a migration takes the tables of a service"], path)
+        _refuse_if_any(["it has no log\n  help: a migration takes the tables of a service"], path)
     if saved and migrate is None:
-        _refuse([*taken_names(durable_tables(saved), program)], path)
+        _refuse_if_any([*rename_conflicts(durable_tables(saved), program)], path)
     is_same_service = program.service is None or saved == program
-    if saved and is_same_service and _layout(saved) == _layout(program):
-        _refuse(_all_misfits(saved, program), path)  # equal types may have other names
+    if saved and is_same_service and _file_layout(saved) == _file_layout(program):
+        _refuse_if_any(
+            _all_incompatibilities(saved, program), path
+        )  # equal types may have other names
         saved = None
     if saved is not None:
         with ExitStack() as stack:
@@ -171,7 +179,7 @@ def open_store(
                 if migrate is None:
                     check_rows(saved, program, store)
                 store.rewrite(
-                    program, values, own, converter(saved, program, values, migrate, path), {}
+                    program, values, own, table_converter(saved, program, values, migrate, path), {}
                 )
                 stack.pop_all()
                 return store
@@ -181,7 +189,7 @@ def open_store(
     return Store(path, address, program, values, own)
 
 
-def converter(
+def table_converter(
     old: ir.Program, new: ir.Program, values: Values, migrate: Migrate | None, path: Path
 ) -> Callable[[Tables], Tables]:
     """Return the function that converts the tables of a store to those of a new program."""
@@ -190,11 +198,11 @@ def converter(
         past = with_past_version(old, new, tables)
         between, moved = migrate(old, tables) if migrate else (old, tables)
         if migrate and CLOSING not in durable_tables(old):  # the log has switched without a trial
-            for before, after in kept_tables(between, new):
+            for before, after in common_tables(between, new):
                 for column, _ in rounded_cells(before, after, moved.get(before.name, ())):
                     place = f"the column `{column.name}` of {after.name}"
                     log.warning("%s: the new version rounds numbers in %s", path, place)
-        return {**upgraded(between, new, moved, values, path), **past}
+        return {**upgrade_tables(between, new, moved, values, path), **past}
 
     return convert
 
@@ -217,20 +225,20 @@ def finish_rewrite(
         database.connect()
         with closing(database):
             database.take(content, content.last)
-            rows = converter(old, new, values, migrate, path)(database.lazy_rows())
-            database.rewrite(new, values, own, rows, commit_of(text, content.last), {})
+            rows = table_converter(old, new, values, migrate, path)(database.lazy_rows())
+            database.rewrite(new, values, own, rows, rewrite_commit_id(text, content.last), {})
     except (sqlite3.Error, OSError) as fault:
         raise store_error(path, fault) from fault
 
 
-def _migrate(
+def _migrate_format_2(
     path: Path, address: str, program: ir.Program, values: Values, own: Sequence[ir.Collection]
 ) -> None:
     """Replace a store of format 2.  Until the last step, its own release can still open it."""
     log.warning("%s: migrating from format 2 to format %s", path, FORMAT)
     old = read_format_2(path, program)
     try:
-        rows = upgraded(old.program, program, old.rows, values, path) if old.number else None
+        rows = upgrade_tables(old.program, program, old.rows, values, path) if old.number else None
     except ValueTypeError as fault:
         raise UpgradeRefused(
             f"{path} was written by another version of the program: {fault}",
@@ -273,16 +281,16 @@ def replace_store(
     for name, text in notes.items():
         new.set_note(name, text)
     new.close()
-    require_whole(fresh, path)
+    require_self_contained(fresh, path)
     if not number:
         # A lost or damaged SQLite file leaves its log and journals behind.  Delete them, because a
         # start might replay them.
         for ending in _LOGS:
             path.with_suffix(ending).unlink(missing_ok=True)
-    put_in_place(fresh, path)
+    install_store(fresh, path)
 
 
-def _layout(program: ir.Program) -> list[object]:
+def _file_layout(program: ir.Program) -> list[object]:
     """Return the parts of a program that decide the layout of its file.
 
     Former names count too, because two columns may swap their names.
@@ -293,7 +301,7 @@ def _layout(program: ir.Program) -> list[object]:
     ]
 
 
-def upgraded(
+def upgrade_tables(
     old: ir.Program,
     new: ir.Program,
     tables: Tables,
@@ -302,18 +310,22 @@ def upgraded(
 ) -> dict[str, Iterable[Row]]:
     """Return the rows of the new program's tables.  Raise UpgradeRefused if some do not fit."""
     goes_back = is_rollback(old, new, tables)
-    old, tables = with_hidden(old, new, tables, values, goes_back)
+    old, tables = apply_hiding(old, new, tables, values, goes_back)
     before, after = durable_tables(old), durable_tables(new)
     sources = {name: old_name(table, before) for name, table in after.items()}
-    problems = _all_misfits(old, new)
+    problems = _all_incompatibilities(old, new)
     queues = [guard.scope for guard in old.guards if LOCAL_ORDER in guard.by]
     counters = {f"{queue}.{name}" for queue in queues for name in ("free", "applied")}
     counters |= {*filter(is_sink_counter, before)}
     for name in before.keys() - sources.values() - FEATURE_TABLES - counters:
         if count := len(list(tables.get(name, ()))):
             has = f"has {pluralize(count, 'row')}"
-            problems.append(_gone(before[name], has, "let the old program delete the rows first"))
-    _refuse(problems, path)
+            problems.append(
+                _missing_table_message(
+                    before[name], has, "let the old program delete the rows first"
+                )
+            )
+    _refuse_if_any(problems, path)
     if PENDING_CALLS not in after and (lost := list(tables.get(PENDING_CALLS, ()))):
         # This happens only with an older copy of a disk, or at a replica that was removed by force.
         log.warning(
@@ -325,9 +337,9 @@ def upgraded(
     result = {name: rows for name, rows in tables.items() if name not in before}
     for name, source in sources.items():
         result[name] = (
-            converted(before[source], after[name], tables.get(source, ()), values)
+            convert_rows(before[source], after[name], tables.get(source, ()), values)
             if source in before
-            else first_rows(new, after[name], values)
+            else initial_rows(new, after[name], values)
         )
     if EARLIER in after and (changes := [*changed_signatures(old, new, goes_back)]):
         result[EARLIER] = _earlier_signatures(changes, result)
@@ -341,7 +353,7 @@ def _earlier_signatures(
     found: list[Any] = [*tables[EARLIER]]
     number = 1 + max((number for _, number, _, _ in found), default=0)
     time = max((time for (time,) in cast("Any", tables[TIME])), default=0.0)
-    has_keys = _has_keys(tables)
+    has_keys = _has_idempotency_keys(tables)
     for name, change in changes:
         if change.has_recoverable_ids or has_keys:
             found.append((name, number, time, change.text))
@@ -350,9 +362,9 @@ def _earlier_signatures(
     return found
 
 
-def _has_keys(tables: Tables) -> bool:
+def _has_idempotency_keys(tables: Tables) -> bool:
     """Return whether a service remembers any idempotency key that a caller gave."""
-    return bool(selected(tables.get(BATCHES, ()), [Comparison(0, "==", True)]))
+    return bool(select_rows(tables.get(BATCHES, ()), [Comparison(0, "==", True)]))
 
 
 def check_upgrade(
@@ -366,39 +378,43 @@ def check_upgrade(
     """
     tables = tables or {}
     try:
-        _check_shapes(with_tables_of(new, old) if is_rollback(old, new, tables) else old, new, path)
+        _check_schemas(
+            with_tables_of(new, old) if is_rollback(old, new, tables) else old, new, path
+        )
     except UpgradeRefused as refusal:
-        _refuse([*_closed_way(old, new, tables), *refusal.problems], path)
+        _refuse_if_any([*_rollback_obstacles(old, new, tables), *refusal.problems], path)
 
 
-def _closed_way(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str]:
+def _rollback_obstacles(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str]:
     """Yield why the service cannot roll back to `new`, although that version has run before."""
-    if has_run(old, new, tables) and (reasons := [*dict.fromkeys(obstacles(new, old))]):
+    if has_run_before(old, new, tables) and (
+        reasons := [*dict.fromkeys(rollback_obstacles(new, old))]
+    ):
         yield Message(
             f"this version has run before, but the way back to it is closed: {'; '.join(reasons)}",
             f"correct the later version instead, or restore a backup: see {GUIDE}",
         )
 
 
-def _check_shapes(old: ir.Program, new: ir.Program, path: Path) -> None:
+def _check_schemas(old: ir.Program, new: ir.Program, path: Path) -> None:
     if new_migrations(old, new) and CLOSING not in durable_tables(old):
         why = (
             "its rules are those of an earlier release, which cannot try a migration\n"
             "  help: first upgrade to this release without the migration, and then add it"
         )
-        _refuse([why], path)
+        _refuse_if_any([why], path)
     calls = [*call_incompatibilities(old, new), *rerouted_retries(old, new)]
     calls += [*edited_migrations(old, new), *misleading_migrations(old, new)]
     try:
         old = migrated_program(old, new)
     except UpgradeRefused as refusal:
-        _refuse([str(refusal), *calls], path)
+        _refuse_if_any([str(refusal), *calls], path)
     before, after = durable_tables(old), durable_tables(new)
     sources = {name: old_name(table, before) for name, table in after.items()}
     written = {rule.head for rule in old.rules}
-    problems = [*_all_misfits(old, new), *changed_windows(old, new)]
+    problems = [*_all_incompatibilities(old, new), *changed_windows(old, new)]
     problems += [
-        _gone(
+        _missing_table_message(
             before[name],
             "the old rules write to it",
             "keep it in this version, without these rules",
@@ -412,10 +428,10 @@ def _check_shapes(old: ir.Program, new: ir.Program, path: Path) -> None:
         for name, source in sources.items()
         if source in before and not keeps_key(before[source], after[name])
     ]
-    _refuse([*problems, *repartitioning_errors(old, new), *calls], path)
+    _refuse_if_any([*problems, *repartitioning_errors(old, new), *calls], path)
 
 
-def unfit_rows(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str]:
+def data_loss_problems(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str]:
     """Yield a problem for each piece of stored data that the new program would lose.
 
     It may lose remembered idempotency keys, digits of numbers, or rows that a rollback has hidden.
@@ -424,7 +440,7 @@ def unfit_rows(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str
     yield from hidden_conflicts(old, new, tables, goes_back)
     if goes_back:
         return
-    if (forgotten := [*unrecognised_retries(old, new)]) and _has_keys(tables):
+    if (forgotten := [*unrecognised_retries(old, new)]) and _has_idempotency_keys(tables):
         yield from forgotten
     # Tables that a migration declares are left out here, because its trial checks them.
     declared = {
@@ -432,17 +448,19 @@ def unfit_rows(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str
         for migration in new_migrations(old, new)
         for table in old_tables(migration)
     }
-    yield from rounded_rows(old, new, {name: tables[name] for name in tables.keys() - declared})
+    yield from rounding_problems(
+        old, new, {name: tables[name] for name in tables.keys() - declared}
+    )
 
 
 def check_rows(old: ir.Program, new: ir.Program, store: Store) -> None:
     """Raise UpgradeRefused if the new program would lose something that a store has now."""
-    _refuse([*unfit_rows(old, new, store.lazy_rows())], store.path)
+    _refuse_if_any([*data_loss_problems(old, new, store.lazy_rows())], store.path)
 
 
 def check_history(old: ir.Program, new: ir.Program, store: Store) -> None:
     """Raise UpgradeRefused if a migration makes the rows mean something else to the new program."""
-    _refuse([*misread_rows(old, new, store.lazy_rows())], store.path)
+    _refuse_if_any([*misreading_reasons(old, new, store.lazy_rows())], store.path)
 
 
 def check_restore(old: ir.Program, new: ir.Program, tables: Tables) -> None:
@@ -452,10 +470,13 @@ def check_restore(old: ir.Program, new: ir.Program, tables: Tables) -> None:
     names may differ between the two.
     """
     goes_back = is_rollback(old, new, tables)
-    problems = [*misread_rows(old, new, tables), *hidden_conflicts(old, new, tables, goes_back)]
+    problems = [
+        *misreading_reasons(old, new, tables),
+        *hidden_conflicts(old, new, tables, goes_back),
+    ]
     old = with_tables_of(new, old) if goes_back else old
-    problems += state_incompatibilities(old, new, _has_keys(tables))
-    problems += rerouted_retries(old, new) if _has_keys(tables) else ()
+    problems += state_incompatibilities(old, new, _has_idempotency_keys(tables))
+    problems += rerouted_retries(old, new) if _has_idempotency_keys(tables) else ()
     try:
         problems += repartitioning_errors(migrated_program(old, new, is_backup=True), new)
     except UpgradeRefused as refusal:
@@ -466,14 +487,14 @@ def check_restore(old: ir.Program, new: ir.Program, tables: Tables) -> None:
         raise UpgradeRefused("\n".join((*lines, fix)), problems)
 
 
-def _refuse(problems: Sequence[str], path: Path) -> None:
+def _refuse_if_any(problems: Sequence[str], path: Path) -> None:
     if problems:
         text = "\n".join(dict.fromkeys(problems))
         text = f"{path} was written by another version of the program:\n{text}"
         raise UpgradeRefused(text, problems)
 
 
-def _gone(table: ir.Collection, why: str, instead: str) -> str:
+def _missing_table_message(table: ir.Collection, why: str, instead: str) -> str:
     name = table.name
     return (
         f"the table {name} is gone, and {why}\n"
@@ -482,11 +503,11 @@ def _gone(table: ir.Collection, why: str, instead: str) -> str:
     )
 
 
-def _all_misfits(old: ir.Program, new: ir.Program) -> list[str]:
+def _all_incompatibilities(old: ir.Program, new: ir.Program) -> list[str]:
     """Return why the rows of the old tables do not fit the new ones."""
     before = durable_tables(old)
     return [
         problem
         for table in durable_tables(new).values()
-        for problem in misfits(before.get(old_name(table, before)), table)
+        for problem in incompatibilities(before.get(old_name(table, before)), table)
     ]

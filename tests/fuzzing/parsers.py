@@ -24,7 +24,7 @@ from bloomish.runtime.simulation.linearizability.history import parse_history
 from bloomish.runtime.simulation.story.story import parse_story
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
 from bloomish.runtime.store.commit_marker import CHECKSUM_BYTES, CommitId
-from bloomish.runtime.store.journal import Journal, next_commit, read_journal
+from bloomish.runtime.store.journal import Journal, next_commit_id, read_journal
 from bloomish.targets.load import load
 
 
@@ -99,8 +99,8 @@ def _written_journal():
     with tempfile.TemporaryDirectory() as folder:
         file, last = Journal(path := Path(folder, "journal")), _START
         for content in _COMMITS:
-            file.write(last := next_commit(last, content), content)
-            file.synced(content)
+            file.write(last := next_commit_id(last, content), content)
+            file.mark_synced(content)
         file.close()
         return path.read_bytes().rstrip(b"\0")
 

@@ -48,7 +48,7 @@ from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
 from bloomish.runtime.simulation.world.simulated_node import EPOCH, core_class
 from bloomish.runtime.simulation.world.virtual_network import VirtualNetwork
-from bloomish.runtime.store.upgrade import converter
+from bloomish.runtime.store.upgrade import table_converter
 from tests.operations import troubles
 from tests.operations.files import SimulatedFiles
 
@@ -379,7 +379,7 @@ class Machine:
         self.runs = version
         if old and new:
             values, migrate = new.version.values, new.version.switched
-            convert = converter(old.program, new.program, values, migrate, Path(self.name))
+            convert = table_converter(old.program, new.program, values, migrate, Path(self.name))
             rows = convert(self.disk.stored_rows(old.program))
             self.world.happened["missed migration"] += bool(rows.get(VOID))
             self.install(rows)

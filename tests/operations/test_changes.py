@@ -25,7 +25,7 @@ from bloomish.runtime.client.service.call_encoding import CallAttempts, Signatur
 from bloomish.runtime.client.service.tokens import NEW
 from bloomish.runtime.node.replica.program_versions import version_of
 from bloomish.runtime.store.migrations import needs_trial
-from bloomish.runtime.store.upgrade import check_upgrade, upgraded
+from bloomish.runtime.store.upgrade import check_upgrade, upgrade_tables
 from bloomish.targets.load import load
 from tests.operations import ledgers
 from tests.operations.ledgers import LONER, Ledger, Payment
@@ -148,7 +148,7 @@ class Operator:
         for run, old, new in zip(self.runs, self.softwares, softwares, strict=True):
             stored = self.plans.choice(run._machines()).disk.stored_rows(old.program)
             between, moved = new.version.restored(old.program, stored)
-            rows = upgraded(between, new.program, moved, new.version.values, self.folder)
+            rows = upgrade_tables(between, new.program, moved, new.version.values, self.folder)
             assert _payments(self.ledger, [stored]) == _payments(ledger, [rows])
 
     def _has_switched(self) -> bool:

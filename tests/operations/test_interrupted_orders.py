@@ -132,7 +132,7 @@ def source(folder, patch):
 
 
 def drop_hidden(folder, patch):
-    patch.setattr("bloomish.runtime.store.hidden.BLOCK", 2)
+    patch.setattr("bloomish.runtime.store.rollback_hiding.BLOCK", 2)
     with bank_of(folder, FIRST) as bank:
         bank.install(SECOND)
         for number in range(5):

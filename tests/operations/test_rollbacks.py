@@ -23,7 +23,7 @@ from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.tokens import NEW
 from bloomish.runtime.node.replica.program_versions import version_of
-from bloomish.runtime.store.upgrade import check_upgrade, unfit_rows
+from bloomish.runtime.store.upgrade import check_upgrade, data_loss_problems
 from bloomish.targets.load import load
 from tests.operations.machines import Machine, Software
 from tests.operations.releases import ADDITIONS, OPERATIONS, Books, Release, Step
@@ -181,7 +181,7 @@ class Operator:
             machine.crash()
             old, new = (run.world.versions[name].program for name in (machine.runs, run.version))
             check_upgrade(old, new, self.folder, tables := machine.disk.stored_rows(old))
-            assert not [*unfit_rows(old, new, tables)]
+            assert not [*data_loss_problems(old, new, tables)]
             machine.installed = run.version
             machine.start()
 

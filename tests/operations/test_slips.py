@@ -26,7 +26,7 @@ from bloomish.runtime.operate.edits import bulk_load, editor
 from bloomish.runtime.operate.export import kubernetes
 from bloomish.runtime.operate.import_checks import require_complete_export
 from bloomish.runtime.operate.pipes.file_pipes import FileSink
-from bloomish.runtime.store.transfer import export_rows
+from bloomish.runtime.store.export_import import export_rows
 from tests.operations.cashbook import TO_CENTS, Following, refusal, restored, until, version, words
 from tests.operations.slips import (
     FAULTS,

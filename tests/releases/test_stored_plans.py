@@ -14,8 +14,8 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.stored_plan import stored_mechanisms
 from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.store.shapes import durable_tables
-from bloomish.runtime.store.transfer import export_rows
+from bloomish.runtime.store.export_import import export_rows
+from bloomish.runtime.store.schema_compatibility import durable_tables
 from bloomish.runtime.store.upgrade import saved_program
 from tests.releases.record import check_out
 from tests.releases.test_data import cluster_file, eventually, run_newest

@@ -21,7 +21,7 @@ from bloomish.ir.migrations import (
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.program_versions import open_version
 from bloomish.runtime.node.startup import load_node_program
-from bloomish.runtime.store.history import misread_rows
+from bloomish.runtime.store.migration_history import misreading_reasons
 from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade
 from tests.operations.slips import despite_kills
 from tests.runtime.client.service.test_calls import until
@@ -236,8 +236,8 @@ def test_a_retired_migration_never_runs_again(program, tmp_path):
     check_upgrade(old, new, tmp_path)
     assert not new_migrations(old, new)
     for mark in (migration_digest(new.service.migrations[0]), RETIRED):
-        assert not any(misread_rows(old, new, {FINISHED: [("to_cents", mark)]}))
-    (refusal,) = misread_rows(old, new, {FINISHED: [("to_cents", "of other rules")]})
+        assert not any(misreading_reasons(old, new, {FINISHED: [("to_cents", mark)]}))
+    (refusal,) = misreading_reasons(old, new, {FINISHED: [("to_cents", "of other rules")]})
     assert "has run already" in refusal
 
 

@@ -20,18 +20,18 @@ from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import BackupReplicas
 from bloomish.runtime.operate.backup_restore import restore_backup
 from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.export_import import export_rows, import_rows
 from bloomish.runtime.store.lazy_rows import LazyRows
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.transfer import export_rows, import_rows
 from bloomish.runtime.store.upgrade import (
     BATCHES,
     UpgradeRefused,
     check_upgrade,
-    converter,
     open_store,
     replace_store,
     saved_program,
-    upgraded,
+    table_converter,
+    upgrade_tables,
 )
 from bloomish.targets.load import load
 from tests.runtime.client.service.test_calls import until
@@ -81,7 +81,7 @@ def after(body, folder, old=OLD, rows=ROWS):
     before, new = version(old, folder).program, version(body, folder)
     check_upgrade(before, new.program, folder)
     between, tables = new.restored(before, rows)
-    found = upgraded(between, new.program, tables, new.values, folder)
+    found = upgrade_tables(between, new.program, tables, new.values, folder)
     return {name: sorted(some) for name, some in found.items() if some and "." not in name}
 
 
@@ -280,7 +280,7 @@ def test_a_number_that_is_written_during_an_upgrade_calls_it_off(tmp_path):
 
 def test_a_log_that_switches_without_a_trial_tells_of_a_rounded_number(tmp_path, caplog):
     old, new = as_stored(HEAD + OLD, tmp_path / "old.py"), version(WIDER, tmp_path)
-    convert = converter(old, new.program, new.values, new.switched, tmp_path)
+    convert = table_converter(old, new.program, new.values, new.switched, tmp_path)
     assert convert({"visits": [(1, 2**53 + 1)]})["visits"] == [(1, 2.0**53)]
     assert "rounds numbers in the column `number`" in caplog.text and ROUNDS not in caplog.text
 
@@ -316,7 +316,7 @@ def test_a_backup_goes_through_the_changes_between_migrations(tmp_path, stored, 
     ran = new.program.service.migrations[: 2 * ("all" in rows)]
     old = replace(old, service=replace(old.service, migrations=ran))
     between, tables = new.restored(old, rows)
-    found = upgraded(between, new.program, tables, new.values, tmp_path)
+    found = upgrade_tables(between, new.program, tables, new.values, tmp_path)
     assert sorted(found["members"]) == [(*row, 4) for row in NAMES] and not [*found["stays"]]
 
 
@@ -582,6 +582,6 @@ def test_an_evaluator_takes_the_rows_that_another_one_has_committed():
     old.tick()
     committed = [("the first long key", 1), ("the second long key", 3)]
     rows = LazyRows(lambda: [committed] * (old.name != "engine"))
-    new.load({"rows": rows.also_in(old, program.collections[0])})
+    new.load({"rows": rows.with_memory_copy(old, program.collections[0])})
     new.tick()
     assert new.contents("rows") == committed != old.contents("rows")

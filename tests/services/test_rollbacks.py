@@ -11,8 +11,8 @@ import pytest
 
 from bloomish import RequestFailed
 from bloomish.cli.main import run
-from bloomish.runtime.store import hidden
-from bloomish.runtime.store.way_back import obstacles
+from bloomish.runtime.store import rollback_hiding
+from bloomish.runtime.store.rollback_checks import rollback_obstacles
 from tests.operations.slips import despite_kills
 from tests.runtime.client.service.test_calls import until
 from tests.services.test_history import bank_of
@@ -138,7 +138,7 @@ def test_what_the_old_version_does_not_know_is_hidden_and_comes_back(tmp_path, c
 def test_hidden_rows_survive_backups_and_exports_until_they_are_dropped(
     tmp_path, capsys, monkeypatch
 ):
-    monkeypatch.setattr(hidden, "BLOCK", 2)
+    monkeypatch.setattr(rollback_hiding, "BLOCK", 2)
     before, after, export = (tmp_path / name for name in ("before", "after", "rows.jsonl"))
     rows = [(f"ref {number}", 1, "memo") for number in range(6)]
     with bank_of(tmp_path, FIRST) as bank:
@@ -329,5 +329,7 @@ def test_a_function_of_the_running_version_may_be_gone_only_for_a_rollback(tmp_p
 )
 def test_what_closes_the_way_back(tmp_path, old, new, why):
     earlier = as_stored(FIRST, tmp_path / "earlier.py")
-    found = [*obstacles(earlier, as_stored(FIRST.replace(old, new), tmp_path / "later.py"))]
+    found = [
+        *rollback_obstacles(earlier, as_stored(FIRST.replace(old, new), tmp_path / "later.py"))
+    ]
     assert [why in one for one in found] == [True] * bool(why)

@@ -1,7 +1,8 @@
 """Keeps the tables and columns that a rollback has hidden, until they come back or are dropped.
 
 The runtime fills these tables when the version changes, and empties them at a later change: see
-`store/hidden.py`. They are part of the base, so snapshots, backups and checksums cover them.
+`store/rollback_hiding.py`. They are part of the base, so snapshots, backups and checksums
+cover them.
 
 Compiled rules delete the hidden cells of a row that is deleted or replaced. An operator can drop
 all hidden data of a table, one block per command. The first command also deletes the table's row in

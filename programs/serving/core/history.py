@@ -1,8 +1,8 @@
 """Remembers the versions of the user's rules, and notices a migration that this version lacks.
 
 After a migration, the rows may mean something else to older rules. The runtime refuses a version
-that ran before a migration: see `store/history.py`. It cannot judge a version that it has never
-seen. Such a version runs, and `status` warns until an operator accepts it.
+that ran before a migration: see `store/migration_history.py`. It cannot judge a version that it
+has never seen. Such a version runs, and `status` warns until an operator accepts it.
 """
 
 from bloomish import (

@@ -17,10 +17,10 @@
 //! | check the arguments of a call | `python/arguments.rs` | `runtime/client/service/call_encoding.py` |
 //! | read and write frames | `values/wire.rs` | `runtime/evaluate/reference/frame_codec.py` |
 //! | read the lines of a source | `python/source_lines.rs` | `runtime/input/stream_records.py` |
-//! | find what is left of a full journal | `store/net_changes.rs` | `runtime/store/net.py` |
-//! | write rows for SQLite, and digests | `store/sql.rs`, `json.rs`, `digest.rs` | `runtime/store/tables.py` |
+//! | find what is left of a full journal | `store/net_changes.rs` | `runtime/store/net_changes.py` |
+//! | write rows for SQLite, and digests | `store/sql.rs`, `json.rs`, `digest.rs` | `runtime/store/sql_tables.py` |
 //! | read a store | `store/pages.rs` | `sqlite3` |
-//! | hide and restore cells at a rollback | `maintenance/handover.rs` | `runtime/store/hidden.py` |
+//! | hide and restore cells at a rollback | `maintenance/handover.rs` | `runtime/store/rollback_hiding.py` |
 //!
 //! Python also handles the unusual cases: a question that is repeated or does not fit its columns,
 //! and a set or a Decimal that is written to SQLite.

@@ -23,7 +23,7 @@ from bloomish.runtime.input.cell_parsing import NumberParser, cell_parser
 from bloomish.runtime.input.json_values import json_shape, json_value
 from bloomish.runtime.input.postgresql_reader import parse_interval
 from bloomish.runtime.inspect.query import sqlite_decimals
-from bloomish.runtime.store.tables import quoted
+from bloomish.runtime.store.sql_tables import quote_identifier
 
 _DECLARED = {
     "int": "INTEGER", "float": "REAL", "str": "TEXT", "Address": "TEXT", "bytes": "BLOB", "Any": "",
@@ -85,10 +85,10 @@ def fill_table(
 ) -> None:
     """Create a table with the rows of some selections."""
     columns = [
-        f"{quoted(column.name)} {_DECLARED.get(sql_type(column.type), _JSON)}"
+        f"{quote_identifier(column.name)} {_DECLARED.get(sql_type(column.type), _JSON)}"
         for column in table.columns
     ]
-    db.execute(f"CREATE TABLE {quoted(table.name)} ({', '.join(columns)})")
+    db.execute(f"CREATE TABLE {quote_identifier(table.name)} ({', '.join(columns)})")
     rows = parts[0]
     if len(parts) > 1:  # the parts may overlap; `repr` tells 1 from True
         rows = [*{repr(row): row for part in parts for row in part}.values()]
@@ -98,7 +98,9 @@ def fill_table(
         for form, column in zip(forms, zip(*rows, strict=True), strict=False)
     )
     marks = ", ".join("?" * len(columns))
-    db.executemany(f"INSERT INTO {quoted(table.name)} VALUES ({marks})", zip(*cells, strict=True))
+    db.executemany(
+        f"INSERT INTO {quote_identifier(table.name)} VALUES ({marks})", zip(*cells, strict=True)
+    )
 
 
 def sqlite_converter(type_: ir.Type) -> Callable[[Any], Any] | None:

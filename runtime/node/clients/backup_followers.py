@@ -18,7 +18,7 @@ from bloomish.runtime.node.replica.log_lookup import log_collections_named
 from bloomish.runtime.node.replica.log_tail import LogChunk
 from bloomish.runtime.node.status.clocks import clock_status
 from bloomish.runtime.node.step.core import Core
-from bloomish.runtime.store.disk import make_private
+from bloomish.runtime.store.disk_files import create_private_file
 
 SAVE_EVERY = 10.0
 """After a restart, the backup may seem up to this many seconds older than it is."""
@@ -154,7 +154,7 @@ class BackupFollowers:
             if self._path and abs(wish.moment - self._saved) > SAVE_EVERY:
                 self._saved = wish.moment
                 with suppress(OSError):
-                    make_private(self._path)
+                    create_private_file(self._path)
                     self._path.write_text(json.dumps(wish))
 
 

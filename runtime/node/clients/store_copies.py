@@ -1,4 +1,7 @@
-"""Gives copies of the node's store to operators and to other replicas: see `store/copies.py`."""
+"""Gives copies of the node's store to operators and to other replicas.
+
+See `store/online_copy.py`.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +17,8 @@ from bloomish.runtime.node.clients.incremental_reads import UNREAD, RequestError
 from bloomish.runtime.node.clients.replies import Replies, send_reply
 from bloomish.runtime.node.step.lifecycle import Lifecycle
 from bloomish.runtime.node.step.store_maintenance import StoreMaintenance
-from bloomish.runtime.store.copies import StoreCopy, count_pieces
 from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.online_copy import StoreCopy, count_pieces
 from bloomish.runtime.store.store import Store
 
 IDLE = 60.0
@@ -139,7 +142,7 @@ class StoreCopyServer:
     def _handle_copy_of_store(self, client: ClientConnection, request: int) -> None:
         """Send the store as one file, which the clients of earlier releases expect."""
         try:
-            name = self.open() if self._store().make_whole() else None
+            name = self.open() if self._store().checkpoint_fully() else None
         except StoreError as fault:
             self._life.stop(f"cannot commit: {fault}")
             raise RequestError(str(fault)) from fault

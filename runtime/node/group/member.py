@@ -48,7 +48,7 @@ from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.store.database import PROGRAM
 from bloomish.runtime.store.errors import StoreError
-from bloomish.runtime.store.shapes import UpgradeRefused
+from bloomish.runtime.store.schema_compatibility import UpgradeRefused
 from bloomish.runtime.store.upgrade import check_upgrade, saved_program
 
 if TYPE_CHECKING:

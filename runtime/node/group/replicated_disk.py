@@ -16,7 +16,7 @@ from bloomish.runtime.node.group.keeper_program import LogHead, portable_text
 from bloomish.runtime.node.group.row_encoding import NOTES, Cell, CellWrites, HostedState
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.store.database import PROGRAM
-from bloomish.runtime.store.upgrade import upgraded
+from bloomish.runtime.store.upgrade import upgrade_tables
 
 BEGUN = "begun"
 """The note that says that the node has taken its first tick, and so has inserted its facts."""
@@ -29,7 +29,7 @@ def tables_for_version(
     text = stored.notes.get(PROGRAM, "")
     if BEGUN not in stored.notes or text == portable_text(version.program):
         return stored.tables
-    tables = upgraded(
+    tables = upgrade_tables(
         parse_stored_program(text), version.program, stored.tables, version.values, path
     )
     return {name: list(rows) for name, rows in tables.items()}

@@ -30,8 +30,8 @@ from bloomish.runtime.evaluate.changes import SET, LongValues, unpack_changes
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.database import PROGRAM
-from bloomish.runtime.store.net import NetChanges
-from bloomish.runtime.store.tables import stored_table
+from bloomish.runtime.store.net_changes import NetChanges
+from bloomish.runtime.store.sql_tables import stored_table
 
 NOTES = ""
 PART = 1 << 18

@@ -24,8 +24,8 @@ from typing import TYPE_CHECKING
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.node.replica.peer_requests import ask_all
-from bloomish.runtime.store.copies import ENDINGS, put_in_place, sync_file
-from bloomish.runtime.store.disk import make_private, sync_folder
+from bloomish.runtime.store.disk_files import create_private_file, sync_folder
+from bloomish.runtime.store.online_copy import ENDINGS, install_store, sync_file
 
 if TYPE_CHECKING:
     from bloomish.runtime.client.client import RemoteNode
@@ -115,7 +115,7 @@ class BootstrapWait:
         path = self._path.with_stem(node)
         for ending in ENDINGS[1:-1]:
             path.with_suffix(ending).unlink(missing_ok=True)
-        put_in_place(self.restored, path)
+        install_store(self.restored, path)
         self._remove_restore_folders()
 
     # -- orders; each may raise BloomishError or OSError
@@ -131,7 +131,7 @@ class BootstrapWait:
             raise BloomishError(f"a store has no file with the ending {ending!r}")
         if not store.parent.exists():
             self._remove_restore_folders()  # an earlier restore has not come to an end
-        make_private(store.with_suffix(ending))
+        create_private_file(store.with_suffix(ending))
         with store.with_suffix(ending).open("r+b") as file:
             file.seek(offset)
             file.write(piece)

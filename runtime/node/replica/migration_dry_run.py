@@ -18,9 +18,9 @@ from bloomish.runtime.network.framing import pack
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.status import memory_usage
 from bloomish.runtime.store.lazy_rows import LazyRows
-from bloomish.runtime.store.migrations import Tables, decided_attempt, migrated, needs_trial
-from bloomish.runtime.store.shapes import UpgradeRefused, durable_tables
-from bloomish.runtime.store.upgrade import upgraded
+from bloomish.runtime.store.migrations import Tables, decided_attempt, needs_trial, run_migrations
+from bloomish.runtime.store.schema_compatibility import UpgradeRefused, durable_tables
+from bloomish.runtime.store.upgrade import upgrade_tables
 
 LONGEST = 1000
 """How many characters of a problem the log keeps."""
@@ -87,13 +87,13 @@ class MigrationDryRun:
         new = self._new
         self._result = None
         stored = durable_tables(self._old).values()
-        tables = {table.name: LazyRows.of(self._evaluator, table) for table in stored}
+        tables = {table.name: LazyRows.from_evaluator(self._evaluator, table) for table in stored}
         if lack := self._lack_of_memory(tables):
             return lack
         try:
-            between, rows = migrated(self._old, new.program, tables, new.externals)
+            between, rows = run_migrations(self._old, new.program, tables, new.externals)
             if between is not self._old:
-                upgraded(between, new.program, rows, new.values, Path("the data"))
+                upgrade_tables(between, new.program, rows, new.values, Path("the data"))
         except (UpgradeRefused, RowRefused, MemoryError) as fault:
             return (str(fault) or repr(fault)).encode(errors="replace").decode()[:LONGEST]
         # The switch to the new version empties this evaluator before the new tables are written.

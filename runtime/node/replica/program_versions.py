@@ -42,9 +42,10 @@ from bloomish.runtime.node.replica.stored_code import store_code, use_stored_mod
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.database import NEXT, PROGRAM, RELEASE
 from bloomish.runtime.store.errors import store_error
-from bloomish.runtime.store.lazy_rows import from_memory
-from bloomish.runtime.store.migrations import Tables, at_switch, migrated
-from bloomish.runtime.store.shapes import UpgradeRefused, durable_tables
+from bloomish.runtime.store.lazy_rows import convert_from_memory
+from bloomish.runtime.store.migrations import Tables, migrate_at_switch, run_migrations
+from bloomish.runtime.store.rollback_checks import has_run_before
+from bloomish.runtime.store.schema_compatibility import UpgradeRefused, durable_tables
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import (
     OFFERED,
@@ -53,16 +54,15 @@ from bloomish.runtime.store.upgrade import (
     check_restore,
     check_rows,
     check_upgrade,
-    converter,
     finish_rewrite,
     is_format_2,
     open_store,
     replace_store,
     saved_note,
     saved_program,
-    upgraded,
+    table_converter,
+    upgrade_tables,
 )
-from bloomish.runtime.store.way_back import has_run
 from bloomish.targets.external_lookup import find_external
 from bloomish.version import __version__
 
@@ -107,12 +107,12 @@ class Version:
 
     def switched(self, old: ir.Program, tables: Tables) -> tuple[ir.Program, Tables]:
         """Return the tables of a replica after the migrations with which this version begins."""
-        return at_switch(old, self.program, self.name, tables, self.externals)
+        return migrate_at_switch(old, self.program, self.name, tables, self.externals)
 
     def restored(self, old: ir.Program, tables: Tables) -> tuple[ir.Program, Tables]:
         """Return the tables of a backup after the migrations that they lack."""
         check_restore(old, self.program, tables)
-        return migrated(old, self.program, tables, self.externals, is_backup=True)
+        return run_migrations(old, self.program, tables, self.externals, is_backup=True)
 
 
 def version_of(program: ir.Program, externals: Externals) -> Version:
@@ -273,7 +273,7 @@ def _check_successor(
     tables = store.lazy_rows()
     check_upgrade(old, new, store.path, tables)
     check_history(old, new, store)  # a version that ran before a migration may not run after it
-    if lost is not None and not has_run(old, new, tables):
+    if lost is not None and not has_run_before(old, new, tables):
         raise lost
 
 
@@ -300,7 +300,7 @@ def _reset_blank_store(store: Store, address: str, old: Version, newest: Version
         tables = {
             name: [*rows] for name, rows in store.lazy_rows().items() if name.startswith(owner)
         }
-        rows = upgraded(bare, newest.program, tables, newest.values, store.path)
+        rows = upgrade_tables(bare, newest.program, tables, newest.values, store.path)
         written = None if store.is_new else rows, store.number, store.notes()
     replace_store(store.path, address, newest.program, newest.values, TABLES, *written)
     return Store(store.path, address, newest.program, newest.values, TABLES)
@@ -314,8 +314,8 @@ def switch_store(
     Until its first commit, the store serves its rows from the memory of the old `evaluator`.  That
     evaluator frees the rows that are no longer needed.
     """
-    convert = converter(old, newest.program, newest.values, migrate, store.path)
-    held = partial(from_memory, evaluator, durable_tables(old), convert)
+    convert = table_converter(old, newest.program, newest.values, migrate, store.path)
+    held = partial(convert_from_memory, evaluator, durable_tables(old), convert)
     notes = {OFFERED: json.dumps({newest.name: newest.text})}
     store.rewrite(newest.program, newest.values, TABLES, held, notes, later=True)
 

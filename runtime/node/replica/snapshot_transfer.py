@@ -33,9 +33,9 @@ from bloomish.runtime.node.replica.peer_requests import PeerUnreachable, ask_all
 from bloomish.runtime.node.replica.snapshots import SnapshotProgress
 from bloomish.runtime.node.status import loading_notices
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.store.copies import put_in_place, require_whole, sync_file
 from bloomish.runtime.store.errors import StoreError
-from bloomish.runtime.store.invariants import require
+from bloomish.runtime.store.invariants import require_invariant
+from bloomish.runtime.store.online_copy import install_store, require_self_contained, sync_file
 from bloomish.runtime.store.store import Store
 
 if TYPE_CHECKING:
@@ -293,8 +293,10 @@ class SnapshotTransfers:
             with closing(arrived), closing(own):
                 is_installed = not self._node.stopped and self._finish_install(arrived, own)
             if is_installed:
-                require_whole(own.path, own.path)  # SQLite would apply its log to the new file
-                put_in_place(arrived.path, own.path)
+                require_self_contained(
+                    own.path, own.path
+                )  # SQLite would apply its log to the new file
+                install_store(arrived.path, own.path)
         except (StoreError, OSError, TickFailed) as fault:
             self._node.log.error("cannot install the snapshot, so it begins anew: %s", fault)
         self._remove_folders()
@@ -317,7 +319,9 @@ class SnapshotTransfers:
             for name, mine in own.lazy_rows().items()
         }
         notes = own.notes()
-        arrived.hand_over(node.address, node.program, self._values, TABLES, rows, notes, own.number)
+        arrived.reassign_to_node(
+            node.address, node.program, self._values, TABLES, rows, notes, own.number
+        )
         for packed in writes:
             arrived.apply({name: packed[name] for name in packed.keys() - files.replaced})
         arrived.commit()
@@ -328,6 +332,8 @@ class SnapshotTransfers:
         log = self._files.log
         personal = {*(log + name for name in OWN_TO_A_DISK), *(table.name for table in TABLES)}
         invariant = "a replica keeps its own disk, promises and messages"
-        require(personal.isdisjoint(self._files.replaced), invariant, own.path)
+        require_invariant(personal.isdisjoint(self._files.replaced), invariant, own.path)
         mine, theirs = ([*store.lazy_rows()[log + APPLIED]] for store in (own, arrived))
-        require(mine <= theirs, "a snapshot undoes no command that a replica has applied", own.path)
+        require_invariant(
+            mine <= theirs, "a snapshot undoes no command that a replica has applied", own.path
+        )

@@ -41,7 +41,7 @@ from bloomish.runtime.evaluate.selection import Selection
 from bloomish.runtime.network.node_status import SnapshotStatus
 from bloomish.runtime.node.replica.log_lookup import log_collections_named, log_prefixes
 from bloomish.runtime.node.replica.log_rule_builder import ADDRESS, ANY, INT, WILD, LogRuleBuilder
-from bloomish.runtime.store.invariants import require
+from bloomish.runtime.store.invariants import require_invariant
 
 COPIED = "-copied"
 """The input that says that the tables are copied."""
@@ -201,7 +201,7 @@ class _TableCopy:
             # The last block asks for a row too many, to show that no row is left behind.
             rows = list(islice(self.unread, BLOCK if left > BLOCK else left + 1))
             invariant = "a snapshot has as many rows as it announces"
-            require(len(rows) == min(left, BLOCK), invariant, f"the snapshot {self.name}")
+            require_invariant(len(rows) == min(left, BLOCK), invariant, f"the snapshot {self.name}")
             self.blocks.append(pickle.dumps(rows))
         return pickle.loads(self.blocks[number]) if 0 <= number < len(self.blocks) else []
 

@@ -21,8 +21,8 @@ from zipfile import ZIP_DEFLATED, ZipFile
 
 from bloomish import ir
 from bloomish.runtime.node.reload_environment import is_reloading
-from bloomish.runtime.store.copies import sync_file
-from bloomish.runtime.store.disk import make_private, sync_folder
+from bloomish.runtime.store.disk_files import create_private_file, sync_folder
+from bloomish.runtime.store.online_copy import sync_file
 
 _FOREIGN = ("bloomish", "__main__")
 """Modules that are never kept.  A script could start another node if it ran again."""
@@ -46,7 +46,7 @@ def store_code(store: Path, version: str, program: ir.Program, needed: Collectio
     is_wanted = program.service is not None or is_reloading()
     if not is_wanted or path.exists() or not (sources := dict(_module_sources(program))):
         return
-    make_private(draft)
+    create_private_file(draft)
     with ZipFile(draft, "w", ZIP_DEFLATED) as archive:
         for name, text in sources.items():
             archive.writestr(name, text)

@@ -20,7 +20,7 @@ from bloomish.ir.inserted_waits import inserted_paths
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.program_versions import Version, version_of
 from bloomish.runtime.store.upgrade import saved_program
-from bloomish.runtime.store.windows import has_same_windows
+from bloomish.runtime.store.window_compatibility import has_same_windows
 from bloomish.targets.roles import roles
 
 log = logging.getLogger("bloomish.coordination")

@@ -18,8 +18,8 @@ from sys import maxsize
 from bloomish.runtime.evaluate.changes import packed_size
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.evaluate.selection import Selection
-from bloomish.runtime.store.tables import DIGESTS, StoredTable, stored_table
-from bloomish.runtime.store.translating import Translator
+from bloomish.runtime.store.change_translation import ChangeTranslator
+from bloomish.runtime.store.sql_tables import DIGESTS, StoredTable, stored_table
 
 Digests = Mapping[str, str]
 """The digest of each table."""
@@ -39,7 +39,7 @@ class TableDigests:
         self._evaluator = evaluator
         declared = {collection.name: collection for collection in evaluator.program.collections}
         self._tables = {name: stored_table(declared[name], name, None) for name in tables}
-        self._translator = Translator(self._tables)
+        self._translator = ChangeTranslator(self._tables)
         self.follows_writes = has_disk and all(declared[name].durable for name in tables)
         """Whether commits report all changes.  Otherwise each reading needs a scan."""
         self._commits: list[dict[str, bytes]] = []
@@ -93,7 +93,7 @@ class TableDigests:
 
     def _add_commits(self, commits: Sequence[Mapping[str, bytes]]) -> Iterator[None]:
         for batch in _chunk_commits(commits):
-            self._written.update(self._translator.digests(batch))
+            self._written.update(self._translator.digest_deltas(batch))
             yield
 
     def _begin_scan(self, copies: Sequence[Iterator[list[Row]]], at_once: bool) -> Iterator[None]:
@@ -116,7 +116,7 @@ class TableDigests:
         if (pack := getattr(steps, "packed", None)) is None:
             return (table.digest(table.to_sql(rows)) for rows in steps if rows)
         parts = ({table.name: rows} for rows in iter(partial(pack, SCAN_BYTES), b""))
-        return (self._translator.digests([part])[table.name] for part in parts)
+        return (self._translator.digest_deltas([part])[table.name] for part in parts)
 
     def _deliver_digests(self, take: Callable[[Digests], None]) -> Iterator[None]:
         assert self._base is not None, "the first scan comes earlier in the queue"

@@ -11,8 +11,8 @@ from pathlib import Path
 
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.node.safety_checks.requirements import Rosters
-from bloomish.runtime.store.copies import sync_file
-from bloomish.runtime.store.disk import sync_folder
+from bloomish.runtime.store.disk_files import sync_folder
+from bloomish.runtime.store.online_copy import sync_file
 
 ENDING = ".rosters"
 SAME_NODES = (

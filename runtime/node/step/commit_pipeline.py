@@ -82,7 +82,7 @@ class CommitPipeline:
             if store is not None:
                 store.apply(packed)
         self._is_due = False
-        if store is not None and store.uncommitted:
+        if store is not None and store.has_uncommitted:
             last = store.number
             self._is_due = self._syncing is not None
             if not self._is_due:

@@ -227,7 +227,7 @@ class NativeLoop:
         self._update_counters(run)
         node.clients.traffic.add(run.traffic)
         if node.upkeep.store is not None and (run.commits or run.fault is not None):
-            node.upkeep.store.take_back(run.commits, run.fault)
+            node.upkeep.store.record_native_commits(run.commits, run.fault)
             node.upkeep.after_commit()
         if node.core.delivery.unfinished:
             node.commits.commit_soon()

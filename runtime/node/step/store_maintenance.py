@@ -10,7 +10,7 @@ from contextlib import suppress
 from bloomish import ir
 from bloomish.runtime.node.replica.erasure_tracking import ErasureTracker
 from bloomish.runtime.node.step.lifecycle import Lifecycle
-from bloomish.runtime.store.disk import make_private
+from bloomish.runtime.store.disk_files import create_private_file
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 
@@ -65,7 +65,7 @@ class StoreMaintenance:
 
     def after_commit(self) -> None:
         """Plan the work that a commit causes."""
-        if self.store is not None and self.store.wants_move:
+        if self.store is not None and self.store.needs_checkpoint:
             asyncio.get_running_loop().call_soon(
                 self._checkpoint_journal
             )  # after the votes and the answers
@@ -107,7 +107,7 @@ class StoreMaintenance:
     def _checkpoint_journal(self) -> None:
         try:
             if self.store is not None and self._life.stopped is None:
-                self.store.move(in_thread=True)
+                self.store.checkpoint_step(in_thread=True)
         except StoreError as fault:
             self._life.stop(f"cannot commit: {fault}")
 
@@ -128,7 +128,7 @@ class StoreMaintenance:
         path = store.path.with_suffix(".erase")
         if text != self._saved:
             with suppress(OSError):
-                make_private(path)
+                create_private_file(path)
                 path.write_text(text)
                 self._saved = text
 
@@ -137,7 +137,7 @@ class StoreMaintenance:
         if self.store is not None:
             if not self.store.is_erasing:
                 self._erasing_since = time.monotonic()
-            self.store.erase()
+            self.store.request_erasure()
             self._erased.append((time.monotonic(), WRITES * self.store.size))
             if not self._tidy_scheduled:
                 self._reclaim_space_soon()
@@ -150,7 +150,7 @@ class StoreMaintenance:
         """Give disk space back, in steps between which the node goes on."""
         runs = self._life.stopped is None
         try:
-            self._tidy_scheduled = runs and bool(self.store and self.store.tidy())
+            self._tidy_scheduled = runs and bool(self.store and self.store.reclaim_space())
         except StoreError as fault:
             self._life.stop(f"cannot commit: {fault}")
             return

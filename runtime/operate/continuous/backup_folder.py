@@ -32,8 +32,8 @@ import msgpack
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.node.replica.log_tail import LogChunk
-from bloomish.runtime.store.copies import PIECE, sync_file
-from bloomish.runtime.store.disk import make_private, sync_folder
+from bloomish.runtime.store.disk_files import create_private_file, sync_folder
+from bloomish.runtime.store.online_copy import PIECE, sync_file
 
 INDEX = "index.json"
 FORMAT = 1
@@ -302,7 +302,7 @@ class BackupFolder:
 
     def begin_segment(self, cluster: str, slot: int, version: str, until: float) -> Segment:
         """Add an empty segment."""
-        make_private(path := self.new_file(SEGMENT))
+        create_private_file(path := self.new_file(SEGMENT))
         self.add(Segment(path.name, cluster, slot, slot, version, until))
         self._unsynced.add(path.name)
         return self.index.segments[-1]
@@ -328,7 +328,7 @@ class BackupFolder:
             return
         while self._unsynced:
             sync_file(self.path / self._unsynced.pop())
-        make_private(draft := self.path / f".{INDEX}")
+        create_private_file(draft := self.path / f".{INDEX}")
         draft.write_text(f"{content}\n")
         sync_file(draft)
         draft.replace(self.path / INDEX)

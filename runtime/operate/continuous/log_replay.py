@@ -45,9 +45,9 @@ from bloomish.runtime.operate.backup_files import suppress_marker_warning
 from bloomish.runtime.operate.continuous.log_events import version_in
 from bloomish.runtime.operate.continuous.restore_points import ReplayEntry, RestorePoint
 from bloomish.runtime.store.database import META, PROGRAM
-from bloomish.runtime.store.shapes import durable_tables
+from bloomish.runtime.store.schema_compatibility import durable_tables
+from bloomish.runtime.store.sql_tables import quote_identifier
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.tables import quoted
 from bloomish.runtime.store.upgrade import open_store, saved_note, saved_program
 
 AT_ONCE = 50
@@ -127,7 +127,7 @@ def _program_of(name: str, moment: RestorePoint, newest: Version) -> ir.Program:
         if copy.version != name:
             continue
         uri = f"{moment.folder.require_file(copy).absolute().as_uri()}?immutable=1"
-        select = f"SELECT value FROM {quoted(META)} WHERE name = ?"
+        select = f"SELECT value FROM {quote_identifier(META)} WHERE name = ?"
         with suppress(sqlite3.Error), closing(sqlite3.connect(uri, uri=True)) as db:
             for (text,) in db.execute(select, (PROGRAM,)):
                 if short_hash(text) == name:

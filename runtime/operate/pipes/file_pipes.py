@@ -28,7 +28,7 @@ from bloomish.runtime.operate.pipes.interface import (
     Source,
     Unreachable,
 )
-from bloomish.runtime.store.disk import sync_folder
+from bloomish.runtime.store.disk_files import sync_folder
 
 BLOCK = 1 << 18
 """How many bytes one read takes."""

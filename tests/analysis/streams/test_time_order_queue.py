@@ -8,7 +8,7 @@ import pytest
 from bloomish import Program, check, coordinate, input, output, simulate, table, variables
 from bloomish.analysis.report.plan_report import render
 from bloomish.cli.show import as_source_text
-from bloomish.runtime.store.windows import changed_windows
+from bloomish.runtime.store.window_compatibility import changed_windows
 from tests.analysis.streams.test_window_guards import played
 from tests.analysis.streams.test_windows import FAULTS, written
 

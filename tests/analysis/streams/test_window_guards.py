@@ -9,7 +9,7 @@ from bloomish import check, coordinate, simulate
 from bloomish.analysis.report.plan_report import render
 from bloomish.cli.show import as_source_text
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.store.windows import changed_windows
+from bloomish.runtime.store.window_compatibility import changed_windows
 from tests.analysis.streams.test_windows import COUNT, written
 
 SUMS = "sums = scratch(window=int, n=int); sums(t // 10, sum_(k)) <= rows(_, k, t); "

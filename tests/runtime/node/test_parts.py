@@ -562,9 +562,9 @@ def test_what_is_taken_lasts_once_it_is_settled(tmp_path: Path) -> None:
     store = opened(file)
     for number in range(3):
         store.apply(pack_changes({"rows": ([], [(number, (number, "x"))])}))
-        assert store.uncommitted
+        assert store.has_uncommitted
     store.commit()
-    assert not store.uncommitted
+    assert not store.has_uncommitted
     store.apply(pack_changes({"rows": ([(0, (0, "x"))], [])}))
     store.close()
     store = opened(file)

@@ -21,8 +21,8 @@ from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 from bloomish.runtime.operate.cluster import cluster
 from bloomish.runtime.store import database
+from bloomish.runtime.store.sql_tables import DIGESTS, digest_in_python
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.tables import DIGESTS, digest_in_python
 from tests.runtime.node.support import async_test
 
 

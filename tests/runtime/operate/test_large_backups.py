@@ -11,7 +11,7 @@ import pytest
 from bloomish import RequestFailed, connect
 from bloomish.runtime.client import store_download as fetching
 from bloomish.runtime.node.clients import store_copies as giving
-from bloomish.runtime.store import copies, tables
+from bloomish.runtime.store import online_copy, sql_tables
 from bloomish.runtime.store.upgrade import saved_note
 from tests.operations import largest_store
 from tests.runtime.operate.edits.sites import site_of
@@ -28,7 +28,7 @@ def filled(site, rows=3000):
 
 @pytest.fixture
 def site(tmp_path, monkeypatch):
-    monkeypatch.setattr(copies, "PIECE", 1 << 14)
+    monkeypatch.setattr(online_copy, "PIECE", 1 << 14)
     with site_of(tmp_path, SHELF, "replica-0") as running:
         filled(running)
         yield running
@@ -46,7 +46,7 @@ def restored_rows(site, backup):
 
 
 def test_calls_go_on_during_a_backup_which_has_the_moment_of_its_start(site, monkeypatch):
-    before, write, calls = sorted(site.rows("notes")), copies.CopyWriter.write, []
+    before, write, calls = sorted(site.rows("notes")), online_copy.CopyWriter.write, []
 
     def write_and_call(writer, piece):
         with ThreadPoolExecutor(1) as thread:  # a blocking call refuses to run in an event loop
@@ -54,7 +54,7 @@ def test_calls_go_on_during_a_backup_which_has_the_moment_of_its_start(site, mon
         write(writer, piece)
 
     with monkeypatch.context() as patch:
-        patch.setattr(copies.CopyWriter, "write", write_and_call)
+        patch.setattr(online_copy.CopyWriter, "write", write_and_call)
         status, text = site.run("backup", site.folder / "backup")
     assert status == 0 and "rows from replica-0" in text and len(calls) > 20
     assert len(site.rows("notes")) == len(before) - len(calls)
@@ -65,13 +65,13 @@ def test_calls_go_on_during_a_backup_which_has_the_moment_of_its_start(site, mon
 def test_a_restore_neither_reads_nor_writes_the_rows_of_a_large_table(site, monkeypatch):
     assert site.run("backup", site.folder / "backup")[0] == 0
     site.stop("replica-0")
-    translated, converted = tables._translated, []
+    translated, converted = sql_tables._translate_columns, []
 
     def counting(columns, rows):
         converted.extend(found := translated(columns, rows))
         return found
 
-    monkeypatch.setattr(tables, "_translated", counting)
+    monkeypatch.setattr(sql_tables, "_translate_columns", counting)
     assert site.run("restore", site.folder / "backup", "--data", site.folder / "to/{node}")[0] == 0
     assert 0 < len(converted) < 300
 
@@ -131,9 +131,9 @@ def test_a_process_is_backed_up_under_load_and_restored_with_the_rows_of_one_mom
 
 def test_a_copy_is_synced_as_it_arrives(tmp_path, monkeypatch):
     path, synced = tmp_path / "copy.sqlite", []
-    monkeypatch.setattr(copies, "UNSYNCED", 10)
-    monkeypatch.setattr(copies.os, "fsync", lambda _: synced.append(path.stat().st_size))
-    writer = copies.CopyWriter(path, [28, 0, 0, 0, 0])
+    monkeypatch.setattr(online_copy, "UNSYNCED", 10)
+    monkeypatch.setattr(online_copy.os, "fsync", lambda _: synced.append(path.stat().st_size))
+    writer = online_copy.CopyWriter(path, [28, 0, 0, 0, 0])
     for piece in range(7):
         writer.write(bytes([piece]) * 4)
     assert synced == [12, 24]

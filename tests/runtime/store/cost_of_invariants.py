@@ -13,18 +13,18 @@ from tempfile import TemporaryDirectory
 
 from bloomish.ir.migrations import PAST, service_rules_digest
 from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES
-from bloomish.runtime.store import hidden, lazy_rows
-from bloomish.runtime.store.rewriting import RewritableDatabase
-from bloomish.runtime.store.shapes import durable_tables
+from bloomish.runtime.store import lazy_rows, rollback_hiding
+from bloomish.runtime.store.schema_compatibility import durable_tables
+from bloomish.runtime.store.schema_rewrite import RewritableDatabase
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.upgrade import replace_store, upgraded
+from bloomish.runtime.store.upgrade import replace_store, upgrade_tables
 from tests.runtime.store.test_hidden_rows import HEAD, OWN, VALUES, evaluator_of, running
 from tests.runtime.store.test_invariants import NOTED, PLAIN
 from tests.services.test_upgraded_calls import as_stored
 
 ROWS = 100_000
 CHECKS = (
-    (hidden, "_check_moves"),
+    (rollback_hiding, "_check_moves"),
     (lazy_rows, "_check_hand_over"),
     (RewritableDatabase, "check_rows"),
 )
@@ -57,8 +57,8 @@ def main(folder):
     (evaluator, _), following = running(old, tables, "auto", Random(0)), evaluator_of(new, "auto")
     for owner, name in CHECKS:
         setattr(owner, name, timed(getattr(owner, name), checking))
-    convert = partial(upgraded, old, new, values=VALUES, path=path)
-    held = partial(lazy_rows.from_memory, evaluator, durable_tables(old), convert)
+    convert = partial(upgrade_tables, old, new, values=VALUES, path=path)
+    held = partial(lazy_rows.convert_from_memory, evaluator, durable_tables(old), convert)
     with closing(Store(path, "shop-0", old, VALUES)) as store:
         began = time.process_time()
         store.rewrite(new, VALUES, (), held, {}, later=True)

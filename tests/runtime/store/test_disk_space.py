@@ -9,7 +9,7 @@ import pytest
 
 from bloomish import Key, Program, table
 from bloomish.runtime.evaluate.changes import pack_changes
-from bloomish.runtime.store import shrinking
+from bloomish.runtime.store import vacuum
 from bloomish.runtime.store.store import Store
 from tests.runtime.node.clients.test_requests import stored
 
@@ -33,7 +33,7 @@ def emptied(folder: Path) -> Store:
 @pytest.mark.campaign
 def test_a_running_store_shrinks_without_further_commits(tmp_path: Path) -> None:
     store, steps = emptied(tmp_path), 0
-    while store.tidy():
+    while store.reclaim_space():
         steps += 1
     assert steps > 5 and store.size < 20 * MB
     store.close()
@@ -45,7 +45,7 @@ def test_a_file_of_an_older_release_shrinks_at_the_start(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with monkeypatch.context() as patch:
-        patch.setattr(shrinking, "prepare", lambda db: None)
+        patch.setattr(vacuum, "enable_incremental_vacuum", lambda db: None)
         emptied(tmp_path).close()
     assert (tmp_path / "x.sqlite").stat().st_size > 30 * MB
     store = stored(Blobs, tmp_path)

@@ -21,11 +21,11 @@ from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import parts_of
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.store import hidden
-from bloomish.runtime.store.lazy_rows import from_memory
-from bloomish.runtime.store.shapes import durable_tables
+from bloomish.runtime.store import rollback_hiding
+from bloomish.runtime.store.lazy_rows import convert_from_memory
+from bloomish.runtime.store.schema_compatibility import durable_tables
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.upgrade import replace_store, upgraded
+from bloomish.runtime.store.upgrade import replace_store, upgrade_tables
 from tests.services.test_upgraded_calls import as_stored
 
 HEAD = """
@@ -134,9 +134,9 @@ def switched(old, new, tables, path, which, chance, happened):
     """Switch as a node does.  Return the rows of the next evaluator, and those on the disk."""
     (evaluator, free), following = running(old, tables, which, chance), evaluator_of(new, which)
     replace_store(path, "shop-0", old, VALUES, (), tables, 0, {})
-    convert = partial(upgraded, old, new, values=VALUES, path=path)
+    convert = partial(upgrade_tables, old, new, values=VALUES, path=path)
     with closing(Store(path, "shop-0", old, VALUES)) as store:
-        held = partial(from_memory, evaluator, durable_tables(old), convert)
+        held = partial(convert_from_memory, evaluator, durable_tables(old), convert)
         store.rewrite(new, VALUES, (), held, {}, later=True)
         rows = store.rows()
         following.load(rows)
@@ -158,7 +158,7 @@ def play(seed, folder, happened):
         lacking = {"back": lacking | some, "forth": lacking - some, "all": set()}[step]
         new, path = shop.version(lacking), folder / f"{seed}-{number}.sqlite"
         tables[PAST] = [(service_rules_digest(new),)]
-        plain = {n: [*rows] for n, rows in upgraded(old, new, tables, VALUES, path).items()}
+        plain = {n: [*rows] for n, rows in upgrade_tables(old, new, tables, VALUES, path).items()}
         which = chance.choice(("auto", "auto", "reference"))
         in_memory, on_disk = switched(old, new, tables, path, which, chance, happened)
         assert exactly(in_memory) == exactly(on_disk) == exactly(plain), (seed, number)
@@ -169,7 +169,7 @@ def play(seed, folder, happened):
 
 @pytest.fixture(autouse=True)
 def small_blocks(monkeypatch):
-    monkeypatch.setattr(hidden, "BLOCK", 3)
+    monkeypatch.setattr(rollback_hiding, "BLOCK", 3)
 
 
 @pytest.mark.slow

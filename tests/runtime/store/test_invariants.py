@@ -14,14 +14,14 @@ from bloomish.ir.migrations import PAST, service_rules_digest
 from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.changes import pack_changes
-from bloomish.runtime.store import hidden, upgrade
-from bloomish.runtime.store.hidden_moves import HideTable
+from bloomish.runtime.store import rollback_hiding, upgrade
 from bloomish.runtime.store.invariants import BrokenInvariant
-from bloomish.runtime.store.lazy_rows import LazyRows, from_memory, rearranged
-from bloomish.runtime.store.moving import Moving
-from bloomish.runtime.store.shapes import UpgradeRefused, durable_tables
+from bloomish.runtime.store.journal_checkpoint import JournalCheckpoint
+from bloomish.runtime.store.lazy_rows import LazyRows, convert_from_memory, rearrange_columns
+from bloomish.runtime.store.rollback_plan import HideTable
+from bloomish.runtime.store.schema_compatibility import UpgradeRefused, durable_tables
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.upgrade import replace_store, upgraded
+from bloomish.runtime.store.upgrade import replace_store, upgrade_tables
 from tests.runtime.node.support import commit
 from tests.runtime.node.test_parts import STORED
 from tests.runtime.store.test_hidden_rows import HEAD, OWN, VALUES, running
@@ -47,7 +47,9 @@ def version(tmp_path):
 def moved(old, new, tables, goes_back=False):
     past = [(service_rules_digest(new),)] if goes_back else []
     tables = {HIDDEN_SHAPES: [], HIDDEN_ROWS: [], **tables, PAST: past}
-    return {name: [*some] for name, some in upgraded(old, new, tables, VALUES, "shop").items()}
+    return {
+        name: [*some] for name, some in upgrade_tables(old, new, tables, VALUES, "shop").items()
+    }
 
 
 def files(folder):
@@ -61,9 +63,9 @@ def refuses_switch(folder, old, new, tables, invariant, spoil=lambda rows, evalu
     evaluator, _ = running(old, tables, "auto", Random(0))
 
     def convert(stored):
-        return spoil(upgraded(old, new, stored, VALUES, folder), evaluator)
+        return spoil(upgrade_tables(old, new, stored, VALUES, folder), evaluator)
 
-    held = partial(from_memory, evaluator, durable_tables(old), convert)
+    held = partial(convert_from_memory, evaluator, durable_tables(old), convert)
     with closing(Store(folder / "shop.sqlite", "shop-0", old, VALUES)) as store:
         store.empty_journals()
         store.empty_journals = lambda: None  # it would write the same state again
@@ -91,9 +93,9 @@ def with_places(*places):
     ],
 )
 def test_a_wrong_move_writes_nothing(tmp_path, monkeypatch, version, bug, invariant):
-    plain, real = version(PLAIN), hidden.moves_of
+    plain, real = version(PLAIN), rollback_hiding.plan_moves
     tables = moved(version(NOTED), plain, {"items": [(1, "pen", "blue")]}, goes_back=True)
-    monkeypatch.setattr(hidden, "moves_of", lambda *given: bug(*real(*given)))
+    monkeypatch.setattr(rollback_hiding, "plan_moves", lambda *given: bug(*real(*given)))
     refuses_switch(tmp_path / "data", plain, version(PRICED), tables | {PAST: []}, invariant)
 
 
@@ -102,8 +104,10 @@ def test_an_upgrade_that_hides_a_column_writes_nothing(tmp_path, monkeypatch, ve
     both = 'items = table(id=Key(int), price=Default(int, 0), note=Default(str, ""))'
     old = version("items = table(id=Key(int), price=Default(int, 0))")
     tables = moved(version(both), old, {"items": [(1, 5, "blue")]}, goes_back=True)
-    real = hidden.moves_of
-    monkeypatch.setattr(hidden, "moves_of", lambda *given: with_places(0, None, 2)(*real(*given)))
+    real = rollback_hiding.plan_moves
+    monkeypatch.setattr(
+        rollback_hiding, "plan_moves", lambda *given: with_places(0, None, 2)(*real(*given))
+    )
     invariant = "only a rollback hides a column"
     refuses_switch(tmp_path / "data", old, version(both), tables | {PAST: []}, invariant)
 
@@ -119,12 +123,12 @@ def test_a_restored_table_does_not_replace_a_visible_one(tmp_path, monkeypatch, 
     """The bug restores the hidden table `goods` under the name `items`."""
     both, plain = version(PLAIN, PLAIN.replace("items", "goods")), version(PLAIN)
     tables = moved(both, plain, {"items": [(1, "pen")], "goods": [(2, "ink")]}, goes_back=True)
-    real, items = hidden.moves_of, durable_tables(both)["items"]
+    real, items = rollback_hiding.plan_moves, durable_tables(both)["items"]
 
     def misdirected(*given):
         return [replace(one, layout=replace(one.layout, target=items)) for one in real(*given)]
 
-    monkeypatch.setattr(hidden, "moves_of", misdirected)
+    monkeypatch.setattr(rollback_hiding, "plan_moves", misdirected)
     invariant = "a moved table replaces no other table"
     refuses_switch(tmp_path / "data", plain, both, tables | {PAST: []}, invariant)
 
@@ -152,7 +156,10 @@ def from_an_input(items):
         (lambda rows, _: {**rows, "itmes": [(2, "ink", "")]}, "a rewrite drops no rows"),
         (with_items(lambda items: [(1, "pen")]), "a row has a cell for each column"),
         (with_items(lambda items: items.rows), "a row has a cell for each column"),
-        (with_items(lambda items: rearranged(items, [0], (None,))), "a cell for each column"),
+        (
+            with_items(lambda items: rearrange_columns(items, [0], (None,))),
+            "a cell for each column",
+        ),
         (with_items(lambda items: replace(items, places=[0, 1, 2])), "only columns that it has"),
         (with_items(from_an_input), "only its durable tables"),
         (with_items(from_the_engine_alone), "the store reads no rows from the old engine"),
@@ -178,7 +185,7 @@ def test_a_rollback_hides_nothing_under_the_name_of_a_hidden_table(version):
 def test_a_journal_that_gets_a_commit_during_its_move_is_not_cleared(tmp_path):
     with closing(opened(tmp_path)) as store:
         commit(store, added(1))
-        moving = Moving(store._journal, store._database, store._last)
+        moving = JournalCheckpoint(store._journal, store._database, store._last)
         for _ in moving._steps:
             pass
         commit(store, added(2))
@@ -202,8 +209,8 @@ def test_a_commit_does_not_begin_while_another_one_is_synced(tmp_path):
 def test_a_journal_is_not_erased_before_it_is_moved(tmp_path):
     with closing(opened(tmp_path)) as store:
         commit(store, added(1))
-        store.erase()
-        store._change_journals()
+        store.request_erasure()
+        store._rotate_journals()
         with pytest.raises(BrokenInvariant, match="erased after it is moved"):
             store._erase_journals()
     assert rows(tmp_path) == [1]
@@ -217,7 +224,7 @@ def test_a_file_does_not_go_back_to_an_older_commit(tmp_path):
         store.empty_journals()
         before = files(tmp_path)
         with pytest.raises(BrokenInvariant, match="never goes back"):
-            Moving(store._journal, store._database, first).finish()
+            JournalCheckpoint(store._journal, store._database, first).finish()
         with pytest.raises(BrokenInvariant, match="a rewrite is a new commit"):
             store._database.rewrite(STORED, Values(), (), store.lazy_rows(), store._last, {})
         assert files(tmp_path) == before
@@ -229,6 +236,6 @@ def test_a_store_with_uncommitted_changes_is_not_handed_over(tmp_path):
         store.apply({"rows": b"changes of the old owner"})
         before = files(tmp_path)
         with pytest.raises(BrokenInvariant, match="with all changes committed"):
-            store.hand_over("b-0", STORED, Values(), (), store.lazy_rows(), {})
+            store.reassign_to_node("b-0", STORED, Values(), (), store.lazy_rows(), {})
         assert files(tmp_path) == before
     assert rows(tmp_path) == [1]

@@ -19,10 +19,10 @@ from bloomish import Key, Program, _, compile, input, table, variables
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
-from bloomish.runtime.store import database, journal, moving, net, tables
+from bloomish.runtime.store import database, journal, journal_checkpoint, net_changes, sql_tables
 from bloomish.runtime.store.completeness import accept_gap, gap_in, missing_endings
+from bloomish.runtime.store.export_import import export_rows
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.transfer import export_rows
 
 pytestmark = pytest.mark.usefixtures("quiet_log")
 with_engine = pytest.mark.skipif(not is_engine_built(), reason="the engine was not built here")
@@ -90,12 +90,12 @@ def test_a_node_that_is_killed_at_any_commit_has_its_long_values(
         writer.put(place, new)
         if draw.random() < 0.7 or step % 10 == 0:
             writer.store.commit()
-            writer.store.move(in_thread=step % 4 > 0)
+            writer.store.checkpoint_step(in_thread=step % 4 > 0)
         if step % 10 == 0:
             for _work in ("a share", "its commit"):  # a kill stops the thread, too
-                writer.store._database.in_thread(int).result()
+                writer.store._database.run_in_thread(int).result()
             with monkeypatch.context() as patch:
-                for module in (database, journal, net, tables) if step % 20 else ():
+                for module in (database, journal, net_changes, sql_tables) if step % 20 else ():
                     patch.setattr(module, "ENGINE", False)
                 check(shutil.copytree(live, tmp_path / str(step)))
     writer.store.commit()
@@ -134,7 +134,7 @@ def test_sqlite_omits_long_values_that_the_next_journal_removes(
 ) -> None:
     """Key 1 goes for good, 2 comes back as it was, and 3 stays."""
     monkeypatch.setattr(journal, "ROOM", 15_000)
-    monkeypatch.setattr(moving, "PATIENCE", 0.0)
+    monkeypatch.setattr(journal_checkpoint, "PATIENCE", 0.0)
     (live := tmp_path / "live").mkdir()
     writer, long = Writer(live, Copies), {n: LONG[kind](str(n)) for n in (1, 2, 3)}
     for puts in (long.items(), [(1, "one"), (2, "two")]):
@@ -142,7 +142,7 @@ def test_sqlite_omits_long_values_that_the_next_journal_removes(
             writer.put(*put)
         monkeypatch.setattr(journal, "LIGHT", 1 if len(puts) == 3 else 1_000)
         writer.store.commit()
-    while writer.store.tidy():
+    while writer.store.reclaim_space():
         pass
     writer.put(2, long[2])
     writer.store.commit()
@@ -150,7 +150,7 @@ def test_sqlite_omits_long_values_that_the_next_journal_removes(
     writer.store.close()
     with closing(sqlite3.connect(seen / "x-0.sqlite")) as db:
         assert db.execute("SELECT key FROM plain").fetchall() == [(3,)]
-    for module in (database, journal, net, tables):
+    for module in (database, journal, net_changes, sql_tables):
         monkeypatch.setattr(module, "ENGINE", reader_has_engine)
     for folder in (killed, live):
         with closing(Writer(folder, Copies).store) as store:
@@ -166,7 +166,7 @@ def test_a_file_with_omitted_rows_opens_alone_if_the_loss_is_accepted(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(journal, "ROOM", 15_000)
-    monkeypatch.setattr(moving, "PATIENCE", 0.0)
+    monkeypatch.setattr(journal_checkpoint, "PATIENCE", 0.0)
     (live := tmp_path / "live").mkdir()
     writer, long = Writer(live, Copies), next(iter(LONG.values()))
     for key in (1, 2, 3):
@@ -176,7 +176,7 @@ def test_a_file_with_omitted_rows_opens_alone_if_the_loss_is_accepted(
     writer.put(1, "one")
     monkeypatch.setattr(journal, "LIGHT", 1_000)
     writer.store.commit()
-    while writer.store.tidy():
+    while writer.store.reclaim_space():
         pass
     ignored = shutil.ignore_patterns("*.journal", "*.mark")
     alone = shutil.copytree(live, tmp_path / "alone", ignore=ignored) / "x-0.sqlite"
@@ -209,7 +209,7 @@ def test_a_move_with_long_values_ends_before_the_next_journal_is_full(
 ) -> None:
     """Otherwise the commit that fills it waits for the rest."""
     monkeypatch.setattr(journal, "ROOM", 200_000)
-    monkeypatch.setattr(moving, "PATIENCE", 0.0)
+    monkeypatch.setattr(journal_checkpoint, "PATIENCE", 0.0)
     monkeypatch.setattr(database, "HEAVY", 1 << 40)  # or the speed of the disk decides
     writer, keys = Writer(tmp_path, Copies), count()
     store, rooms = writer.store, []

@@ -16,8 +16,8 @@ from bloomish.ir.errors import BloomishError
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.export_import import BadRows, export_rows, import_rows
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.transfer import BadRows, export_rows, import_rows
 from bloomish.runtime.store.upgrade import saved_note
 from tests.runtime.store.test_upgraded_tables import KEYED, ROWS, Sending, data_of, version, write
 from tests.runtime.store.test_upgrades import opened

@@ -96,7 +96,7 @@ def fill_until(store, condition, last=0):
     """Commit as a node does, and return the number of rows."""
     while not condition():
         commit(store, added(*range(last, last := last + 20)))
-        store.move(in_thread=True)
+        store.checkpoint_step(in_thread=True)
         assert last < 100_000
     return last
 
@@ -104,9 +104,9 @@ def fill_until(store, condition, last=0):
 def test_commits_go_on_while_a_thread_moves_the_full_journal(tmp_path, monkeypatch) -> None:
     monkeypatch.setattr(journal, "ROOM", 50_000)
     store, stalled = opened(tmp_path / "store"), threading.Event()
-    store._database.in_thread(lambda: stalled.wait(60))
+    store._database.run_in_thread(lambda: stalled.wait(60))
     last = fill_until(store, lambda: store._moving and store._journal.room < 1_000)
-    assert store.tidy() and store._other.contents
+    assert store.reclaim_space() and store._other.contents
     assert rows(shutil.copytree(tmp_path / "store", tmp_path / "copy")) == [*range(last)]
     stalled.set()
     last = fill_until(store, lambda first=store._moving: store._moving is not first, last)

@@ -9,9 +9,9 @@ import pytest
 
 from bloomish import Key, Program, table
 from bloomish.runtime.evaluate.changes import pack_changes, referring
-from bloomish.runtime.store import copies, journal
-from bloomish.runtime.store.copies import CopyWriter, count_pieces
+from bloomish.runtime.store import journal, online_copy
 from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.online_copy import CopyWriter, count_pieces
 from tests.runtime.node.test_parts import opened
 
 
@@ -31,7 +31,7 @@ class Writer:
         self.rows |= added
         self.store.apply(pack_changes({"texts": (removed, [*added.items()])}))
         self.store.commit()
-        self.store.move(in_thread=True)
+        self.store.checkpoint_step(in_thread=True)
 
     def copy(self):
         while (copy := self.store.open_copy()) is None:
@@ -54,7 +54,7 @@ def saved(copy, path, pieces=None):
 @pytest.fixture(autouse=True)
 def small_journals(monkeypatch):
     monkeypatch.setattr(journal, "ROOM", 1 << 17)
-    monkeypatch.setattr(copies, "PIECE", 50_001)
+    monkeypatch.setattr(online_copy, "PIECE", 50_001)
 
 
 @pytest.mark.slow(quick=1)
@@ -66,8 +66,8 @@ def test_copies_keep_their_moments_while_the_store_commits_and_erases(tmp_path, 
     for step in range(400):
         writer.commit()
         if chance.random() < 0.05:
-            writer.store.erase()
-        writer.store.tidy()
+            writer.store.request_erasure()
+        writer.store.reclaim_space()
         if chance.random() < 0.04:
             copy, rows = writer.copy()
             reading.append((copy, rows, []))
@@ -91,10 +91,10 @@ def test_the_log_of_sqlite_is_cut_after_a_copy(tmp_path):
     before = (tmp_path / "a.sqlite").read_bytes()
     for _ in range(60):
         writer.commit()
-    assert not writer.store.make_whole()
+    assert not writer.store.checkpoint_fully()
     assert (tmp_path / "a.sqlite").read_bytes() == before
     copy.close()
-    while writer.store.tidy():
+    while writer.store.reclaim_space():
         time.sleep(0.001)
     assert (tmp_path / "a.sqlite-wal").stat().st_size == 0
     writer.store.close()
@@ -104,7 +104,7 @@ def test_the_log_of_sqlite_is_cut_after_a_copy(tmp_path):
 def test_a_copy_with_a_damaged_row_is_refused(tmp_path, ending):
     writer = Writer(tmp_path)
     writer.commit()
-    writer.store.make_whole()
+    writer.store.checkpoint_fully()
     old = dict(writer.rows)
     writer.commit()
     path = saved(writer.copy()[0], tmp_path / "copy" / "b.sqlite")

@@ -18,10 +18,10 @@ from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.changes import pack_changes, unpack_changes
 from bloomish.runtime.evaluate.evaluator import Tick
 from bloomish.runtime.node.replica.stored_code import store_code
-from bloomish.runtime.store import shrinking
-from bloomish.runtime.store.disk import make_private
+from bloomish.runtime.store import vacuum
+from bloomish.runtime.store.disk_files import create_private_file
 from bloomish.runtime.store.errors import StoreError
-from bloomish.runtime.store.pages import pragma_number
+from bloomish.runtime.store.sqlite_pages import pragma_number
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import replace_store
 from tests.runtime.node.support import commit
@@ -64,13 +64,13 @@ def test_the_log_and_a_step_of_shrinking_have_the_same_bytes_with_any_page(
         assert pragma_number(db, "wal_autocheckpoint") * page == 4 << 20
         db.executescript("CREATE TABLE big AS SELECT zeroblob(9000000); DROP TABLE big")
         before = pragma_number(db, "page_count")
-        assert shrinking.shrink(db, path)
+        assert vacuum.vacuum_step(db, path)
         assert (before - pragma_number(db, "page_count")) * page == pytest.approx(2 << 20, rel=0.01)
 
 
 ERASING = """
 import pathlib, sqlite3, sys
-from bloomish.runtime.store.erasing import rewrite
+from bloomish.runtime.store.secure_erase import rewrite
 db = sqlite3.connect(path := pathlib.Path(sys.argv[1]), isolation_level=None)
 db.executescript("PRAGMA journal_mode = WAL; CREATE TABLE t (x); PRAGMA synchronous = OFF")
 db.executemany("INSERT INTO t VALUES (zeroblob(?))", [(200_000,)] * 100)
@@ -153,9 +153,9 @@ def test_each_new_folder_is_synced_in_its_parent_and_a_file_that_exists_is_left_
     synced: list[int] = []
     monkeypatch.setattr(os, "fsync", lambda file: synced.append(os.fstat(file).st_ino))
     path = tmp_path / "a" / "b" / "x.sqlite"
-    make_private(path)
+    create_private_file(path)
     os.utime(path, (1, 1))
-    make_private(path)
+    create_private_file(path)
     assert sorted(synced) == sorted(one.stat().st_ino for one in (tmp_path, tmp_path / "a"))
     assert path.stat().st_mtime == 1
 

@@ -40,7 +40,7 @@ def test_the_log_of_a_killed_node_counts_up_to_its_last_commit(store, tmp_path, 
     shutil.copytree(tmp_path, tmp_path / "killed")
     db.execute("ROLLBACK")
     assert b"never committed" in (tmp_path / "killed/stock-0.sqlite-wal").read_bytes()
-    monkeypatch.setattr(Database, "_selected", None)
+    monkeypatch.setattr(Database, "_select_rows", None)
     with closing(opened(tmp_path / "killed")) as restarted:
         assert restarted.tables() == {"stock": SOME[1::2]}
 

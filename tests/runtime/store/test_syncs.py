@@ -12,7 +12,7 @@ import pytest
 
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluators import is_engine_built
-from bloomish.runtime.store import syncer
+from bloomish.runtime.store import background_sync
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 from tests.runtime.node.clients.test_requests import stored
@@ -39,7 +39,7 @@ def in_the_background(store):
     ids=["at once", "a thread of Python", "the usual thread"],
 )
 def test_a_commit_of_python_needs_its_sync(commit, has_engine, unsyncable, tmp_path, monkeypatch):
-    monkeypatch.setattr(syncer, "ENGINE", has_engine)
+    monkeypatch.setattr(background_sync, "ENGINE", has_engine)
     store = stored(Voter, tmp_path)
     store.apply(pack_changes({"voted": ([], [(1, "y-0")])}))
     commit(store)

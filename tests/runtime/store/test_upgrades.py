@@ -26,8 +26,8 @@ from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluator import Row, Tick
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.export_import import BadRows, export_rows, import_rows
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.transfer import BadRows, export_rows, import_rows
 from bloomish.runtime.store.upgrade import OFFERED, UpgradeRefused, check_upgrade, open_store
 from tests.runtime.node.support import commit
 

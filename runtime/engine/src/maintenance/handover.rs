@@ -1,6 +1,6 @@
 //! Fills the tables of a new engine from the memory of the engine that it replaces.
 //!
-//! `HeldInMemory` in `runtime/evaluate/evaluator.py` describes the rows. `runtime/store/hidden.py` derives
+//! `HeldInMemory` in `runtime/evaluate/evaluator.py` describes the rows. `runtime/store/rollback_hiding.py` derives
 //! the same rows in Python. All words in the structs here belong to the old engine.
 
 use crate::maintenance::engine::Engine;

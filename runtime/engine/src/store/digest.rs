@@ -1,6 +1,6 @@
 //! Computes the digests of stored rows, and the checksums of commits.
 //!
-//! `tables.py` and `journal.py` in `runtime/store` define them, and do the same.
+//! `sql_tables.py` and `journal.py` in `runtime/store` define them, and do the same.
 
 use blake2b_simd::many::{hash_many, HashManyJob};
 use blake2b_simd::Params;

@@ -1,4 +1,4 @@
-//! Writes and reads the JSON text of stored values, as `runtime/store/tables.py` does.
+//! Writes and reads the JSON text of stored values, as `runtime/store/sql_tables.py` does.
 //!
 //! Both functions call back into that Python file for unusual values.
 

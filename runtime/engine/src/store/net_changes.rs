@@ -1,6 +1,6 @@
 //! Computes the net effect of the changes of many commits, without unpacking their rows.
 //!
-//! `NetInPython` in `runtime/store/net.py` defines the result, and `runtime/evaluate/changes.py`
+//! `PythonNetChanges` in `runtime/store/net_changes.py` defines the result, and `runtime/evaluate/changes.py`
 //! defines the format of the changes.
 
 use crate::values::interner::hash_bytes;

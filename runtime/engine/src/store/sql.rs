@@ -1,6 +1,6 @@
 //! Translates packed changes for SQLite, and sums their digests.
 //!
-//! `runtime/store/tables.py` defines both. That Python code also handles a long value that is only
+//! `runtime/store/sql_tables.py` defines both. That Python code also handles a long value that is only
 //! in a journal, and a set whose elements have no `Rank`.
 
 use crate::store::cells::Cell;

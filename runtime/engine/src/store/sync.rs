@@ -1,4 +1,4 @@
-//! Syncs files in a thread that needs no interpreter lock: see `runtime/store/syncer.py`.
+//! Syncs files in a thread that needs no interpreter lock: see `runtime/store/background_sync.py`.
 
 use crate::store::journal::borrowed;
 use pyo3::prelude::*;

@@ -9,7 +9,7 @@ from bloomish import Key, Service, erase_within, operation, table
 from bloomish.ir.errors import ProgramError
 from bloomish.runtime.node.status.health import assess_health
 from bloomish.runtime.node.step import store_maintenance
-from bloomish.runtime.store import erasing
+from bloomish.runtime.store import secure_erase
 from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.operate.edits.test_feeds import careless_sqlite, secrets_in, until  # noqa: F401
 
@@ -34,10 +34,10 @@ QUIET = 1.0
 
 @pytest.fixture
 def rewrites(monkeypatch, careless_sqlite):  # noqa: F811
-    found, rewrite = [], erasing.rewrite
+    found, rewrite = [], secure_erase.rewrite
     monkeypatch.setattr(store_maintenance, "ERASE_DELAY", 0.3)
     monkeypatch.setattr(store_maintenance, "TIDY_DELAY", 0.05)
-    monkeypatch.setattr(erasing, "rewrite", lambda *both: found.append(rewrite(*both)) or "")
+    monkeypatch.setattr(secure_erase, "rewrite", lambda *both: found.append(rewrite(*both)) or "")
     return found
 
 
@@ -154,11 +154,11 @@ cluster = Cluster(replica=Diary * 1)
 def test_status_shows_an_overdue_erasure_until_the_disk_has_room(tmp_path, monkeypatch):
     monkeypatch.setattr(store_maintenance, "ERASE_DELAY", 0.3)
     monkeypatch.setattr(store_maintenance, "TIDY_DELAY", 0.05)
-    monkeypatch.setattr(erasing, "COPIES", 10**15)
+    monkeypatch.setattr(secure_erase, "COPIES", 10**15)
     with diary(tmp_path) as site:
         ask(site, "put", 1, "secret")
         assert site.run("exec", "DELETE FROM notes", "--yes")[0] == 0
         until(lambda: "is overdue: the disk has no room" in site.run("status")[1])
-        monkeypatch.setattr(erasing, "COPIES", 3)
+        monkeypatch.setattr(secure_erase, "COPIES", 3)
         until(lambda: "overdue" not in site.run("status")[1])
     assert not [*tmp_path.rglob("*.erasing*")]

@@ -19,7 +19,7 @@ from bloomish.runtime.node import startup
 from bloomish.runtime.node.replica import snapshot_transfer, snapshots
 from bloomish.runtime.node.status import loading_notices
 from bloomish.runtime.node.status.health import assess_health
-from bloomish.runtime.store import copies
+from bloomish.runtime.store import online_copy
 from tests.runtime.node.replicas import free_port
 from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.operate.edits.test_feeds import until
@@ -145,7 +145,11 @@ def test_status_tells_a_node_that_loads_from_one_that_hangs(site, monkeypatch, w
 @pytest.mark.parametrize("fault", ["giver stops", "taker stops", "damaged row", "full disk"])
 def test_a_fault_on_the_way_leaves_the_old_state_or_the_new_one(site, blocks, monkeypatch, fault):
     leave_behind(site)
-    write, put, struck = copies.CopyWriter.write, snapshot_transfer.put_in_place, threading.Event()
+    write, put, struck = (
+        online_copy.CopyWriter.write,
+        snapshot_transfer.install_store,
+        threading.Event(),
+    )
 
     def faulty_write(writer, piece):
         if not struck.is_set() and b"xxxx" in piece and fault != "full disk":
@@ -161,8 +165,8 @@ def test_a_fault_on_the_way_leaves_the_old_state_or_the_new_one(site, blocks, mo
             raise OSError(28, "No space left on device")
         put(*paths)
 
-    monkeypatch.setattr(copies.CopyWriter, "write", faulty_write)
-    monkeypatch.setattr(snapshot_transfer, "put_in_place", faulty_put)
+    monkeypatch.setattr(online_copy.CopyWriter, "write", faulty_write)
+    monkeypatch.setattr(snapshot_transfer, "install_store", faulty_put)
     site.start("replica-2")
     assert struck.wait(30)
     for name in {"giver stops": THREE[:2], "taker stops": THREE[2:]}.get(fault, ()):
@@ -177,7 +181,7 @@ def test_a_file_that_breaks_an_invariant_is_not_installed(site, caplog, monkeypa
     leave_behind(site)
     check, put, events = (
         snapshot_transfer.SnapshotTransfers._check_snapshot,
-        snapshot_transfer.put_in_place,
+        snapshot_transfer.install_store,
         [],
     )
 
@@ -191,7 +195,7 @@ def test_a_file_that_breaks_an_invariant_is_not_installed(site, caplog, monkeypa
 
     monkeypatch.setattr(snapshot_transfer.SnapshotTransfers, "_check_snapshot", with_a_bug)
     monkeypatch.setattr(
-        snapshot_transfer, "put_in_place", lambda *a: (events.append("put"), put(*a))
+        snapshot_transfer, "install_store", lambda *a: (events.append("put"), put(*a))
     )
     site.start("replica-2")
     until(lambda: is_equal(site))

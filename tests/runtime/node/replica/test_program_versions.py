@@ -21,7 +21,7 @@ from bloomish.runtime.node.replica.program_versions import (
 )
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.errors import StoreError
-from bloomish.runtime.store.transfer import export_rows, import_rows
+from bloomish.runtime.store.export_import import export_rows, import_rows
 from tests.runtime.node.desk import Desk
 from tests.runtime.node.support import commit
 

@@ -31,7 +31,7 @@ from bloomish.runtime.network.framing import MessageKind, pack, unpack
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.step.commit_schedule import COMMIT_DELAY
 from bloomish.runtime.store import journal
-from bloomish.runtime.store.moving import Moving
+from bloomish.runtime.store.journal_checkpoint import JournalCheckpoint
 from bloomish.runtime.store.store import Store
 from tests.runtime.node.clients.test_requests import Caller, made, started, stored, ticks
 from tests.runtime.node.desk import Desk
@@ -434,13 +434,13 @@ async def test_a_vote_leaves_before_its_commit_moves_the_full_journal(
 ) -> None:
     monkeypatch.setattr(journal, "ROOM", 1_000)
     monkeypatch.setattr(Store, "is_slow", False)
-    node, events, go_on = started(Voter, tmp_path), list[str](), Moving.go_on
+    node, events, go_on = started(Voter, tmp_path), list[str](), JournalCheckpoint.advance
 
-    def noted(moving: Moving, written: int, room: int, in_thread: bool) -> None:
+    def noted(moving: JournalCheckpoint, written: int, room: int, in_thread: bool) -> None:
         events.append("move")
         go_on(moving, written, room, in_thread)
 
-    monkeypatch.setattr(Moving, "go_on", noted)
+    monkeypatch.setattr(JournalCheckpoint, "advance", noted)
     let_hear(lambda body: events.append("vote"), node)
     seen = set()
     for number in range(60):

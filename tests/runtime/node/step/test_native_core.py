@@ -235,7 +235,7 @@ class NativeTwin(Twin):
             self.questions.asked[name] = self.session, number, since
         core.resume_from_native(run.number, run.unsaved, run.saved, run.waiting)
         if run.commits or run.fault is not None:
-            store.take_back(run.commits, run.fault)
+            store.record_native_commits(run.commits, run.fault)
         for use in run.used:
             assert not use.bytes_out or self.pairs[self.names[use.socket]][1].recv(1000)
         assert not (run.unsent or run.untold)

@@ -207,7 +207,7 @@ async def test_a_forged_record_ends_its_connection_and_no_call(tmp_path):
 @async_test
 async def test_with_a_slow_disk_python_takes_only_the_steps_that_commit(tmp_path, monkeypatch):
     monkeypatch.setattr(Store, "is_slow", True)
-    monkeypatch.setattr(Store, "take_back", None)  # the native loop must not commit
+    monkeypatch.setattr(Store, "record_native_commits", None)  # the native loop must not commit
     source = "from benchmarks.programs.words import Served\ncluster = Cluster(node=Served)"
     async with (
         joined(tmp_path, cluster_of(tmp_path, source)) as (node, port),

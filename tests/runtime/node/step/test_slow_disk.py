@@ -16,7 +16,7 @@ import uvloop
 from bloomish.runtime.network.framing import MessageKind, pack, unpack
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.step import commit_pipeline
-from bloomish.runtime.store import store, syncer
+from bloomish.runtime.store import background_sync, store
 from bloomish.runtime.store.store import Store
 from tests.runtime.node.clients.test_requests import Caller, started, ticks
 from tests.runtime.node.desk import Desk
@@ -58,8 +58,8 @@ class Disk:
 @pytest.fixture
 def disk(monkeypatch: pytest.MonkeyPatch) -> Iterator[Disk]:
     disk = Disk()
-    monkeypatch.setattr(syncer, "ENGINE", False)
-    monkeypatch.setattr(syncer, "os", disk)
+    monkeypatch.setattr(background_sync, "ENGINE", False)
+    monkeypatch.setattr(background_sync, "os", disk)
     monkeypatch.setattr(disk, "strerror", os.strerror, raising=False)
     monkeypatch.setattr(Store, "is_slow", True)
     monkeypatch.setattr("bloomish.runtime.node.step.commit_schedule.COMMIT_DELAY", 60)

@@ -430,8 +430,8 @@ def test_a_store_erases_what_is_deleted_while_commits_go_on(tmp_path, careless_s
     for _ in range(3):
         for _ in range(5):
             commit(300, 500)
-        store.erase()
-        while store.tidy():
+        store.request_erasure()
+        while store.reclaim_space():
             commit(0, 1)
             time.sleep(0.002)
         assert secrets_in(tmp_path) == rows.keys()

@@ -26,8 +26,8 @@ from bloomish.readers.text_decoding import file_lines
 from bloomish.runtime.input.json_values import json_shape
 from bloomish.runtime.input.row_reader import RowReader
 from bloomish.runtime.inspect.query.prepared_query import QueryResult
+from bloomish.runtime.store.export_import import export_rows, import_rows
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.transfer import export_rows, import_rows
 from bloomish.runtime.store.upgrade import replace_store
 
 

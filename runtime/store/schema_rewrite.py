@@ -28,27 +28,27 @@ from bloomish.runtime.store.database import (
     SET_META,
     Database,
     insert_rows,
-    outcome_of,
+    run_as_future,
 )
 from bloomish.runtime.store.errors import StoreError
-from bloomish.runtime.store.invariants import require
-from bloomish.runtime.store.journal import next_commit
-from bloomish.runtime.store.lazy_rows import LazyRows, Rearranged
-from bloomish.runtime.store.pages import copied_pages, pragma_number
-from bloomish.runtime.store.shapes import durable_tables
-from bloomish.runtime.store.tables import DIGESTS, ENGINE, StoredTable, quoted
+from bloomish.runtime.store.invariants import require_invariant
+from bloomish.runtime.store.journal import next_commit_id
+from bloomish.runtime.store.lazy_rows import LazyRows, RearrangedRows
+from bloomish.runtime.store.schema_compatibility import durable_tables
+from bloomish.runtime.store.sql_tables import DIGESTS, ENGINE, StoredTable, quote_identifier
+from bloomish.runtime.store.sqlite_pages import copied_pages, pragma_number
 
 
-def commit_of(program: str, last: CommitId) -> CommitId:
+def rewrite_commit_id(program: str, last: CommitId) -> CommitId:
     """Return the id of the commit that switches a store to another program.
 
     The id depends on the program.  So a journal that is written after the switch can never be
     replayed onto the old tables.
     """
-    return next_commit(last, program.encode())
+    return next_commit_id(last, program.encode())
 
 
-class Postponed:
+class DeferredWork:
     """Work for another thread.  If its result is needed before it begins, the caller does it."""
 
     def __init__(self, work: Callable[[], None], database: Database) -> None:
@@ -56,14 +56,14 @@ class Postponed:
         self._database = database
         self._result: Future[None] | None = None
 
-    def go_on(self) -> bool:
+    def start(self) -> bool:
         """Begin the work unless it has begun.  Return whether it has ended."""
-        self._result = self._result or self._database.in_thread(self._work)
+        self._result = self._result or self._database.run_in_thread(self._work)
         return self._result.done()
 
     def finish(self) -> None:
         """Wait until the work has ended.  If it raised an exception, every call raises it again."""
-        self._result = self._result or outcome_of(self._work)
+        self._result = self._result or run_as_future(self._work)
         self._result.result()
 
 
@@ -75,21 +75,21 @@ class RewritableDatabase(Database):
 
         def lazy(table: StoredTable, digest: int) -> LazyRows:
             return LazyRows(
-                lambda: self._selected(self._db, table, digest, True),
+                lambda: self._select_rows(self._db, table, digest, True),
                 table.name,
-                unlike=partial(self._unlike, table),
+                unlike=partial(self._rows_unlike_default, table),
             )
 
         return {name: lazy(table, self._digests[name]) for name, table in self.tables.items()}
 
-    def _unlike(self, table: StoredTable, usual: Mapping[int, object]) -> LazyRows:
+    def _rows_unlike_default(self, table: StoredTable, usual: Mapping[int, object]) -> LazyRows:
         """Let SQLite find the rows that differ from the `usual` value of some column.
 
         This cannot check the table's digest.  The caller also reads or copies the whole table, and
         that checks it.
         """
         differs = " OR ".join(f"c{place} IS NOT ?" for place in usual)
-        query = f'{_as_old(table)} SELECT * FROM "-old" WHERE {differs}'
+        query = f'{_old_table_clause(table)} SELECT * FROM "-old" WHERE {differs}'
         values = [table.columns[place].to_sql(value) for place, value in usual.items()]
 
         def steps() -> Iterator[list[Row]]:
@@ -106,17 +106,19 @@ class RewritableDatabase(Database):
     ) -> None:
         """Raise BrokenInvariant if `rewrite` would lack a table, or get rows of another width."""
         for table in (*durable_tables(program).values(), *own):
-            require(table.name in rows, "a rewrite is given each table", table.name)
+            require_invariant(table.name in rows, "a rewrite is given each table", table.name)
             widths = {
-                width for part, _ in parts_of(rows[table.name]) for width in self._widths(part)
+                width for part, _ in parts_of(rows[table.name]) for width in self._row_widths(part)
             }
-            require(widths <= {len(table.columns)}, "a row has a cell for each column", table.name)
+            require_invariant(
+                widths <= {len(table.columns)}, "a row has a cell for each column", table.name
+            )
 
-    def _widths(self, rows: Iterable[Row]) -> set[int]:
+    def _row_widths(self, rows: Iterable[Row]) -> set[int]:
         """Return the lengths of some rows, as far as they are known without reading a file."""
-        if isinstance(rows, Rearranged):
+        if isinstance(rows, RearrangedRows):
             return {len(rows.places), len(rows.constants)}
-        if stored := self.tables.get(_stored_as(rows)):
+        if stored := self.tables.get(_stored_table_name(rows)):
             return {len(stored.columns)}
         return set(map(len, rows)) if isinstance(rows, list) else set()
 
@@ -136,23 +138,28 @@ class RewritableDatabase(Database):
         `address`, the file belongs to that node from now on, and loses its old notes.  After a
         failure, only `close` may follow.
         """
-        require(last.number > self._number, "a rewrite is a new commit", self.path)
+        require_invariant(last.number > self._number, "a rewrite is a new commit", self.path)
         old = self.tables
         digests = self._digests
         run = self._db.execute
-        self._describe(address or self._meta["node"], program, values, own)
+        self._define_tables(address or self._meta["node"], program, values, own)
         try:
             run("BEGIN IMMEDIATE")
             if address:
                 for name in self.notes():
-                    run(f"DELETE FROM {quoted(META)} WHERE name = ?", (name,))
+                    run(f"DELETE FROM {quote_identifier(META)} WHERE name = ?", (name,))
             self._digests = self._replace_tables(old, digests, rows)
-            meta = [*self._meta.items(), self._program, (NEXT, ""), ("state", self._state(last))]
+            meta = [
+                *self._meta.items(),
+                self._program,
+                (NEXT, ""),
+                ("state", self._state_text(last)),
+            ]
             self._db.executemany(SET_META, [*meta, *notes.items()])
-            self._commit_and_cut_log()
+            self._commit_and_truncate_wal()
             self._number = last.number
         except (sqlite3.Error, OSError, StoreError) as fault:
-            self._undo()
+            self._roll_back()
             raise fault if isinstance(fault, StoreError) else self._error(fault) from fault
 
     def _replace_tables(
@@ -167,52 +174,54 @@ class RewritableDatabase(Database):
         staying = {
             name
             for name, table in self.tables.items()
-            if _stored_as(rows.get(name)) == name and old[name].schema == table.schema
+            if _stored_table_name(rows.get(name)) == name and old[name].schema == table.schema
         }
         changing = {name: table for name, table in self.tables.items() if name not in staying}
         copies = {
             name: (some, old[source])
             for name in changing
-            if isinstance(some := rows.get(name), Rearranged)
-            and (source := _stored_as(some.rows))
-            and _is_written_alike(some, old[source], changing[name])
+            if isinstance(some := rows.get(name), RearrangedRows)
+            and (source := _stored_table_name(some.rows))
+            and _has_same_sql_values(some, old[source], changing[name])
         }
         # A copy gets a new digest, so first check that its source still has the digest that was
         # committed.
-        for table, digest in self._digested([stored_table for _, stored_table in copies.values()]):
-            self._compare(table, digest, old_digests[table.name])
+        for table, digest in self._table_digests(
+            [stored_table for _, stored_table in copies.values()]
+        ):
+            self._verify_digest(table, digest, old_digests[table.name])
         # Until the end, the new tables have other names, because the old ones are still read.
         for place, (name, table) in enumerate(changing.items()):
             draft = f'"-new {place}"'
-            run(table.schema.replace(quoted(table.sql_name), draft, 1))
+            run(table.schema.replace(quote_identifier(table.sql_name), draft, 1))
             if name in copies:
-                self._copy(*copies[name], table, draft)
+                self._copy_table(*copies[name], table, draft)
             else:
-                digests[name] = self._fill(rows[name], table, draft)
-        self._drop([old[name] for name in old.keys() - staying])
+                digests[name] = self._fill_table(rows[name], table, draft)
+        self._drop_tables([old[name] for name in old.keys() - staying])
         for place, table in enumerate(changing.values()):
-            run(f'ALTER TABLE "-new {place}" RENAME TO {quoted(table.sql_name)}')
+            run(f'ALTER TABLE "-new {place}" RENAME TO {quote_identifier(table.sql_name)}')
         if dict(run("SELECT name, sql FROM sqlite_master")) != self._schemas:
             raise self._error("SQLite has not renamed the new tables as expected")
         self._found = {name: found for name, found in self._found.items() if name in staying}
-        for table, digest in self._digested([changing[name] for name in copies]):
+        for table, digest in self._table_digests([changing[name] for name in copies]):
             digests[table.name] = digest
         return digests | {name: old_digests[name] for name in staying}
 
-    def _drop(self, tables: Sequence[StoredTable]) -> None:
+    def _drop_tables(self, tables: Sequence[StoredTable]) -> None:
         """Drop tables without overwriting their pages.
 
         Some builds of SQLite overwrite them by default.  The rewrite would then write more than
         twice as many bytes, and commits would wait for the busy disk.  A service erases its store
-        after each switch anyway: see `erasing.py`.
+        after each switch anyway: see `secure_erase.py`.
         """
         usual = pragma_number(self._db, "secure_delete")
         self._db.execute("PRAGMA secure_delete = OFF")
         for table in tables:
-            self._db.execute(f"DROP TABLE {quoted(table.sql_name)}")
+            self._db.execute(f"DROP TABLE {quote_identifier(table.sql_name)}")
         self._db.execute(f"PRAGMA secure_delete = {usual}")
 
-    def _fill(self, rows: Iterable[Row], table: StoredTable, draft: str) -> int:
+    def _fill_table(self, rows: Iterable[Row], table: StoredTable, draft: str) -> int:
         """Insert rows, and return their digest.  Few statements mean few waits for the GIL."""
         left = iter(rows)
         size = max(PARAMETERS // len(table.columns), 1)
@@ -222,7 +231,9 @@ class RewritableDatabase(Database):
             digest += table.digest(some)
         return digest % DIGESTS
 
-    def _copy(self, rows: Rearranged, source: StoredTable, table: StoredTable, draft: str) -> None:
+    def _copy_table(
+        self, rows: RearrangedRows, source: StoredTable, table: StoredTable, draft: str
+    ) -> None:
         """Let SQLite fill a table from another one."""
         constants = [
             column.to_sql(constant)
@@ -232,10 +243,10 @@ class RewritableDatabase(Database):
             if place is None
         ]
         cells = ", ".join("?" if place is None else f"c{place}" for place in rows.places)
-        insert = f'{_as_old(source)} INSERT INTO {draft} SELECT {cells} FROM "-old"'
+        insert = f'{_old_table_clause(source)} INSERT INTO {draft} SELECT {cells} FROM "-old"'
         self._db.execute(insert, constants)
 
-    def _digested(self, tables: Sequence[StoredTable]) -> Iterator[tuple[StoredTable, int]]:
+    def _table_digests(self, tables: Sequence[StoredTable]) -> Iterator[tuple[StoredTable, int]]:
         """Yield each table with the digest of its rows."""
         reader = copied_pages(self._db) if tables and ENGINE else None
         for table in tables:
@@ -243,16 +254,16 @@ class RewritableDatabase(Database):
                 yield table, found[0]
             else:
                 steps = iter(partial(self._db.execute(table.select).fetchmany, MANY), [])
-                yield table, sum(map(table.digest_read, steps)) % DIGESTS
+                yield table, sum(map(table.digest_of_sql_rows, steps)) % DIGESTS
 
 
-def _as_old(table: StoredTable) -> str:
+def _old_table_clause(table: StoredTable) -> str:
     """Return a WITH clause that names a table "-old", and its columns c0, c1 and so on."""
     names = ", ".join(f"c{place}" for place in range(len(table.columns)))
     return f'WITH "-old" ({names}) AS ({table.select})'
 
 
-def _is_written_alike(rows: Rearranged, source: StoredTable, table: StoredTable) -> bool:
+def _has_same_sql_values(rows: RearrangedRows, source: StoredTable, table: StoredTable) -> bool:
     """Return whether each value is the same SQL value in both tables."""
     pairs = zip(rows.places, table.columns, strict=True)
     return all(
@@ -262,5 +273,5 @@ def _is_written_alike(rows: Rearranged, source: StoredTable, table: StoredTable)
     )
 
 
-def _stored_as(rows: Iterable[Row] | None) -> str:
+def _stored_table_name(rows: Iterable[Row] | None) -> str:
     return rows.stored_as if isinstance(rows, LazyRows) else ""

@@ -29,7 +29,7 @@ _OF_THE_CONTENT = (sqlite3.SQLITE_IOERR_SHORT_READ, sqlite3.SQLITE_IOERR_CORRUPT
 _AGAIN = "then start the node again: it has everything that was acknowledged"
 
 
-def make_private(path: Path) -> None:
+def create_private_file(path: Path) -> None:
     """Create an empty file, unless it exists.  Only its owner can read it.
 
     SQLite gives its log the same permissions.  New folders are synced, so that a power failure
@@ -62,7 +62,7 @@ def disk_problem(fault: Exception, path: Path) -> str:
             fault = _try_to_write(path) or fault
     elif not isinstance(fault, OSError):
         return ""
-    return _explained(fault, path)
+    return _explain_os_error(fault, path)
 
 
 def _try_to_write(path: Path) -> OSError | None:
@@ -81,9 +81,9 @@ def _try_to_write(path: Path) -> OSError | None:
     return None
 
 
-def _explained(fault: Exception, path: Path) -> str:
+def _explain_os_error(fault: Exception, path: Path) -> str:
     number = getattr(fault, "errno", None)
-    if number == errno.ENOSPC and _without_inodes(path.parent):
+    if number == errno.ENOSPC and _is_out_of_inodes(path.parent):
         return Message("the disk has no inodes left", f"remove some files, {_AGAIN}")
     if number == errno.ENOSPC or getattr(fault, "sqlite_errorcode", 0) == sqlite3.SQLITE_FULL:
         return Message("the disk is full", f"free some space, {_AGAIN}")
@@ -108,6 +108,6 @@ def _explained(fault: Exception, path: Path) -> str:
     return str(fault)
 
 
-def _without_inodes(folder: Path) -> bool:
+def _is_out_of_inodes(folder: Path) -> bool:
     system = os.statvfs(folder)
     return system.f_files > 0 and system.f_favail == 0

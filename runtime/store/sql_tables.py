@@ -31,7 +31,7 @@ from bloomish.lattices.composed_types import is_optional
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.evaluators import is_engine_built
-from bloomish.runtime.store.pages import PageReader
+from bloomish.runtime.store.sqlite_pages import PageReader
 
 ENGINE = is_engine_built()
 """Whether the engine does the work for each row."""
@@ -56,7 +56,7 @@ class SqlColumn:
     as_written: Callable[[Any], Any]
     """Turns a value that SQL returns into the value that was written.  SQL returns 1 for True."""
     shape: tuple[object] | None = None
-    """For a JSON column: the result of `_shape` for its type."""
+    """For a JSON column: the result of `_native_python_types` for its type."""
 
 
 @dataclass(frozen=True)
@@ -79,11 +79,11 @@ class StoredTable:
 
     def to_sql(self, rows: Iterable[Sequence[Any]]) -> list[SqlRow]:
         """Translate rows for SQL."""
-        return _translated([column.to_sql for column in self.columns], rows)
+        return _translate_columns([column.to_sql for column in self.columns], rows)
 
     def from_sql(self, rows: list[SqlRow]) -> list[Row]:
         """Translate rows that SQL returned."""
-        return _translated([column.from_sql for column in self.columns], rows)
+        return _translate_columns([column.from_sql for column in self.columns], rows)
 
     def digest(self, rows: list[SqlRow]) -> int:
         """Return the sum of the digests of rows that `to_sql` returned.
@@ -92,7 +92,7 @@ class StoredTable:
         """
         return _digest(self.salt, rows)
 
-    def pages(
+    def page_reader(
         self,
         tree: tuple[PageReader, int],
         progress: Callable[[int], None],
@@ -115,16 +115,16 @@ class StoredTable:
             (
                 column.sql_type == "REAL",
                 column.as_written is _as_bool,
-                None if column.from_sql in (_unchanged, _as_bool) else partial(read, column),
+                None if column.from_sql in (_identity, _as_bool) else partial(read, column),
                 column.shape,
             )
             for column in self.columns
         ]
         return _engine.Pages(tree, self.salt, columns, progress)
 
-    def digest_read(self, rows: list[SqlRow]) -> int:
+    def digest_of_sql_rows(self, rows: list[SqlRow]) -> int:
         """Return the sum of the digests of rows that SQL returned."""
-        return self.digest(_translated([column.as_written for column in self.columns], rows))
+        return self.digest(_translate_columns([column.as_written for column in self.columns], rows))
 
 
 def _salt(collection: ir.Collection) -> bytes:
@@ -144,16 +144,16 @@ def digest_in_python(salt: bytes, rows: list[SqlRow]) -> int:
     return sum(unpack(f"<{len(digests)}Q", b"".join(digests)))
 
 
-def _translated(
+def _translate_columns(
     columns: Sequence[Callable[[Any], Any]], rows: Iterable[Sequence[Any]]
 ) -> list[tuple[Any, ...]]:
     """Apply one function to each column."""
-    if all(translate is _unchanged for translate in columns):
+    if all(translate is _identity for translate in columns):
         return list(map(tuple, rows))
     # Not strict, because an empty list of rows gives no columns.
     by_column = zip(columns, zip(*rows, strict=True), strict=False)
     translated = [
-        values if translate is _unchanged else map(translate, values)
+        values if translate is _identity else map(translate, values)
         for translate, values in by_column
     ]
     return list(zip(*translated, strict=True))
@@ -175,20 +175,21 @@ def sql_names(names: Sequence[str]) -> dict[str, str]:
     return result
 
 
-def quoted(name: str) -> str:
+def quote_identifier(name: str) -> str:
     """Quote a name for SQL."""
     return '"' + name.replace('"', '""') + '"'
 
 
 def stored_table(collection: ir.Collection, sql_name: str, values: Values | None) -> StoredTable:
     """Return the SQL table of a durable collection.  Without `values`, rows cannot be read back."""
-    keys = key_places(collection)
+    keys = key_positions(collection)
     columns = tuple(
-        _column(column.type, values, place in keys)
+        _sql_column(column.type, values, place in keys)
         for place, column in enumerate(collection.columns)
     )
     names = [
-        quoted(name) for name in sql_names([column.name for column in collection.columns]).values()
+        quote_identifier(name)
+        for name in sql_names([column.name for column in collection.columns]).values()
     ]
     parts = [
         f"{name} {column.sql_type}".rstrip() for name, column in zip(names, columns, strict=True)
@@ -200,7 +201,7 @@ def stored_table(collection: ir.Collection, sql_name: str, values: Values | None
     matches = " AND ".join(
         f"({' AND '.join(f'{name} IS ?' for name in group)})" for group in groups
     )
-    table = quoted(sql_name)
+    table = quote_identifier(sql_name)
     # With a rowid, SQLite keeps rows and primary key in two trees.  One tree means fewer pages to
     # write at every commit, and no index that could contradict the rows.
     tail = " WITHOUT ROWID" if keys else ""
@@ -218,7 +219,7 @@ def stored_table(collection: ir.Collection, sql_name: str, values: Values | None
     )
 
 
-def key_places(collection: ir.Collection) -> list[int]:
+def key_positions(collection: ir.Collection) -> list[int]:
     """Return the places of the columns that tell the rows of a collection apart."""
     keys = [place for place, column in enumerate(collection.columns) if column.key]
     if not keys and not any(isinstance(column.type, ir.Lattice) for column in collection.columns):
@@ -228,18 +229,18 @@ def key_places(collection: ir.Collection) -> list[int]:
 
 def row_key(collection: ir.Collection) -> Callable[[Row], object]:
     """Return the function that returns the key of a row."""
-    keys = key_places(collection)
+    keys = key_positions(collection)
     if not keys:
         return lambda row: ()  # a table of only lattices has one row
     of_row = itemgetter(*keys)
     if all(collection.columns[place].type in _EXACT for place in keys):
         return of_row
     if len(keys) == 1:
-        return lambda row: _exact(of_row(row))
-    return lambda row: tuple([_exact(value) for value in of_row(row)])
+        return lambda row: _exact_key(of_row(row))
+    return lambda row: tuple([_exact_key(value) for value in of_row(row)])
 
 
-def _exact(value: object) -> object:
+def _exact_key(value: object) -> object:
     """Return a key that distinguishes values which Python finds equal, such as 1 and True."""
     return value if type(value) is str else order_key(value)
 
@@ -254,25 +255,25 @@ def _plain_column(type_: ir.Type, key: bool) -> SqlColumn | None:
     return _PLAIN.get(plain.name) if isinstance(plain, ir.Plain) else None
 
 
-def _column(type_: ir.Type, values: Values | None, key: bool) -> SqlColumn:
+def _sql_column(type_: ir.Type, values: Values | None, key: bool) -> SqlColumn:
     if plain := _plain_column(type_, key):
         return plain
-    conform = _unchanged if values is None else values.conform(type_)
+    conform = _identity if values is None else values.conform(type_)
 
     def read(text: str) -> object:
         return conform(_from_json(json.loads(text)))
 
-    shape = _shape(type_)
+    shape = _native_python_types(type_)
     if not ENGINE:
-        return SqlColumn("TEXT", _json, read, _unchanged, (shape,))
-    write = partial(_engine.to_json, _json, _in_order)
-    return SqlColumn("TEXT", write, partial(_engine.from_json, shape, read), _unchanged, (shape,))
+        return SqlColumn("TEXT", _json, read, _identity, (shape,))
+    write = partial(_engine.to_json, _json, _sorted_elements)
+    return SqlColumn("TEXT", write, partial(_engine.from_json, shape, read), _identity, (shape,))
 
 
-def _shape(type_: ir.Type) -> object:
+def _native_python_types(type_: ir.Type) -> object:
     """Return the Python types of the values that need no conversion: see the engine's `shaped`."""
     if isinstance(type_, ir.TupleOf):
-        return tuple(map(_shape, type_.items))
+        return tuple(map(_native_python_types, type_.items))
     if isinstance(type_, ir.Plain) and type_.of is None and not type_.choices:
         return _SHAPES.get(type_.name, False)
     return False
@@ -285,7 +286,7 @@ _EXACT += [ir.Plain(scalar.name) for scalar in TABLE]
 """The types for which Python's `==` tells all different values apart."""
 
 
-def _unchanged(value: Any) -> Any:
+def _identity(value: Any) -> Any:
     return value
 
 
@@ -302,31 +303,31 @@ def _unless_none(function: Callable[[Any], Any]) -> Callable[[Any], Any]:
     return lambda value: None if value is None else function(value)
 
 
-_TEXT = SqlColumn("TEXT", _unchanged, _unchanged, _unchanged)
+_TEXT = SqlColumn("TEXT", _identity, _identity, _identity)
 _PLAIN: dict[str, SqlColumn] = {
-    "int": SqlColumn("INTEGER", _unchanged, _unchanged, _unchanged),
-    "float": SqlColumn("REAL", _without_negative_zero, _unchanged, _unchanged),
+    "int": SqlColumn("INTEGER", _identity, _identity, _identity),
+    "float": SqlColumn("REAL", _without_negative_zero, _identity, _identity),
     "str": _TEXT,
     "Address": _TEXT,
-    "bytes": SqlColumn("BLOB", _unchanged, _unchanged, _unchanged),
-    "bool": SqlColumn("INTEGER", _unchanged, _as_bool, _as_bool),
+    "bytes": SqlColumn("BLOB", _identity, _identity, _identity),
+    "bool": SqlColumn("INTEGER", _identity, _as_bool, _as_bool),
     **{
         scalar.name: SqlColumn(
-            "TEXT", _unless_none(scalar.text), _unless_none(scalar.read), _unchanged
+            "TEXT", _unless_none(scalar.text), _unless_none(scalar.read), _identity
         )
         for scalar in TABLE
     },
 }
 
 
-def _in_order(elements: frozenset[object]) -> tuple[object, ...]:
+def _sorted_elements(elements: frozenset[object]) -> tuple[object, ...]:
     return tuple(sorted(elements, key=order_key) if len(elements) > 1 else elements)
 
 
 def _json_default(value: object) -> object:
     """Return JSON for the values that JSON has no notation for."""
     if isinstance(value, frozenset):
-        return {"set": _in_order(value)}
+        return {"set": _sorted_elements(value)}
     if isinstance(value, bytes):
         return {"bytes": value.hex()}
     if tagged := to_tagged(value):

@@ -1,4 +1,4 @@
-"""Gives the free pages of an SQLite file back to the disk, a few at a time.
+"""Vacuums an SQLite file: gives its free pages back to the disk, a few at a time.
 
 SQLite keeps the pages of deleted rows, to reuse them for later rows.  It can release them in small
 steps only if the file was created with incremental vacuum.  So a file of an older release is copied
@@ -10,7 +10,7 @@ from __future__ import annotations
 import sqlite3
 from pathlib import Path
 
-from bloomish.runtime.store.pages import pragma_number
+from bloomish.runtime.store.sqlite_pages import pragma_number
 
 SPARE = 4 << 20
 """This many free bytes may stay, in addition to a quarter of the file."""
@@ -21,23 +21,23 @@ LONGEST_LOG = 16 << 20
 _INCREMENTAL = 2
 
 
-def prepare(db: sqlite3.Connection) -> None:
+def enable_incremental_vacuum(db: sqlite3.Connection) -> None:
     """Let a new file, or the next copy of an old one, shrink in steps."""
     db.execute(f"PRAGMA auto_vacuum = {_INCREMENTAL}")
 
 
-def shrink_at_once(db: sqlite3.Connection, path: Path) -> None:
+def vacuum_fully(db: sqlite3.Connection, path: Path) -> None:
     """Return all free pages of the file to the disk."""
-    if _is_wasteful(db) and pragma_number(db, "auto_vacuum") != _INCREMENTAL:
-        prepare(db)
+    if _has_many_free_pages(db) and pragma_number(db, "auto_vacuum") != _INCREMENTAL:
+        enable_incremental_vacuum(db)
         db.execute("VACUUM")
-    while shrink(db, path):
+    while vacuum_step(db, path):
         pass
 
 
-def shrink(db: sqlite3.Connection, path: Path) -> bool:
+def vacuum_step(db: sqlite3.Connection, path: Path) -> bool:
     """Take one step of shrinking the file.  Return whether another step is needed."""
-    if _is_wasteful(db) and pragma_number(db, "auto_vacuum") == _INCREMENTAL:
+    if _has_many_free_pages(db) and pragma_number(db, "auto_vacuum") == _INCREMENTAL:
         pages = STEP // pragma_number(db, "page_size")
         db.executescript(f"PRAGMA incremental_vacuum({pages})")  # `execute` would free one page
         return True
@@ -48,6 +48,6 @@ def shrink(db: sqlite3.Connection, path: Path) -> bool:
     return False
 
 
-def _is_wasteful(db: sqlite3.Connection) -> bool:
+def _has_many_free_pages(db: sqlite3.Connection) -> bool:
     spare = pragma_number(db, "page_count") // 4 + SPARE // pragma_number(db, "page_size")
     return pragma_number(db, "freelist_count") > spare

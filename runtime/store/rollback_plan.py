@@ -8,7 +8,7 @@ they come back with a version that declares them.  Here, `old` is the version be
 - `RestoreTable`: a version declares a table that is hidden.
 - `ChangeColumns`: a table stays, but some of its columns are hidden, come back, or get other names.
 
-This module reads no rows.  `hidden.py` applies the moves.
+This module reads no rows.  `rollback_hiding.py` applies the moves.
 """
 
 from __future__ import annotations
@@ -20,15 +20,15 @@ from bloomish import ir
 from bloomish.ir.migrations import new_migrations, stored_name
 from bloomish.ir.rollback_hidden_data import HiddenPart
 from bloomish.ir.type_compatibility import is_widening
-from bloomish.runtime.store.invariants import require
-from bloomish.runtime.store.shapes import (
-    first_lines,
+from bloomish.runtime.store.invariants import require_invariant
+from bloomish.runtime.store.schema_compatibility import (
+    incompatibilities,
     keeps_key,
-    misfits,
     old_name,
-    source_places,
+    reasons_without_help,
+    source_positions,
     user_tables,
-    widened,
+    widened_columns,
 )
 
 Columns = tuple[ir.Column, ...]
@@ -37,7 +37,7 @@ Parts = Mapping[str, HiddenPart]
 
 
 @dataclass(frozen=True)
-class Layout:
+class ColumnMapping:
     """Says which old column fills each column of a `target` table."""
 
     visible: Columns
@@ -47,22 +47,22 @@ class Layout:
     """For each column of the target: its place among `columns`, or None for its default."""
 
     @staticmethod
-    def of(
+    def build(
         visible: Columns,
         part: HiddenPart | None,
         target: ir.Collection,
         places: Sequence[int | None],
-    ) -> Layout:
+    ) -> ColumnMapping:
         """Return the layout in which hidden columns fill the `places` that visible ones do not."""
         if part is None:
-            return Layout(visible, (), target, places)
+            return ColumnMapping(visible, (), target, places)
         filled = [*places]
         unfilled = [place for place, source in enumerate(places) if source is None]
         wanted = replace(target, columns=tuple(target.columns[place] for place in unfilled))
-        for place, source in zip(unfilled, source_places(part.shape, wanted), strict=True):
+        for place, source in zip(unfilled, source_positions(part.shape, wanted), strict=True):
             if source is not None:
                 filled[place] = len(visible) + source
-        return Layout(visible, part.shape.columns, target, filled)
+        return ColumnMapping(visible, part.shape.columns, target, filled)
 
     @property
     def columns(self) -> Columns:
@@ -70,7 +70,7 @@ class Layout:
         return (*self.visible, *self.hidden)
 
     @property
-    def unused(self) -> list[int]:
+    def unused_columns(self) -> list[int]:
         """The places of the old columns that the target lacks.  They are hidden after the move."""
         return [place for place in range(len(self.columns)) if place not in self.places]
 
@@ -80,14 +80,14 @@ class Layout:
         columns = self.columns
         for column, place in zip(self.target.columns, self.places, strict=True):
             if place is None:
-                require(column.default, "a column without a source has a default", name)
+                require_invariant(column.default, "a column without a source has a default", name)
             else:
                 has_values = is_widening(columns[place].type, column.type)
-                require(has_values, "a column's type has all values of its source", name)
-        for place in self.unused:
-            require(columns[place].default, "a hidden column has a default", name)
+                require_invariant(has_values, "a column's type has all values of its source", name)
+        for place in self.unused_columns:
+            require_invariant(columns[place].default, "a hidden column has a default", name)
             was_hidden = place >= len(self.visible)
-            require(was_hidden or is_rollback, "only a rollback hides a column", name)
+            require_invariant(was_hidden or is_rollback, "only a rollback hides a column", name)
 
 
 @dataclass(frozen=True)
@@ -108,7 +108,7 @@ class RestoreTable:
     """The new version declares a hidden table.  Columns that this version lacks stay hidden."""
 
     part: HiddenPart
-    layout: Layout
+    layout: ColumnMapping
 
     @property
     def name(self) -> str:
@@ -122,7 +122,7 @@ class ChangeColumns:
 
     stored: ir.Collection
     part: HiddenPart | None
-    layout: Layout
+    layout: ColumnMapping
 
     @property
     def name(self) -> str:
@@ -139,7 +139,7 @@ class ChangeColumns:
         target = self.layout.target
         return (
             stored.name == target.name
-            and layout.unused == [*range(len(layout.visible), len(layout.columns))]
+            and layout.unused_columns == [*range(len(layout.visible), len(layout.columns))]
             and [*layout.places[:key_size]] == [*range(key_size)]
             and stored.columns[:key_size] == target.columns[:key_size]
             and sum(column.key for column in stored.columns)
@@ -150,7 +150,7 @@ class ChangeColumns:
 Move = HideTable | RestoreTable | ChangeColumns
 
 
-def moves_of(old: ir.Program, new: ir.Program, parts: Parts, is_rollback: bool) -> Iterator[Move]:
+def plan_moves(old: ir.Program, new: ir.Program, parts: Parts, is_rollback: bool) -> Iterator[Move]:
     """Yield a move for each table that needs one.  `upgrade.py` converts all other tables."""
     before, after = user_tables(old), user_tables(new)
     hidden_tables = {name: part for name, part in parts.items() if part.is_table}
@@ -161,35 +161,41 @@ def moves_of(old: ir.Program, new: ir.Program, parts: Parts, is_rollback: bool) 
         stored = unmatched.pop(name, None) or before.get(old_name(target, before))
         if stored is None:
             if part := hidden_tables.get(old_name(target, parts)):
-                yield RestoreTable(part, Layout.of((), part, target, [None] * len(target.columns)))
+                yield RestoreTable(
+                    part, ColumnMapping.build((), part, target, [None] * len(target.columns))
+                )
             continue
         part = hidden_columns.get(stored.name)
         if is_rollback:
-            places = _places_going_back(stored, target)
+            places = _rollback_column_positions(stored, target)
             is_needed = part is not None or not _is_unchanged(stored, target, places)
         else:
-            places = source_places(stored, target)
+            places = source_positions(stored, target)
             # `upgrade.py` refuses a table that does not fit.
-            is_needed = part is not None and not any(misfits(stored, target))
+            is_needed = part is not None and not any(incompatibilities(stored, target))
         if is_needed:
-            yield ChangeColumns(stored, part, Layout.of(stored.columns, part, target, places))
+            yield ChangeColumns(
+                stored, part, ColumnMapping.build(stored.columns, part, target, places)
+            )
     for stored in unmatched.values():
         yield HideTable(stored, hidden_columns.get(stored.name))
 
 
-def _places_going_back(later: ir.Collection, earlier: ir.Collection) -> list[int | None]:
+def _rollback_column_positions(later: ir.Collection, earlier: ir.Collection) -> list[int | None]:
     """Return for each column of the earlier table its place in the later one."""
-    sources = source_places(earlier, later)
+    sources = source_positions(earlier, later)
     has_all = all(place in sources for place in range(len(earlier.columns)))
-    require(has_all, "a later version has each column of the earlier one", earlier.name)
+    require_invariant(has_all, "a later version has each column of the earlier one", earlier.name)
     return [sources.index(place) for place in range(len(earlier.columns))]
 
 
 def _is_unchanged(old: ir.Collection, new: ir.Collection, places: Sequence[int | None]) -> bool:
-    return (old.name, old.columns) == (new.name, new.columns) and places == source_places(old, new)
+    return (old.name, old.columns) == (new.name, new.columns) and places == source_positions(
+        old, new
+    )
 
 
-def conflicts_of(
+def find_conflicts(
     old: ir.Program, new: ir.Program, parts: Parts, is_rollback: bool
 ) -> Iterator[tuple[str, str]]:
     """Yield (table, reason) for hidden data that `new` can neither restore nor keep hidden."""
@@ -205,20 +211,20 @@ def conflicts_of(
     for name, table in user_tables(new).items():
         if name in parts and name not in before and old_name(table, before) in before:
             yield name, f"another table gets the name {name}"
-    for move in moves_of(old, new, parts, is_rollback):
+    for move in plan_moves(old, new, parts, is_rollback):
         match move:
             case HideTable(stored):
                 yield from _name_conflicts(stored.name, parts)
             case RestoreTable(part, layout):
                 yield from ((move.name, reason) for reason in _reasons_not_to_restore(part, layout))
-                if _is_split(old, part.shape) != _is_split(new, layout.target):
+                if _is_partitioned(old, part.shape) != _is_partitioned(new, layout.target):
                     yield move.name, f"{layout.target.name} is partitioned in only one version"
             case ChangeColumns(_, part, layout):
                 if part is not None:
                     yield from (
                         (move.name, reason) for reason in _reasons_not_to_restore(part, layout)
                     )
-                if layout.unused:
+                if layout.unused_columns:
                     yield from _name_conflicts(layout.target.name, parts)
 
 
@@ -228,7 +234,7 @@ def _name_conflicts(name: str, parts: Parts) -> Iterator[tuple[str, str]]:
         yield name, f"data of another table would be hidden under the name {name}"
 
 
-def _reasons_not_to_restore(part: HiddenPart, layout: Layout) -> Iterator[str]:
+def _reasons_not_to_restore(part: HiddenPart, layout: ColumnMapping) -> Iterator[str]:
     """Yield why a table's hidden columns do not fit the columns that would restore them.
 
     Columns that the target lacks stay hidden, if they have a default and are no key.  The others
@@ -237,20 +243,20 @@ def _reasons_not_to_restore(part: HiddenPart, layout: Layout) -> Iterator[str]:
     target = layout.target
     columns = layout.columns
     hidden = range(len(layout.visible), len(columns))
-    staying = [at for at in layout.unused if columns[at].default and not columns[at].key]
+    staying = [at for at in layout.unused_columns if columns[at].default and not columns[at].key]
     restored = tuple(columns[at] for at in hidden if at not in staying)
     pairs = zip(target.columns, layout.places, strict=True)
     restoring = tuple(column for column, at in pairs if part.is_table or at in hidden)
     was = replace(part.shape, columns=restored)
     now = replace(target, columns=restoring)
-    yield from first_lines(misfits(was, now))
-    for _, column in widened(was, now):
+    yield from reasons_without_help(incompatibilities(was, now))
+    for _, column in widened_columns(was, now):
         yield f"the column `{column.name}` of {target.name} has another kind of number"
     if part.is_table and not keeps_key(was, now):
         yield f"{target.name} has another key"
 
 
-def _is_split(program: ir.Program, table: ir.Collection) -> bool:
+def _is_partitioned(program: ir.Program, table: ir.Collection) -> bool:
     """Return whether each group of a partitioned service holds only a part of a table."""
     partition = program.service.partition if program.service else None
     return partition is not None and table.columns[0].name == partition.by

@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 from bloomish.ir.errors import Message
-from bloomish.runtime.store.disk import make_private, sync_folder
+from bloomish.runtime.store.disk_files import create_private_file, sync_folder
 from bloomish.runtime.store.errors import DiskProblem
 
 ENDINGS = (".sqlite", ".sqlite-wal", ".1.journal", ".2.journal", ".mark")
@@ -63,8 +63,8 @@ class StoreCopy:
         start = number * PIECE
         first = self.sizes[0]
         end = min(start + PIECE, sum(self.sizes))
-        head = _read(self._database, start, min(end, first))
-        return head + _read(self._rest.fileno(), max(start, first) - first, end - first)
+        head = _read_exactly(self._database, start, min(end, first))
+        return head + _read_exactly(self._rest.fileno(), max(start, first) - first, end - first)
 
     def pieces(self) -> Iterator[bytes]:
         """Yield all pieces."""
@@ -84,10 +84,10 @@ def count_pieces(sizes: Sequence[int]) -> int:
 
 
 def _pieces(file: int, size: int) -> Iterator[bytes]:
-    return (_read(file, start, min(start + PIECE, size)) for start in range(0, size, PIECE))
+    return (_read_exactly(file, start, min(start + PIECE, size)) for start in range(0, size, PIECE))
 
 
-def _read(file: int, start: int, end: int) -> bytes:
+def _read_exactly(file: int, start: int, end: int) -> bytes:
     data = os.pread(file, end - start, start) if start < end else b""
     if len(data) < end - start:
         raise OSError(errno.EIO, "a file of the store has become shorter")
@@ -101,7 +101,7 @@ class CopyWriter:
         files = zip(map(path.with_suffix, ENDINGS), sizes, strict=True)
         self._left = [(file, size) for file, size in files if size]
         for file, _ in self._left:
-            make_private(file)
+            create_private_file(file)
         self._unsynced = 0
 
     def write(self, piece: bytes) -> None:
@@ -120,7 +120,7 @@ class CopyWriter:
             rest = rest[size:]
 
 
-def require_whole(fresh: Path, replaced: Path) -> None:
+def require_self_contained(fresh: Path, replaced: Path) -> None:
     """Raise StoreError if the closed store `fresh` still has journals or a write-ahead log."""
     if any(fresh.with_suffix(ending).exists() for ending in ENDINGS[1:-1]):
         what = f"{fresh}: not all rows could be written to it, so {replaced.name} stays as it was"
@@ -134,12 +134,12 @@ def sync_file(path: Path) -> None:
         os.fsync(file.fileno())
 
 
-def put_in_place(fresh: Path, path: Path) -> None:
+def install_store(fresh: Path, path: Path) -> None:
     """Replace the store at `path` by the closed store `fresh`, which has a higher commit number.
 
     A crash leaves either the old store or the new one.
     """
-    require_whole(fresh, path)
+    require_self_contained(fresh, path)
     for ending in (".sqlite", ".mark"):
         sync_file(fresh.with_suffix(ending))
     # The old marker names an earlier commit than the new file has, so the marker fits both files.

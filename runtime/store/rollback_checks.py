@@ -1,9 +1,9 @@
-"""Says whether a service can go back from a later version to an earlier one.
+"""Says whether a service can roll back from a later version to an earlier one.
 
 Going back is allowed if the later version has only added and renamed things.  It is then called a
-*rollback*, and `hidden.py` keeps the data that the earlier version does not know.  Only a version
-that has run before counts as an earlier version.  Any other version that lacks a column may lack it
-by mistake.
+*rollback*, and `rollback_hiding.py` keeps the data that the earlier version does not know.  Only a
+version that has run before counts as an earlier version.  Any other version that lacks a column may
+lack it by mistake.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ from bloomish.ir.text import type_text
 from bloomish.ir.type_compatibility import former_names
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.store.migrations import Tables
-from bloomish.runtime.store.shapes import (
-    first_lines,
-    misfits,
+from bloomish.runtime.store.schema_compatibility import (
+    incompatibilities,
     old_name,
-    source_places,
-    taken_names,
+    reasons_without_help,
+    rename_conflicts,
+    source_positions,
     user_tables,
 )
 
@@ -35,7 +35,7 @@ GUIDE = "docs/how-to/roll-back.md"
 """The page that says what to do if a rollback is not possible."""
 
 
-def has_run(old: ir.Program, new: ir.Program, tables: Tables) -> bool:
+def has_run_before(old: ir.Program, new: ir.Program, tables: Tables) -> bool:
     """Return whether the rules of `new` have run on these tables before the rules of `old` did."""
     mark = service_rules_digest(new)
     return any(row[0] == mark for row in tables.get(PAST, ())) and mark != service_rules_digest(old)
@@ -44,7 +44,7 @@ def has_run(old: ir.Program, new: ir.Program, tables: Tables) -> bool:
 def is_rollback(old: ir.Program, new: ir.Program, tables: Tables) -> bool:
     """Return whether going from `old` to `new` is an allowed rollback."""
     can_hide = any(collection.name == HIDDEN_ROWS for collection in new.collections)
-    return can_hide and has_run(old, new, tables) and not any(obstacles(new, old))
+    return can_hide and has_run_before(old, new, tables) and not any(rollback_obstacles(new, old))
 
 
 def with_tables_of(earlier: ir.Program, later: ir.Program) -> ir.Program:
@@ -56,7 +56,7 @@ def with_tables_of(earlier: ir.Program, later: ir.Program) -> ir.Program:
     return replace(later, collections=collections, service=earlier.service)
 
 
-def obstacles(earlier: ir.Program, later: ir.Program) -> Iterator[str]:
+def rollback_obstacles(earlier: ir.Program, later: ir.Program) -> Iterator[str]:
     """Yield one line for each reason why `later` cannot be rolled back to `earlier`."""
     if (services := source_services(earlier, later)) is None:
         yield "only a service hides what an earlier version does not know"
@@ -66,49 +66,51 @@ def obstacles(earlier: ir.Program, later: ir.Program) -> Iterator[str]:
         f"only one version has the migration `{migration.name}`" for migration in migrations
     )
     if not migrations:
-        yield from _of_tables(earlier, later, services)
-    yield from _of_references(*services)
-    yield from _of_calls(*services)
+        yield from _table_obstacles(earlier, later, services)
+    yield from _foreign_key_obstacles(*services)
+    yield from _call_obstacles(*services)
     for problems in (call_incompatibilities, repartitioning_errors, rerouted_retries):
-        yield from first_lines(problems(earlier, later))
+        yield from reasons_without_help(problems(earlier, later))
 
 
-def _of_tables(
+def _table_obstacles(
     earlier: ir.Program, later: ir.Program, services: tuple[Written, Written]
 ) -> Iterator[str]:
     before, after = user_tables(earlier), user_tables(later)
-    yield from first_lines(taken_names(before, later))
+    yield from reasons_without_help(rename_conflicts(before, later))
     kept = {old_name(table, before): table for table in after.values()}
     for name, old in before.items():
         if (new := kept.get(name)) is None:
             yield f"the table {name} is gone"
-        elif problems := [*misfits(old, new)]:
-            yield from first_lines(problems)
+        elif problems := [*incompatibilities(old, new)]:
+            yield from reasons_without_help(problems)
         else:
-            yield from _of_columns(old, new, services)
+            yield from _column_obstacles(old, new, services)
 
 
-def _of_columns(
+def _column_obstacles(
     old: ir.Collection, new: ir.Collection, services: tuple[Written, Written]
 ) -> Iterator[str]:
     """Yield why the later table `new`, ignoring its added columns, does not fit `old`."""
-    places = source_places(old, new)
+    places = source_positions(old, new)
     tables = [*zip((old, new), services, strict=True)]
     pairs = zip(places, new.columns, strict=True)
     kept = [(old.columns[place], column) for place, column in pairs if place is not None]
-    yield from _retyped(kept, "column", new.name)
+    yield from _type_changes(kept, "column", new.name)
     was, now = (service.key_size(table.name) for table, service in tables)
     has_key = any(table.columns[0].key or service.merges(table.name) for table, service in tables)
     if has_key and {*places[:now]} != {*range(was)}:
         yield f"{new.name} has another key"
     # The earlier version may have `Renamed`, too.  Then both must mean the same column.
-    for place, source in enumerate(source_places(new, old)):
+    for place, source in enumerate(source_positions(new, old)):
         name = old.columns[place].was
         if source is not None and new.columns[source].name == name and places[source] != place:
             yield f"{new.name} has another column with the name `{name}`"
 
 
-def _retyped(pairs: Sequence[tuple[ir.Column, ir.Column]], kind: str, owner: str) -> Iterator[str]:
+def _type_changes(
+    pairs: Sequence[tuple[ir.Column, ir.Column]], kind: str, owner: str
+) -> Iterator[str]:
     for pair in pairs:
         if pair[0].type == pair[1].type:
             continue
@@ -119,7 +121,7 @@ def _retyped(pairs: Sequence[tuple[ir.Column, ir.Column]], kind: str, owner: str
         yield f"the {kind} `{new.name}` of {owner} {change}"
 
 
-def _of_references(before: Written, after: Written) -> Iterator[str]:
+def _foreign_key_obstacles(before: Written, after: Written) -> Iterator[str]:
     """Yield a problem for each reference (a foreign key invariant) that only `after` has.
 
     The earlier version might delete rows that such a reference needs.
@@ -145,7 +147,7 @@ def _of_references(before: Written, after: Written) -> Iterator[str]:
             yield f"the reference {name} is new"
 
 
-def _of_calls(before: Written, after: Written) -> Iterator[str]:
+def _call_obstacles(before: Written, after: Written) -> Iterator[str]:
     """Yield the changes that keep the earlier version from recalling a call or its answer."""
     for name in before.operations:
         if name not in after.operations:
@@ -156,9 +158,9 @@ def _of_calls(before: Written, after: Written) -> Iterator[str]:
         if former_names(old, new)[: len(old)] != [column.name for column in old]:
             yield f"{name} has lost a parameter"
             continue
-        yield from _retyped([*zip(old, new, strict=False)], "parameter", name)
+        yield from _type_changes([*zip(old, new, strict=False)], "parameter", name)
         for column in new[len(old) :]:
             if not column.default:
                 yield f"the new parameter `{column.name}` of {name} has no default"
         answers = zip(answer_columns(before, name), answer_columns(after, name), strict=False)
-        yield from _retyped([*answers], "answer column", name)
+        yield from _type_changes([*answers], "answer column", name)

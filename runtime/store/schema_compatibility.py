@@ -22,8 +22,8 @@ from bloomish.ir.version_diff import columns_text
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.store.errors import StoreError
-from bloomish.runtime.store.lazy_rows import rearranged
-from bloomish.runtime.store.tables import row_key
+from bloomish.runtime.store.lazy_rows import rearrange_columns
+from bloomish.runtime.store.sql_tables import row_key
 
 
 class UpgradeRefused(StoreError):
@@ -54,12 +54,12 @@ def user_tables(program: ir.Program) -> dict[str, ir.Collection]:
     }
 
 
-def first_lines(problems: Iterable[str]) -> Iterator[str]:
+def reasons_without_help(problems: Iterable[str]) -> Iterator[str]:
     """Yield each reason of a refusal without its help."""
     return (Message.of(problem).headline for problem in problems)
 
 
-def first_rows(program: ir.Program, table: ir.Collection, values: Values) -> list[Row]:
+def initial_rows(program: ir.Program, table: ir.Collection, values: Values) -> list[Row]:
     """Return the rows that a table has at a first start.  Facts with the same key merge."""
     key = row_key(table)
     merges = [
@@ -82,7 +82,7 @@ def old_name(table: ir.Collection, before: Collection[str]) -> str:
     return f"{path}{dot}{table.was}" if table.was and table.name not in before else table.name
 
 
-def taken_names(before: Mapping[str, ir.Collection], new: ir.Program) -> Iterator[str]:
+def rename_conflicts(before: Mapping[str, ir.Collection], new: ir.Program) -> Iterator[str]:
     """Yield a problem for each renamed table whose old name is still in use, as in a swap."""
     after = durable_tables(new)
     for name, table in after.items():
@@ -96,25 +96,28 @@ def taken_names(before: Mapping[str, ir.Collection], new: ir.Program) -> Iterato
             )
 
 
-def _sources(old: ir.Collection, new: ir.Collection) -> list[ir.Column | None]:
+def _source_columns(old: ir.Collection, new: ir.Collection) -> list[ir.Column | None]:
     """Return the old column that fills each new column, or None if there is none."""
     columns = {column.name: column for column in old.columns}
     return [columns.get(name) for name in former_names(old.columns, new.columns)]
 
 
-def source_places(old: ir.Collection, new: ir.Collection) -> list[int | None]:
+def source_positions(old: ir.Collection, new: ir.Collection) -> list[int | None]:
     """Return for each new column the position of the old column that fills it, or None."""
-    return [None if column is None else old.columns.index(column) for column in _sources(old, new)]
+    return [
+        None if column is None else old.columns.index(column)
+        for column in _source_columns(old, new)
+    ]
 
 
 def keeps_key(old: ir.Collection, new: ir.Collection) -> bool:
     """Return whether rows with different keys still have different keys."""
-    pairs = zip(new.columns, _sources(old, new), strict=True)
+    pairs = zip(new.columns, _source_columns(old, new), strict=True)
     keys = {source for column, source in pairs if column.key}
     return not keys or keys >= {column for column in old.columns if column.key} != set()
 
 
-def declaration(table: ir.Collection) -> str:
+def declaration_text(table: ir.Collection) -> str:
     """Return the declaration of a table, without defaults and former names."""
     return f"table({columns_text(table.columns, defaults=False)})"
 
@@ -125,15 +128,15 @@ def migration_help(table: ir.Collection) -> str:
         return ""
     return (
         "\n  help: a service can derive its new rows from "
-        f"`migration({table.name}={declaration(table)})`"
+        f"`migration({table.name}={declaration_text(table)})`"
     )
 
 
-def misfits(old: ir.Collection | None, new: ir.Collection) -> Iterator[str]:
+def incompatibilities(old: ir.Collection | None, new: ir.Collection) -> Iterator[str]:
     """Yield why the rows of a table do not fit its new columns."""
     if old is None:
         return
-    sources = _sources(old, new)
+    sources = _source_columns(old, new)
     migrate = migration_help(old)
     for column, source in zip(new.columns, sources, strict=True):
         type_ = type_text(column.type)
@@ -163,7 +166,9 @@ def misfits(old: ir.Collection | None, new: ir.Collection) -> Iterator[str]:
         )
 
 
-def kept_tables(old: ir.Program, new: ir.Program) -> Iterator[tuple[ir.Collection, ir.Collection]]:
+def common_tables(
+    old: ir.Program, new: ir.Program
+) -> Iterator[tuple[ir.Collection, ir.Collection]]:
     """Yield (old declaration, new declaration) for each table that both programs have."""
     before = durable_tables(old)
     for table in durable_tables(new).values():
@@ -171,9 +176,9 @@ def kept_tables(old: ir.Program, new: ir.Program) -> Iterator[tuple[ir.Collectio
             yield before[name], table
 
 
-def widened(old: ir.Collection, new: ir.Collection) -> Iterator[tuple[int, ir.Column]]:
+def widened_columns(old: ir.Collection, new: ir.Collection) -> Iterator[tuple[int, ir.Column]]:
     """Yield (old position, new column) for each column whose number type changes."""
-    for column, source in zip(new.columns, _sources(old, new), strict=True):
+    for column, source in zip(new.columns, _source_columns(old, new), strict=True):
         if (
             source
             and is_widening(source.type, column.type)
@@ -186,7 +191,7 @@ def rounded_cells(
     old: ir.Collection, new: ir.Collection, rows: Iterable[Row]
 ) -> Iterator[tuple[ir.Column, object]]:
     """Yield each new column whose type would change a stored value, with the first such value."""
-    for place, column in widened(old, new):
+    for place, column in widened_columns(old, new):
         conform = Values().conform(column.type)
         for value in map(itemgetter(place), rows):
             with suppress(ValueTypeError):
@@ -196,7 +201,7 @@ def rounded_cells(
             break
 
 
-def rounded(old: ir.Collection, new: ir.Collection, rows: Iterable[Row]) -> Iterator[str]:
+def rounding_losses(old: ir.Collection, new: ir.Collection, rows: Iterable[Row]) -> Iterator[str]:
     """Yield a problem for each column whose new type would change a stored value."""
     for column, value in rounded_cells(old, new, rows):
         yield Message(
@@ -214,11 +219,11 @@ def _keeps_values(old: ir.Type, new: ir.Type) -> bool:
     return before == after
 
 
-def converted(
+def convert_rows(
     old: ir.Collection, new: ir.Collection, rows: Iterable[Row], values: Values
 ) -> Iterable[Row]:
     """Convert rows of the `old` table to the `new` columns.  Return `rows` if nothing changes."""
-    sources = source_places(old, new)
+    sources = source_positions(old, new)
     if old.columns == new.columns and sources == list(range(len(sources))):
         return rows
     keys = [place for place, column in enumerate(new.columns) if column.key]
@@ -235,7 +240,7 @@ def converted(
             values.conform(column.type)(column.default[0]) if source is None else None
             for column, source in zip(new.columns, sources, strict=True)
         )
-        moved = rearranged(rows, sources, constants)
+        moved = rearrange_columns(rows, sources, constants)
         if is_same_key and not retyped:
             return moved
         result = [

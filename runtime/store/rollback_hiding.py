@@ -1,7 +1,7 @@
 """Hides the tables and columns that a rollback removes, and restores them in a later version.
 
 This happens when a replica switches versions, before `upgrade.py` looks at the tables.
-`hidden_moves.py` plans a move for each affected table, and this module derives the rows.
+`rollback_plan.py` plans a move for each affected table, and this module derives the rows.
 `serving/core/hidden.py` keeps the hidden data until a version declares it.
 
 Only cells that differ from their defaults are kept.  The functions here mostly return `LazyRows`,
@@ -25,35 +25,35 @@ from bloomish.ir.service import Written
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import HeldInMemory, HideCells, RevealHiddenCells, Row
 from bloomish.runtime.evaluate.selection import Comparison, sort_rows
-from bloomish.runtime.store.hidden_moves import (
+from bloomish.runtime.store.invariants import require_invariant
+from bloomish.runtime.store.lazy_rows import (
+    ConcatenatedRows,
+    LazyRows,
+    chunks_of,
+    memory_location,
+    rearrange_columns,
+    rows_unlike_default,
+    select_rows,
+)
+from bloomish.runtime.store.migrations import Tables
+from bloomish.runtime.store.rollback_plan import (
     ChangeColumns,
+    ColumnMapping,
     HideTable,
-    Layout,
     Move,
     Parts,
     RestoreTable,
-    conflicts_of,
-    moves_of,
+    find_conflicts,
+    plan_moves,
 )
-from bloomish.runtime.store.invariants import require
-from bloomish.runtime.store.lazy_rows import (
-    Joined,
-    LazyRows,
-    held_rows,
-    mostly_unlike,
-    rearranged,
-    selected,
-    steps_of,
-)
-from bloomish.runtime.store.migrations import Tables
-from bloomish.runtime.store.shapes import (
+from bloomish.runtime.store.schema_compatibility import (
     UpgradeRefused,
-    converted,
+    common_tables,
+    convert_rows,
     durable_tables,
-    kept_tables,
-    misfits,
+    incompatibilities,
 )
-from bloomish.runtime.store.tables import row_key
+from bloomish.runtime.store.sql_tables import row_key
 
 BLOCK = 20_000
 """How many hidden rows one command drops."""
@@ -64,10 +64,12 @@ def hidden_conflicts(
 ) -> Iterator[str]:
     """Yield why a new version would lose hidden rows."""
     if parts := hidden_parts(tables):
-        yield from _losses(conflicts_of(old, new, parts, is_rollback), parts, tables)
+        yield from _data_losses(find_conflicts(old, new, parts, is_rollback), parts, tables)
 
 
-def _losses(conflicts: Iterable[tuple[str, str]], parts: Parts, tables: Tables) -> Iterator[str]:
+def _data_losses(
+    conflicts: Iterable[tuple[str, str]], parts: Parts, tables: Tables
+) -> Iterator[str]:
     """Yield a problem for each conflict of a part that has rows."""
     for name, reason in conflicts:
         if _hidden_rows_of(name, tables[HIDDEN_ROWS], limit=1):
@@ -78,7 +80,7 @@ def _losses(conflicts: Iterable[tuple[str, str]], parts: Parts, tables: Tables) 
             )
 
 
-def with_hidden(
+def apply_hiding(
     old: ir.Program, new: ir.Program, tables: Tables, values: Values, is_rollback: bool
 ) -> tuple[ir.Program, Tables]:
     """Return the old program and its rows, with the affected tables in their new form.
@@ -88,15 +90,15 @@ def with_hidden(
     stored = hidden_parts(tables)
     if HIDDEN_ROWS not in durable_tables(new) or not (stored or is_rollback):
         return old, tables
-    conflicts = [*conflicts_of(old, new, stored, is_rollback)]
-    if problems := [*_losses(conflicts, stored, tables)]:
+    conflicts = [*find_conflicts(old, new, stored, is_rollback)]
+    if problems := [*_data_losses(conflicts, stored, tables)]:
         raise UpgradeRefused("\n".join(problems), problems)
     # A part that still has a conflict has no rows, so it can be dropped.
     empty = {name for name, _ in conflicts}
     parts = {name: part for name, part in stored.items() if name not in empty}
-    moves = [*moves_of(old, new, parts, is_rollback)]
+    moves = [*plan_moves(old, new, parts, is_rollback)]
     _check_moves(old, new, parts, moves, is_rollback)
-    switch = _Switch(old, new, tables, values)
+    switch = _VersionSwitch(old, new, tables, values)
     for name in {name for name in parts if parts[name].is_table} - _restored_tables(moves):
         switch.keep_hidden(name, parts[name])
     for move in moves:
@@ -114,18 +116,18 @@ def _check_moves(
     """Raise BrokenInvariant if the moves would lose a table, a column or hidden cells."""
     for move in moves:
         if isinstance(move, HideTable):
-            require(is_rollback, "only a rollback hides a table", move.name)
+            require_invariant(is_rollback, "only a rollback hides a table", move.name)
         else:
             move.layout.check(is_rollback)
     carried = {move.name for move in moves if move.part is not None}
-    for stored, target in kept_tables(old, new):
+    for stored, target in common_tables(old, new):
         part = parts.get(stored.name)
-        if part is not None and not part.is_table and not any(misfits(stored, target)):
+        if part is not None and not part.is_table and not any(incompatibilities(stored, target)):
             invariant = "hidden columns are dropped only with their table"
-            require(stored.name in carried, invariant, stored.name)
+            require_invariant(stored.name in carried, invariant, stored.name)
 
 
-class _Switch:
+class _VersionSwitch:
     """Collects the visible tables and the hidden data that the moves of one switch leave."""
 
     def __init__(self, old: ir.Program, new: ir.Program, tables: Tables, values: Values) -> None:
@@ -151,21 +153,25 @@ class _Switch:
             case HideTable():
                 self._hide_table(move)
             case RestoreTable(part, layout):
-                self._fill(layout, _restored_rows(part, self._tables[HIDDEN_ROWS]))
+                self._fill_target_table(layout, _restored_rows(part, self._tables[HIDDEN_ROWS]))
             case ChangeColumns(stored, HiddenPart() as part, layout) if move.keeps_hidden_cells(
                 self._key_size(layout.target.name)
             ):
                 # This is the usual upgrade while columns are hidden.  It reads no hidden row.
                 self.keep_hidden(stored.name, part)
-                self._fill(replace(layout, hidden=()), self._whole_rows(stored, None))
+                self._fill_target_table(
+                    replace(layout, hidden=()), self._rows_with_hidden_cells(stored, None)
+                )
             case ChangeColumns(stored, part, layout):
-                self._fill(layout, self._whole_rows(stored, part))
+                self._fill_target_table(layout, self._rows_with_hidden_cells(stored, part))
             case _:
                 assert_never(move)
 
     def keep_hidden(self, name: str, part: HiddenPart) -> None:
         """Note that a part is hidden after the switch."""
-        require(name not in self._parts, "no hidden data replaces other hidden data", name)
+        require_invariant(
+            name not in self._parts, "no hidden data replaces other hidden data", name
+        )
         self._parts[name] = part
 
     def _hide(self, part: HiddenPart, cells: Iterable[Row]) -> None:
@@ -177,22 +183,26 @@ class _Switch:
         part = move.part
         columns = stored.columns + (part.shape.columns if part else ())
         key_size = sum(column.key for column in stored.columns) or len(columns)
-        cells = _hidden_rows(stored.name, self._whole_rows(stored, part), key_size, ())
+        cells = _hidden_rows(stored.name, self._rows_with_hidden_cells(stored, part), key_size, ())
         self._hide(HiddenPart(replace(stored, columns=columns), is_table=True), cells)
 
-    def _whole_rows(self, stored: ir.Collection, part: HiddenPart | None) -> Iterable[Row]:
+    def _rows_with_hidden_cells(
+        self, stored: ir.Collection, part: HiddenPart | None
+    ) -> Iterable[Row]:
         """Return the rows of an old table, with the cells of its hidden columns at the end."""
         rows = self._tables.get(stored.name, ())
-        return _revealed(stored, part, rows, self._tables[HIDDEN_ROWS]) if part else rows
+        return _append_hidden_cells(stored, part, rows, self._tables[HIDDEN_ROWS]) if part else rows
 
-    def _fill(self, layout: Layout, whole_rows: Iterable[Row]) -> None:
+    def _fill_target_table(self, layout: ColumnMapping, whole_rows: Iterable[Row]) -> None:
         """Make the target table of a layout, and hide the columns that the target lacks."""
         target = layout.target
-        rows = _converted(layout, whole_rows, self._values)
-        if layout.unused:
+        rows = _convert_rows(layout, whole_rows, self._values)
+        if layout.unused_columns:
             old_values = self._values.with_lattices(self._old.lattices)
-            hiding = tuple(_in_form(layout.columns[at], old_values) for at in layout.unused)
-            rows, cells = _split(target, self._key_size(target.name), hiding, rows)
+            hiding = tuple(
+                _with_stored_default(layout.columns[at], old_values) for at in layout.unused_columns
+            )
+            rows, cells = _split_hidden_columns(target, self._key_size(target.name), hiding, rows)
             self._hide(HiddenPart(replace(target, columns=hiding), is_table=False), cells)
         self._visible[target.name] = target, rows
 
@@ -207,22 +217,22 @@ class _Switch:
         }
         result = {name: rows for name, rows in tables.items() if name not in self._taken}
         for name, (shape, rows) in self._visible.items():
-            require(name not in result, "a moved table replaces no other table", name)
+            require_invariant(name not in result, "a moved table replaces no other table", name)
             shapes[name] = shape
             result[name] = rows
         result[HIDDEN_SHAPES] = [(name, part.text) for name, part in self._parts.items()]
         if self._new_cells or self._parts.keys() != before.keys():
             unchanged = self._parts.keys() - self._new_cells
             old_cells = [_hidden_rows_of(name, tables[HIDDEN_ROWS]) for name in unchanged]
-            result[HIDDEN_ROWS] = Joined([*old_cells, *self._new_cells.values()])
+            result[HIDDEN_ROWS] = ConcatenatedRows([*old_cells, *self._new_cells.values()])
         return replace(old, collections=tuple(shapes.values())), result
 
 
 def _hidden_rows_of(name: str, hidden: Iterable[Row], limit: int | None = None) -> list[Row]:
-    return selected(hidden, [Comparison(0, "==", name)], limit)
+    return select_rows(hidden, [Comparison(0, "==", name)], limit)
 
 
-def _in_form(column: ir.Column, values: Values) -> ir.Column:
+def _with_stored_default(column: ir.Column, values: Values) -> ir.Column:
     """Return a column whose default has the form of stored values, so that they can be compared."""
     return replace(column, default=(values.lift(column.default[0], column.type),))
 
@@ -239,33 +249,33 @@ def _restored_rows(part: HiddenPart, hidden: Iterable[Row]) -> LazyRows:
         stored: list[Any] = [row for row in hidden if row[0] == name]
         yield [(*key, *cells) for _, key, variants, _ in stored for cells in variants]
 
-    if (source := _in_memory(hidden)) is None:
+    if (source := _memory_location(hidden)) is None:
         return LazyRows(steps)
     revealing = RevealHiddenCells(source.collection, name, ())
     held = HeldInMemory(source.evaluator, "", range(width), (None,) * width, revealing)
     return LazyRows(steps, held=held)
 
 
-def _revealed(
+def _append_hidden_cells(
     table: ir.Collection, part: HiddenPart, rows: Iterable[Row], hidden: Iterable[Row]
 ) -> Iterable[Row]:
     """Return the rows of a table, with the cells of its hidden columns at the end."""
     defaults = tuple(column.default[0] for column in part.shape.columns)
     if not _hidden_rows_of(table.name, hidden, limit=1):
         places = [*range(len(table.columns)), *[None] * len(defaults)]
-        return rearranged(rows, places, (*[None] * len(table.columns), *defaults))
+        return rearrange_columns(rows, places, (*[None] * len(table.columns), *defaults))
 
     def steps() -> Iterator[list[Row]]:
         stored: list[Any] = [row for row in hidden if row[0] == table.name]
         key_of = row_key(table)
         find = {key_of(key): variants for _, key, variants, _ in stored}.get
         usual = (defaults,)
-        for step in steps_of(rows):
+        for step in chunks_of(rows):
             yield [row + cells for row in step for cells in find(key_of(row), usual)]
 
     # The engine needs both tables unchanged, and in one evaluator.
-    source = _in_memory(hidden)
-    visible = _in_memory(rows)
+    source = _memory_location(hidden)
+    visible = _memory_location(rows)
     if source is None or visible is None or visible.evaluator is not source.evaluator:
         return LazyRows(steps)
     width = len(table.columns) + len(defaults)
@@ -276,7 +286,7 @@ def _revealed(
     return LazyRows(steps, held=held)
 
 
-def _in_memory(rows: Iterable[Row]) -> HeldInMemory | None:
+def _memory_location(rows: Iterable[Row]) -> HeldInMemory | None:
     """Return where an evaluator holds these rows, unless their columns have been rearranged."""
     return rows.held if isinstance(rows, LazyRows) else None
 
@@ -284,24 +294,26 @@ def _in_memory(rows: Iterable[Row]) -> HeldInMemory | None:
 # -- from cells to hidden rows
 
 
-def _converted(layout: Layout, rows: Iterable[Row], values: Values) -> Iterable[Row]:
+def _convert_rows(layout: ColumnMapping, rows: Iterable[Row], values: Values) -> Iterable[Row]:
     """Return the rows with the target's columns first, and then the columns to hide."""
 
     def named(column: ir.Column, name: object) -> ir.Column:
         return replace(column, name=str(name), was="")
 
-    # `converted` matches columns by name, so each column is named after its old place.
+    # `convert_rows` matches columns by name, so each column is named after its old place.
     target = layout.target
     old = [named(column, place) for place, column in enumerate(layout.columns)]
     wanted = (
         named(column, f"new {column.name}" if place is None else place)
         for column, place in zip(target.columns, layout.places, strict=True)
     )
-    new = (*wanted, *(old[place] for place in layout.unused))
-    return converted(replace(target, columns=(*old,)), replace(target, columns=new), rows, values)
+    new = (*wanted, *(old[place] for place in layout.unused_columns))
+    return convert_rows(
+        replace(target, columns=(*old,)), replace(target, columns=new), rows, values
+    )
 
 
-def _split(
+def _split_hidden_columns(
     table: ir.Collection, key_size: int, hiding: Sequence[ir.Column], rows: Iterable[Row]
 ) -> tuple[Iterable[Row], Iterable[Row]]:
     """Return the rows without the columns to hide, and the hidden rows for these columns."""
@@ -309,25 +321,28 @@ def _split(
     if key_size == width and not any(column.key for column in table.columns):
         return _split_without_key(table, hiding, rows)
     places = [*range(key_size), *range(width, width + len(hiding))]
-    keyed = rearranged(rows, places, (None,) * len(places))
+    keyed = rearrange_columns(rows, places, (None,) * len(places))
     hidden = _hidden_rows(table.name, keyed, key_size, hiding)
-    return rearranged(rows, range(width), (None,) * width), hidden
+    return rearrange_columns(rows, range(width), (None,) * width), hidden
 
 
 def _split_without_key(
     table: ir.Collection, hiding: Sequence[ir.Column], rows: Iterable[Row]
 ) -> tuple[list[Row], list[Row]]:
-    """Do what `_split` does.  Rows that differ only in hidden columns merge into one row."""
+    """Do what `_split_hidden_columns` does.
+
+    Rows that differ only in hidden columns merge into one row.
+    """
     width = len(table.columns)
     defaults = tuple(column.default[0] for column in hiding)
     visible = []
     variants = []
-    for _, alike in groupby(sort_rows(selected(rows)), row_key(table)):
+    for _, alike in groupby(sort_rows(select_rows(rows)), row_key(table)):
         first, *others = alike
         visible.append(first[:width])
         if others or order_key(first[width:]) != order_key(defaults):
             variants.append((first[:width], tuple(row[width:] for row in (first, *others))))
-    return visible, _numbered(table.name, variants)
+    return visible, _number_variants(table.name, variants)
 
 
 def _hidden_rows(
@@ -347,15 +362,17 @@ def _hidden_rows(
             keys = tuple(replace(column, key=True) for column in columns)
             exactly = row_key(ir.Collection(name, "table", keys))
             usual = exactly(defaults)
-            candidates = mostly_unlike(rows, dict(enumerate(defaults, key_size)))
+            candidates = rows_unlike_default(rows, dict(enumerate(defaults, key_size)))
             kept = (row for row in candidates if exactly(row[key_size:]) != usual)
-        yield _numbered(name, ((row[:key_size], (row[key_size:],)) for row in sort_rows([*kept])))
+        yield _number_variants(
+            name, ((row[:key_size], (row[key_size:],)) for row in sort_rows([*kept]))
+        )
 
-    held = held_rows(rows)
+    held = memory_location(rows)
     hiding = HideCells(name, key_size, defaults, BLOCK)
     return LazyRows(steps, held=held and replace(held, hiding=hiding))
 
 
-def _numbered(name: str, variants: Iterable[tuple[Row, Row]]) -> list[Row]:
+def _number_variants(name: str, variants: Iterable[tuple[Row, Row]]) -> list[Row]:
     """Return a hidden row for each key, given the hidden cells of each row with that key."""
     return [(name, key, cells, number // BLOCK) for number, (key, cells) in enumerate(variants)]

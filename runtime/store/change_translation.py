@@ -17,7 +17,7 @@ from bloomish.runtime.evaluate.changes import (
     unpack_changes,
 )
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.store.tables import DIGESTS, ENGINE, SqlRow, StoredTable
+from bloomish.runtime.store.sql_tables import DIGESTS, ENGINE, SqlRow, StoredTable
 
 if ENGINE:
     from bloomish import _engine
@@ -33,7 +33,7 @@ class SqlChanges(NamedTuple):
     """The amount that these changes add to the table's digest."""
 
 
-class Translator:
+class ChangeTranslator:
     """Translates the changes of some tables."""
 
     def __init__(self, tables: Mapping[str, StoredTable]) -> None:
@@ -47,17 +47,17 @@ class Translator:
     def rows(self, joined: bytes, find: Find) -> list[SqlChanges]:
         """Return the changes of each table.  `find` returns their long values."""
         found = self._engine and self._engine.translate(joined, {}, True)
-        return [*map(SqlChanges._make, found)] if found else self.in_python(joined, find)
+        return [*map(SqlChanges._make, found)] if found else self.translate_in_python(joined, find)
 
-    def digests(self, commits: Sequence[Mapping[str, bytes]]) -> dict[str, int]:
+    def digest_deltas(self, commits: Sequence[Mapping[str, bytes]]) -> dict[str, int]:
         """Return, for each table, the amount that these commits add to its digest."""
         long = referenced_long_values(*commits)
         joined = join_changes(*commits, known=long)
         found = self._engine and self._engine.translate(joined, long, False)
-        changes = found or self.in_python(join_changes(*commits), None)
+        changes = found or self.translate_in_python(join_changes(*commits), None)
         return {table: digest for table, _, _, digest in changes}
 
-    def in_python(self, joined: bytes, find: Find | None) -> list[SqlChanges]:
+    def translate_in_python(self, joined: bytes, find: Find | None) -> list[SqlChanges]:
         """Do what `rows` does, without the engine."""
         changes = defaultdict[str, tuple[list[Row], list[Row]]](lambda: ([], []))
         for name, (removed, added) in unpack_changes(joined, find):

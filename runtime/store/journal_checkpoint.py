@@ -1,4 +1,4 @@
-"""Moves the changes in a full journal to SQLite, a little with each commit.
+"""A checkpoint: moves the changes in a full journal to SQLite, a little with each commit.
 
 Moving them all at once would take 0.1 seconds or more, and the node would do nothing else
 meanwhile.  So each commit takes a *share* of the steps.  In a running node, the database's thread
@@ -21,10 +21,10 @@ from itertools import count
 
 from bloomish.runtime.evaluate.changes import TUPLE, turned_removals
 from bloomish.runtime.store.commit_marker import CommitId
-from bloomish.runtime.store.database import Database, Omitted
-from bloomish.runtime.store.invariants import require
+from bloomish.runtime.store.database import Database, OmittedRows
+from bloomish.runtime.store.invariants import require_invariant
 from bloomish.runtime.store.journal import Journal
-from bloomish.runtime.store.net import PART, NetChanges
+from bloomish.runtime.store.net_changes import PART, NetChanges
 
 PATIENCE = 2.0
 """A journal with long values waits for this many seconds, or until the next one is half full."""
@@ -39,7 +39,7 @@ preparation ends early, and leaves time for SQLite.
 """
 
 
-class Moving:
+class JournalCheckpoint:
     """The move of one journal's changes to SQLite.
 
     `last` is the last commit in the journal.  The commits after it go to the `later` journal.
@@ -56,7 +56,7 @@ class Moving:
         self._share: Future[None] | None = None
         self._is_written = False
         """Whether SQLite has all changes, and the journal is not empty yet."""
-        self._omitted: Omitted | None = None
+        self._omitted: OmittedRows | None = None
         self._journal = journal
         self._database = database
         self._last = last
@@ -65,35 +65,37 @@ class Moving:
         self._later = later if journal.long else None
         has_only_tuples = all(place.form == TUPLE for place, _ in journal.long.values())
         self._until = time.monotonic() + (BRIEF_PATIENCE if has_only_tuples else PATIENCE)
-        self._steps = self._all()
+        self._steps = self._checkpoint_steps()
 
-    def _all(self) -> Iterator[bool | None]:
+    def _checkpoint_steps(self) -> Iterator[bool | None]:
         """Take one step of the move per iteration.  Yield True if the step only waited."""
         journal = self._journal
         later = self._later
-        changes = NetChanges(self._database.tables, self._find)
+        changes = NetChanges(self._database.tables, self._read_long_value)
         for content in journal.contents:
             changes.add(content)
             yield None
         if later is not None:
             while not later.is_half_full and time.monotonic() < self._until:
                 yield True
-            self._omitted = yield from self._omit(changes, later)
+            self._omitted = yield from self._omit_removed_rows(changes, later)
         self._left = len(changes) + min(len(journal.long), journal.size // PART)
         yield from self._database.write(changes, self._last, self._omitted)
         self._is_written = True
 
-    def _find(self, serial: int) -> object:
+    def _read_long_value(self, serial: int) -> object:
         if self._later is None or serial in self._journal.long:
-            return self._journal.find(serial)
-        return self._later.find(serial)
+            return self._journal.read_long_value(serial)
+        return self._later.read_long_value(serial)
 
-    def _omit(self, changes: NetChanges, later: Journal) -> Generator[None, None, Omitted | None]:
+    def _omit_removed_rows(
+        self, changes: NetChanges, later: Journal
+    ) -> Generator[None, None, OmittedRows | None]:
         """Drop from `changes` the rows with long values that the `later` journal has removed.
 
         Return the dropped rows, or None if there are none.
         """
-        ahead = NetChanges(self._database.tables, later.find, only_long=True)
+        ahead = NetChanges(self._database.tables, later.read_long_value, only_long=True)
         contents = later.contents[:]
         self._left = AHEAD * len(contents)
         for content in contents:
@@ -106,16 +108,18 @@ class Moving:
             changes.add(removing)
             rows.append(adding)
             yield
-        return Omitted(self._last.number + len(contents), b"".join(rows)) if any(rows) else None
+        return OmittedRows(self._last.number + len(contents), b"".join(rows)) if any(rows) else None
 
-    def _settle(self) -> None:
+    def _wait_for_thread(self) -> None:
         """Wait for the thread.  After the last step, empty the journal."""
         share, self._share = self._share, None
         if share is not None:
             share.result()
         if self._is_written:
             is_whole = self._journal.size == self._size
-            require(is_whole, "a journal gets no commit while it is moved", self._journal.path)
+            require_invariant(
+                is_whole, "a journal gets no commit while it is moved", self._journal.path
+            )
             self._is_written = False
             self._journal.clear()
             if self._later is not None and self._omitted is not None:
@@ -125,7 +129,7 @@ class Moving:
     def _is_busy(self) -> bool:
         return self._share is not None and not self._share.done()
 
-    def go_on(self, written: int, room: int, in_thread: bool) -> None:
+    def advance(self, written: int, room: int, in_thread: bool) -> None:
         """Do the part of the move that is due after a commit of `written` bytes.
 
         The steps are paced so that all are done when `room` more bytes have been committed.
@@ -138,22 +142,22 @@ class Moving:
         self._owed += min(written, self._written // self._commits)
         if self._is_busy:
             return
-        self._settle()
-        take = partial(self._take_share, self._owed, room)
+        self._wait_for_thread()
+        take = partial(self._run_share_of_steps, self._owed, room)
         self._owed = 0
         if in_thread:
-            self._share = self._database.in_thread(take)
+            self._share = self._database.run_in_thread(take)
         else:
             take()
-            self._settle()
+            self._wait_for_thread()
 
-    def _take_share(self, weight: int, room: int) -> None:
+    def _run_share_of_steps(self, weight: int, room: int) -> None:
         for taken in count(1):
             self._left -= 1
             if next(self._steps, True) or taken * room > self._left * weight:
                 return
 
-    def hurry(self, seconds: float, unless_moved: bool) -> None:
+    def run_for(self, seconds: float, unless_moved: bool) -> None:
         """Take steps for about `seconds`.
 
         With `unless_moved`, do nothing if a commit has taken steps since the last call.
@@ -161,18 +165,18 @@ class Moving:
         before, self._hurried_at = self._hurried_at, self._commits
         if self._is_busy or (unless_moved and before != self._commits):
             return  # the node is busy, and its calls would wait
-        self._settle()
+        self._wait_for_thread()
         end = time.monotonic() + seconds
         for waits in self._steps:
             self._left -= 1
             if waits or time.monotonic() > end:
                 break
-        self._settle()
+        self._wait_for_thread()
 
     def finish(self) -> None:
         """Take all steps that are left."""
         self._until = 0.0
-        self._settle()
+        self._wait_for_thread()
         for _ in self._steps:
             pass
-        self._settle()
+        self._wait_for_thread()

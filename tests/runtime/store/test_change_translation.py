@@ -19,9 +19,9 @@ from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.changes import join_changes, pack_changes, referring
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.node.replica.table_digests import TableDigests
+from bloomish.runtime.store.change_translation import ChangeTranslator
+from bloomish.runtime.store.sql_tables import DIGESTS, StoredTable, stored_table
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.tables import DIGESTS, StoredTable, stored_table
-from bloomish.runtime.store.translating import Translator
 
 
 class Mixed(Program):
@@ -49,10 +49,10 @@ COMMITS = st.fixed_dictionaries({"plain": changes_of(PLAIN), "loose": changes_of
 @pytest.mark.slow
 @given(st.lists(COMMITS, min_size=1, max_size=2))
 def test_both_translate_alike(commits):
-    joined, translator = join_changes(*map(pack_changes, commits)), Translator(TABLES)
-    wanted = translator.in_python(joined, None)
+    joined, translator = join_changes(*map(pack_changes, commits)), ChangeTranslator(TABLES)
+    wanted = translator.translate_in_python(joined, None)
     assert translator.rows(joined, None) == wanted
-    assert translator.digests([*map(pack_changes, commits)]) == {
+    assert translator.digest_deltas([*map(pack_changes, commits)]) == {
         one.table: one.digest for one in wanted
     }
 
@@ -80,16 +80,20 @@ RANKED = st.recursive(
 def test_the_engine_writes_the_elements_of_a_set_in_their_order(elements):
     joined, translator = (
         join_changes(pack_changes({"loose": ([], [(elements,)])})),
-        Translator(TABLES),
+        ChangeTranslator(TABLES),
     )
-    assert translator._engine.translate(joined, {}, True) == translator.in_python(joined, None)
+    assert translator._engine.translate(joined, {}, True) == translator.translate_in_python(
+        joined, None
+    )
 
 
 @given(st.lists(TYPED, min_size=1, max_size=5))
 def test_the_engine_writes_times_decimals_and_uuids_as_python_does(rows):
     joined = join_changes(pack_changes({"typed": ([], rows), "loose": ([], [*zip(rows)])}))
-    translator = Translator(TABLES)
-    assert translator._engine.translate(joined, {}, True) == translator.in_python(joined, None)
+    translator = ChangeTranslator(TABLES)
+    assert translator._engine.translate(joined, {}, True) == translator.translate_in_python(
+        joined, None
+    )
 
 
 class Typed(Program):
@@ -147,23 +151,23 @@ def with_references(changes):
 @settings(max_examples=40)
 @given(COMMITS)
 def test_references_change_no_digest(changes):
-    translator = Translator(TABLES)
-    wanted = translator.in_python(join_changes(pack_changes(changes)), None)
-    found = translator.digests([with_references(changes)])
+    translator = ChangeTranslator(TABLES)
+    wanted = translator.translate_in_python(join_changes(pack_changes(changes)), None)
+    found = translator.digest_deltas([with_references(changes)])
     assert found == {one.table: one.digest for one in wanted}
 
 
 def test_the_engine_follows_references():
-    translator, row = Translator(TABLES), (("text", b"bytes", (1, "a", None), 4),)
-    translator.in_python = None
-    assert translator.digests([with_references({"loose": ([], [row])})])["loose"]
+    translator, row = ChangeTranslator(TABLES), (("text", b"bytes", (1, "a", None), 4),)
+    translator.translate_in_python = None
+    assert translator.digest_deltas([with_references({"loose": ([], [row])})])["loose"]
 
 
 def test_python_takes_over_only_at_unusual_values():
     def is_native(value):
         joined = join_changes(pack_changes({"loose": ([], [(value,)])}))
-        assert len(Translator(TABLES).rows(joined, None)[0].added) == 1
-        return Translator(TABLES)._engine.translate(joined, {}, True) is not None
+        assert len(ChangeTranslator(TABLES).rows(joined, None)[0].added) == 1
+        return ChangeTranslator(TABLES)._engine.translate(joined, {}, True) is not None
 
     assert is_native(("ok", "", ((0, (1.5, b"\0", None, True)),)))
     assert not any(map(is_native, [frozenset({1.5}), frozenset({Decimal(1)}), (float("inf"),)]))

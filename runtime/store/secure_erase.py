@@ -16,7 +16,7 @@ import sqlite3
 from contextlib import closing
 from pathlib import Path
 
-from bloomish.runtime.store.disk import make_private
+from bloomish.runtime.store.disk_files import create_private_file
 
 log = logging.getLogger("bloomish.store")
 COPIES = 3
@@ -31,15 +31,15 @@ def rewrite(db: sqlite3.Connection, path: Path) -> str:
     copy = path.with_name(f".{path.name}.erasing")
     problem = f"the disk has no room for {COPIES} copies of the file"
     try:
-        _remove(copy)  # a crash may have left one
+        _remove_copy(copy)  # a crash may have left one
         if shutil.disk_usage(path.parent).free > COPIES * path.stat().st_size:
-            make_private(copy)
+            create_private_file(copy)
             try:
                 db.execute("VACUUM INTO ?", (str(copy.absolute()),))
                 with closing(sqlite3.connect(copy)) as clean:
                     clean.backup(db)
             finally:
-                _remove(copy)
+                _remove_copy(copy)
             db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
             return ""
     except (sqlite3.Error, OSError, MemoryError) as fault:
@@ -50,6 +50,6 @@ def rewrite(db: sqlite3.Connection, path: Path) -> str:
     return problem
 
 
-def _remove(copy: Path) -> None:
+def _remove_copy(copy: Path) -> None:
     for file in (copy, copy.with_name(f"{copy.name}-journal")):
         file.unlink(missing_ok=True)

@@ -24,8 +24,8 @@ from bloomish.ir.migrations import (
     service_rules_digest,
 )
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.store.migrations import Tables, has_run
-from bloomish.runtime.store.shapes import durable_tables
+from bloomish.runtime.store.migrations import Tables, reused_name_message
+from bloomish.runtime.store.schema_compatibility import durable_tables
 
 
 def applied_migrations(writer: ir.Program | None, tables: Tables) -> set[str]:
@@ -46,7 +46,7 @@ def with_past_version(old: ir.Program, new: ir.Program, tables: Tables) -> dict[
     return {PAST: [*past.items()]}
 
 
-def misread_rows(writer: ir.Program | None, new: ir.Program, tables: Tables) -> Iterator[str]:
+def misreading_reasons(writer: ir.Program | None, new: ir.Program, tables: Tables) -> Iterator[str]:
     """Yield each reason why the program `new` might misread the rows that `writer` stored.
 
     `writer` is None for an export, which does not say which version has written it.
@@ -76,7 +76,7 @@ def misread_rows(writer: ir.Program | None, new: ir.Program, tables: Tables) -> 
             RETIRED,
             migration_digest(migration),
         ):
-            yield has_run(migration.name)
+            yield reused_name_message(migration.name)
 
 
 def missing_migrations(writer: ir.Program, new: ir.Program, tables: Tables) -> list[str]:

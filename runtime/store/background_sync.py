@@ -14,7 +14,7 @@ import threading
 import time
 from struct import Struct
 
-from bloomish.runtime.store.tables import ENGINE
+from bloomish.runtime.store.sql_tables import ENGINE
 
 if ENGINE:
     from bloomish import _engine
@@ -32,7 +32,7 @@ class Syncer:
         if ENGINE:
             _engine.start_syncing(theirs.detach())
         else:
-            threading.Thread(target=_sync, args=(theirs,), name="sync", daemon=True).start()
+            threading.Thread(target=_sync_loop, args=(theirs,), name="sync", daemon=True).start()
 
     def start(self, file: int) -> None:
         """Begin to sync a file, which must stay open until `wait` has returned."""
@@ -60,7 +60,7 @@ def timed_sync(file: int) -> float:
     return time.monotonic() - began
 
 
-def _sync(line: socket.socket) -> None:
+def _sync_loop(line: socket.socket) -> None:
     with line:
         while file := line.recv(_NUMBER.size, socket.MSG_WAITALL):
             try:

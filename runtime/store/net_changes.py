@@ -10,8 +10,8 @@ from functools import partial
 
 from bloomish.runtime.evaluate.changes import Find, join_changes, pack_changes, unpack_changes
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.store.tables import ENGINE, StoredTable
-from bloomish.runtime.store.translating import SqlChanges, Translator
+from bloomish.runtime.store.change_translation import ChangeTranslator, SqlChanges
+from bloomish.runtime.store.sql_tables import ENGINE, StoredTable
 
 if ENGINE:
     from bloomish import _engine
@@ -23,7 +23,7 @@ PART = 1 << 16
 """The engine ends a part after this many bytes, even if it has few rows."""
 
 
-class NetInPython:
+class PythonNetChanges:
     """For each key, the row that was there at first and the row that is there now."""
 
     def __init__(self, tables: Mapping[str, StoredTable], find: Find) -> None:
@@ -68,10 +68,10 @@ class NetChanges:
         self, tables: Mapping[str, StoredTable], find: Find, only_long: bool = False
     ) -> None:
         keys = [(name, table.key_places) for name, table in tables.items()]
-        self._net = _engine.Net(keys, only_long) if ENGINE else NetInPython(tables, find)
+        self._net = _engine.Net(keys, only_long) if ENGINE else PythonNetChanges(tables, find)
         self.add = self._net.add
         self._find = find
-        self._translator = Translator(tables)
+        self._translator = ChangeTranslator(tables)
 
     def __len__(self) -> int:
         """Return about how many parts `__iter__` yields."""

@@ -31,7 +31,7 @@ def committed_pages(db: sqlite3.Connection, file: IO[bytes]) -> PageReader:
     """
     size = pragma_number(db, "page_size")
     log = Path(f"{file.name}-wal")
-    logged = _logged_pages(log, size)
+    logged = _wal_page_offsets(log, size)
 
     def page(number: int) -> bytes:
         try:
@@ -52,7 +52,7 @@ def copied_pages(db: sqlite3.Connection) -> PageReader:
     return lambda number: copy[(number - 1) * size : number * size]
 
 
-def _logged_pages(path: Path, size: int) -> dict[int, int]:
+def _wal_page_offsets(path: Path, size: int) -> dict[int, int]:
     """Return the offset of each page's newest committed version in a write-ahead log."""
     committed: dict[int, int] = {}
     if not path.exists() or path.stat().st_size < _LOG_HEADER.size:

@@ -36,11 +36,11 @@ from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.record_splitting import json_records
 from bloomish.runtime.store.format2 import read_format_2
-from bloomish.runtime.store.history import misread_rows
+from bloomish.runtime.store.migration_history import misreading_reasons
 from bloomish.runtime.store.migrations import Tables
-from bloomish.runtime.store.shapes import first_rows
+from bloomish.runtime.store.schema_compatibility import initial_rows
+from bloomish.runtime.store.sql_tables import row_key
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.store.tables import row_key
 from bloomish.runtime.store.upgrade import (
     OFFERED,
     is_format_2,
@@ -78,7 +78,7 @@ def export_rows(
         tables = store.tables() or {}
         store.close()
     has_key = any(collection.name == SECRET_KEY for collection in program.collections)
-    for table in _tables(program, own):
+    for table in _exported_tables(program, own):
         if table.name == SECRET_KEY:
             continue
         for row in tables.get(table.name, ()):
@@ -120,7 +120,9 @@ def import_rows(
     backup are not checked, because a restore ends them.
     """
     values = values_of(program)
-    rows, digests = _parse({table.name: table for table in _tables(program, own)}, values, lines)
+    rows, digests = _parse_export(
+        {table.name: table for table in _exported_tables(program, own)}, values, lines
+    )
     if not (allow_empty or any(rows.values())):
         raise BadRows(
             f"there are no rows to import, so {path} is left as it is",
@@ -138,14 +140,14 @@ def import_rows(
             "wrote it, and upgrade afterwards; or restore a file of `bloomish backup`",
         )
     if any(rows.values()):
-        if problems := "\n".join(misread_rows(None, program, rows)):
+        if problems := "\n".join(misreading_reasons(None, program, rows)):
             raise BadRows(problems)
-        _check_hidden(program, rows)
+        _check_hidden_tables(program, rows)
         rows |= _added_tables(program, values, rows)
     for name, change in changes.items():
         rows[name] = [change(row) for row in rows.get(name, ())]
     if not is_backup:
-        _check_rights(program, rows)
+        _check_escrow_rights(program, rows)
     number = 0
     notes = {}
     saved = saved_program(path)
@@ -165,14 +167,14 @@ def import_rows(
     return sum(map(len, rows.values()))
 
 
-def _check_hidden(program: ir.Program, rows: Tables) -> None:
+def _check_hidden_tables(program: ir.Program, rows: Tables) -> None:
     """Raise BadRows if a program declares a table or a column that a rollback has hidden.
 
     Only an upgrade through the log brings hidden data back, and an import does not.
     """
     declared = {
         collection.name: {column.name for column in collection.columns}
-        for collection in _tables(program, ())
+        for collection in _exported_tables(program, ())
     }
     for name, part in hidden_parts(rows).items():
         names = {column.name for column in part.shape.columns}
@@ -183,7 +185,7 @@ def _check_hidden(program: ir.Program, rows: Tables) -> None:
             )
 
 
-def _check_rights(program: ir.Program, rows: Mapping[str, Sequence[Any]]) -> None:
+def _check_escrow_rights(program: ir.Program, rows: Mapping[str, Sequence[Any]]) -> None:
     """Raise BadRows if replicas may take more from a counter than it has."""
     versions = (row for facts in program.facts if facts.collection == VERSION for row in facts.rows)
     edits = "".join(f"/{id_}" for _, id_ in rows.get(LAST_EDIT, ()))
@@ -213,8 +215,8 @@ def _added_tables(
     """
     emptied = {rule.head for rule in program.rules if rule.op == "<-"}
     return {
-        table.name: first_rows(program, table, values)
-        for table in _tables(program, ())
+        table.name: initial_rows(program, table, values)
+        for table in _exported_tables(program, ())
         if not rows[table.name] and table.name not in emptied
     }
 
@@ -225,7 +227,7 @@ def values_of(program: ir.Program) -> Values:
     return Values(program.lattices, externals.lattices if externals is not None else {})
 
 
-def _tables(program: ir.Program, own: Sequence[ir.Collection]) -> Iterator[ir.Collection]:
+def _exported_tables(program: ir.Program, own: Sequence[ir.Collection]) -> Iterator[ir.Collection]:
     yield from (
         collection
         for collection in program.collections
@@ -234,14 +236,14 @@ def _tables(program: ir.Program, own: Sequence[ir.Collection]) -> Iterator[ir.Co
     yield from own
 
 
-def _parse(
+def _parse_export(
     tables: Mapping[str, ir.Collection], values: Values, lines: Iterable[str]
 ) -> tuple[dict[str, list[Row]], list[str]]:
     """Return the rows of a text, and the digests of the feed's tables that it states."""
     digests = []
     keys = {name: row_key(table) for name, table in tables.items()}
     found: dict[str, dict[object, Row]] = {name: {} for name in tables}
-    for number, name, cells, digest in _entries(lines):
+    for number, name, cells, digest in _parse_entries(lines):
         if digest:
             digests.append(str(digest))
         if name not in tables and name in FEATURE_TABLES and name != PENDING_CALLS:
@@ -254,7 +256,7 @@ def _parse(
             )
         try:
             table = tables[name]
-            row = _row(table, values, cells)
+            row = _parse_row(table, values, cells)
             if found[table.name].setdefault(keys[table.name](row), row) != row:
                 raise ValueError(
                     f"an earlier row of {table.name} has the same key\n"
@@ -265,7 +267,7 @@ def _parse(
     return {name: list(rows.values()) for name, rows in found.items()}, digests
 
 
-def _entries(lines: Iterable[str]) -> Iterator[tuple[int, str, dict[str, Any], object]]:
+def _parse_entries(lines: Iterable[str]) -> Iterator[tuple[int, str, dict[str, Any], object]]:
     """Yield (line, table, cells, digest) for each row.  Also accept arrays, as `jq` writes them."""
     for number, value, fault in json_records(enumerate(lines, 1)):
         entries = value if isinstance(value, list) else [value]
@@ -278,7 +280,7 @@ def _entries(lines: Iterable[str]) -> Iterator[tuple[int, str, dict[str, Any], o
                     raise BadRows(f"line {number}: {what}")
 
 
-def _row(table: ir.Collection, values: Values, cells: dict[str, Any]) -> Row:
+def _parse_row(table: ir.Collection, values: Values, cells: dict[str, Any]) -> Row:
     """Return the row of a table; a column that is missing gets its default."""
     row = []
     for column in table.columns:

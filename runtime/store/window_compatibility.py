@@ -31,8 +31,8 @@ windows that a rule may emit, or what a producer may promise."""
 
 def changed_windows(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield a problem for each rule or channel whose windows are new or have changed."""
-    before, after = _bounds(old), _bounds(new)
-    paths = {path for path, _ in after - before} | {*_with_lost_rows(old, new)}
+    before, after = _bound_rules(old), _bound_rules(new)
+    paths = {path for path, _ in after - before} | {*_rules_missing_rows(old, new)}
     if not before:
         return
     for path in sorted(paths):
@@ -51,10 +51,10 @@ def has_same_windows(old: ir.Program, new: ir.Program) -> bool:
     """Return whether two programs have the same waits and bounds, and need the same rows."""
     if inserted_paths(old) != inserted_paths(new):
         return False
-    return _bounds(old) == _bounds(new) and not any(_with_lost_rows(old, new))
+    return _bound_rules(old) == _bound_rules(new) and not any(_rules_missing_rows(old, new))
 
 
-def _bounds(program: ir.Program) -> set[tuple[str, object]]:
+def _bound_rules(program: ir.Program) -> set[tuple[str, object]]:
     """Return the path and the meaning of each rule that computes a bound."""
     names = {collection.name for collection in program.collections}
     heads = {
@@ -71,7 +71,7 @@ def _bounds(program: ir.Program) -> set[tuple[str, object]]:
     return {
         (
             outermost_path(rule.head),
-            (rule.args, tuple(_meaning(program, literal) for literal in rule.body)),
+            (rule.args, tuple(_bound_meaning(program, literal) for literal in rule.body)),
         )
         for rule in rules
         if not any(
@@ -80,7 +80,7 @@ def _bounds(program: ir.Program) -> set[tuple[str, object]]:
     }
 
 
-def _meaning(program: ir.Program, literal: ir.Literal) -> object:
+def _bound_meaning(program: ir.Program, literal: ir.Literal) -> object:
     """Return a literal of a bound.  An atom over constants stands for what it can bind."""
     if not isinstance(literal, ir.Atom):
         return literal
@@ -89,7 +89,9 @@ def _meaning(program: ir.Program, literal: ir.Literal) -> object:
         name = next(atoms_of(rule)[0].collection for rule in program.rules if rule.head == name)
     if is_inserted(program, name) or _is_channel(program, name):
         return literal
-    return tuple(arg for arg in literal.args if arg != ir.Wild()), _definition(program, name)
+    return tuple(arg for arg in literal.args if arg != ir.Wild()), _constant_definition(
+        program, name
+    )
 
 
 def _is_channel(program: ir.Program, name: str) -> bool:
@@ -99,7 +101,7 @@ def _is_channel(program: ir.Program, name: str) -> bool:
     )
 
 
-def _definition(program: ir.Program, constant: str) -> frozenset[object]:
+def _constant_definition(program: ir.Program, constant: str) -> frozenset[object]:
     """Return the facts and rules from which a collection of constants follows."""
     names = [constant]
     found = set[object]()
@@ -114,19 +116,19 @@ def _definition(program: ir.Program, constant: str) -> frozenset[object]:
     return frozenset(found)
 
 
-def _with_lost_rows(old: ir.Program, new: ir.Program) -> Iterator[str]:
+def _rules_missing_rows(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield the path of each rule that reads a table in a new way, and may miss rows there."""
-    before = _reads(old)
+    before = _windowed_reads(old)
     tables = {collection.name for collection in old.collections if collection.durable}
     whole = tables - reclaimed_tables(old)
-    for path, table, _, is_endless in _reads(new) - before:
+    for path, table, _, is_endless in _windowed_reads(new) - before:
         was_read = any(row[:2] == (path, table) for row in before)
         # A store of release 0.7 does not list its reads.  None of them was endless.
         if (was_read or table not in whole) and (before or is_endless):
             yield str(path)
 
 
-def _reads(program: ir.Program) -> set[tuple[object, ...]]:
+def _windowed_reads(program: ir.Program) -> set[tuple[object, ...]]:
     """Return the rows of `reads` in `Spans`, each after the path of its rule."""
     names = {f"{path}.reads": path for path in inserted_paths(program)}
     facts = (table_facts for table_facts in program.facts if table_facts.collection in names)
