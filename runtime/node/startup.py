@@ -100,7 +100,7 @@ from bloomish.runtime.node.stored_timers import TimerPlan, plan_for_export, plan
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.online_copy import ENDINGS
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.trace.keys import blank_keys_in, new_key
+from bloomish.runtime.trace.secret_keys import new_key, redact_log_record
 from bloomish.runtime.trace.trace import TraceFile
 from bloomish.targets.load import load
 from bloomish.targets.roles import Roles, roles
@@ -239,7 +239,7 @@ def make_node(
     insert_start_rows(program, evaluator, time.time(), token_hex(8) if is_empty else "")
     if any(collection.name == DRAWN_KEY for collection in program.collections):
         evaluator.insert(DRAWN_KEY, [(new_key(),)])
-        context.log.addFilter(blank_keys_in)
+        context.log.addFilter(redact_log_record)
     if version is not newest:
         context.log.info(
             "this replica goes on with the old rules until all replicas have the new version (%s)",

@@ -47,7 +47,7 @@ from bloomish.runtime.store.upgrade import (
     replace_store,
     saved_program,
 )
-from bloomish.runtime.trace.keys import without_keys
+from bloomish.runtime.trace.secret_keys import redact_keys
 from bloomish.targets.external_lookup import find_externals
 
 RIGHTS = f"{SERVING}.rights"
@@ -91,7 +91,7 @@ def export_rows(
                 entry["digest"] = _feed_digest(program, tables)
             line = json.dumps(entry, ensure_ascii=False)
             if has_key and table.name.startswith(f"{SERVING}."):
-                line = without_keys(line.encode(errors=_ANY_TEXT)).decode(errors=_ANY_TEXT)
+                line = redact_keys(line.encode(errors=_ANY_TEXT)).decode(errors=_ANY_TEXT)
             yield line
 
 

@@ -12,7 +12,7 @@ from typing import Any
 
 from bloomish.ir.scalars import from_tagged
 from bloomish.ir.text import value_text
-from bloomish.runtime.trace.differences import lasting_differences
+from bloomish.runtime.trace.replica_divergence import lasting_differences
 from bloomish.runtime.trace.trace import (
     EventRecord,
     Record,
@@ -134,12 +134,12 @@ def layout(records: Iterable[Record]) -> Diagram:
     _add_events(diagram, events, nodes, moments)
     _add_changes(diagram, [*events, *ticks], nodes, moments)
     _add_findings(diagram, events, same, nodes, moments)
-    if first := _first_that_matters(ticks, inputs):
+    if first := _first_tick_with_input(ticks, inputs):
         diagram.opening = moments[first.time], nodes[first.node]
     return diagram
 
 
-def _first_that_matters(ticks: Sequence[TickRecord], inputs: set[str]) -> TickRecord | None:
+def _first_tick_with_input(ticks: Sequence[TickRecord], inputs: set[str]) -> TickRecord | None:
     """Return the first tick with a client's row.  Without one, the first that does anything.
 
     Before that tick, nodes only start and exchange heartbeats.
@@ -175,14 +175,14 @@ def _add_arrows(
 ) -> None:
     collections = sorted(frame.rows)
     text = "\n".join([name + (" (again)" if frame.resend else ""), *_row_texts(frame.rows)])
-    more = [frame.resend, _label(frame)]
+    more = [frame.resend, _frame_label(frame)]
     sent = moments[frame.time]
     arrivals = [(node, moments[time]) for node, time in frame.arrivals]
     for node, arrived in arrivals or [(nodes.get(frame.to, -1), -1)]:
         diagram.arrows.append([frame.sender, sent, node, arrived, collections, text, *more])
 
 
-def _label(frame: _Frame) -> str:
+def _frame_label(frame: _Frame) -> str:
     """Return the first row of a frame in short form, and how many others there are."""
     rows = [(name, row) for name, table_rows in frame.rows.items() for row in table_rows]
     if not rows:
@@ -190,7 +190,7 @@ def _label(frame: _Frame) -> str:
     name, row = rows[0]
     shown = row[1:] if row and row[0] == frame.to else row  # the arrow says where it goes
     others = f" +{len(rows) - 1}" if len(rows) > 1 else ""
-    return f"{name.rpartition('.')[2]}({cells(shown)}){others}"
+    return f"{name.rpartition('.')[2]}({format_cells(shown)}){others}"
 
 
 def _add_events(
@@ -238,7 +238,7 @@ def _add_changes(
     rows: dict[str, int] = {}
 
     def numbers(some: Sequence[Sequence[object]]) -> list[int]:
-        return [rows.setdefault(cells(row), len(rows)) for row in some]
+        return [rows.setdefault(format_cells(row), len(rows)) for row in some]
 
     for record in sorted(records, key=lambda record: record.time):
         if not record.node:
@@ -294,25 +294,25 @@ def _add_findings(
 
 def _row_texts(rows: Rows) -> list[str]:
     return [
-        f"{collection}({cells(row)})"
+        f"{collection}({format_cells(row)})"
         for collection, table_rows in rows.items()
         for row in table_rows
     ]
 
 
-def cells(row: Sequence[object]) -> str:
+def format_cells(row: Sequence[object]) -> str:
     """Return the values of a row as the page shows them."""
-    return ", ".join(map(_text, row))
+    return ", ".join(map(_format_value, row))
 
 
-def _text(value: object) -> str:
+def _format_value(value: object) -> str:
     """Return the text of a value.  The text is the same after a round trip through a trace file."""
     if isinstance(value, list | tuple):
-        return f"[{', '.join(map(_text, value))}]"
+        return f"[{', '.join(map(_format_value, value))}]"
     if isinstance(value, dict) and (scalar := from_tagged(value)) is not None:
         return value_text(scalar)
     if isinstance(value, dict) and value.keys() == {"bytes"}:
         return str(value)
     if (plain := plain_value(value)) is not value:
-        return _text(plain)
+        return _format_value(plain)
     return json.dumps(value, ensure_ascii=False) if isinstance(value, str) else str(value)

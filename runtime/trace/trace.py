@@ -21,7 +21,7 @@ from typing import Any, Literal
 
 from bloomish.ir.order import order_key
 from bloomish.ir.scalars import to_tagged
-from bloomish.runtime.trace.keys import without_keys
+from bloomish.runtime.trace.secret_keys import redact_keys
 
 VERSION = 1
 
@@ -282,7 +282,7 @@ def read(lines: Iterable[bytes | str]) -> Iterator[Record]:
             continue
         *earlier, last = _split_records(line)
         try:
-            yield from filter(None, map(_unless_incomplete, earlier))
+            yield from filter(None, map(_parse_unless_incomplete, earlier))
             yield from_line(last)
         except ValueError as fault:
             if not line.endswith(b"\n") and next(numbered, None) is None:
@@ -302,7 +302,7 @@ def _split_records(line: bytes) -> list[bytes]:
     return ([first] if first else []) + [_START_OF_RECORD + other for other in others]
 
 
-def _unless_incomplete(piece: bytes) -> Record | None:
+def _parse_unless_incomplete(piece: bytes) -> Record | None:
     try:
         return from_line(piece)
     except (JSONDecodeError, UnicodeDecodeError):
@@ -327,7 +327,7 @@ class TraceFile:
 
     def write(self, record: Record) -> None:
         """Append a record with a single write."""
-        line = without_keys(to_line(record).encode("utf-8", "surrogatepass")) + b"\n"
+        line = redact_keys(to_line(record).encode("utf-8", "surrogatepass")) + b"\n"
         try:
             written = os.write(self._file, line)
             if written < len(line):

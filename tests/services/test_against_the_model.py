@@ -9,7 +9,7 @@ from bloomish.ir.service import Written
 from bloomish.programs.serving.functions import secret_of_call
 from bloomish.runtime.inspect.why.backward_matching import SourceRules
 from bloomish.runtime.inspect.why.call_dry_run import CallState, StateAfterCall
-from bloomish.runtime.trace.keys import TEST_KEY
+from bloomish.runtime.trace.secret_keys import TEST_KEY
 from tests.runtime.inspect.why.test_call_dry_run import state_of
 from tests.services.composed_services import generated
 from tests.services.random_services import machine_of

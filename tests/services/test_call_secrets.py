@@ -24,7 +24,7 @@ from bloomish.analysis.services.plan import plan_of
 from bloomish.cli.main import run as main
 from bloomish.runtime.client.service.call_encoding import REPEATED
 from bloomish.runtime.simulation.random.seeded_run import run_seed
-from bloomish.runtime.trace.keys import new_key, without_keys
+from bloomish.runtime.trace.secret_keys import new_key, redact_keys
 from tests.operations.cashbook import until
 from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.web.api.served import served
@@ -72,7 +72,7 @@ def test_a_query_has_no_secret_and_a_secret_chooses_no_group():
 def test_a_key_is_blanked_in_text_in_hexadecimal_and_if_it_is_cut_short():
     key = new_key()
     text = f"{key} {key.encode().hex()} {key[:40]}...".encode()
-    assert len(blanked := without_keys(text)) == len(text) and not is_in(key, blanked)
+    assert len(blanked := redact_keys(text)) == len(text) and not is_in(key, blanked)
     assert key != new_key()
 
 

@@ -15,7 +15,7 @@ from bloomish.runtime.inspect.why.row_patterns import WORK
 from bloomish.runtime.inspect.why.run_states import TickState
 from bloomish.runtime.inspect.why.state import DerivableState
 from bloomish.runtime.inspect.why.traced_run import TracedRun
-from bloomish.runtime.trace.layout import Diagram, cells
+from bloomish.runtime.trace.layout import Diagram, format_cells
 
 STEPS = 10_000
 """A page gets no more derivations once it has this many steps."""
@@ -36,7 +36,7 @@ def add_derivations(diagram: Diagram, run: TracedRun) -> None:
             for line in render_lines([root]):
                 numbers.setdefault(line.step, len(numbers))
             place = f"{moments[time]}/{diagram.nodes.index(tick.node)}"
-            diagram.explained[f"{place}/{name}({cells(row)})"] = numbers[root]
+            diagram.explained[f"{place}/{name}({format_cells(row)})"] = numbers[root]
             if not is_harmless:
                 diagram.explained.setdefault(place, numbers[root])
     for step in numbers:

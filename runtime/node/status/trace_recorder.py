@@ -10,7 +10,7 @@ from bloomish.runtime.evaluate.evaluator import Evaluator, Row, Tick
 from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.framing import MalformedMessage, rows_in_frame
 from bloomish.runtime.trace import trace as tracing
-from bloomish.runtime.trace.tables import TableChanges
+from bloomish.runtime.trace.table_changes import TableChanges
 
 
 class NodeTraceRecorder:
@@ -86,7 +86,7 @@ class NodeTraceRecorder:
                 tick.events,
                 {**added, **tick.added},
                 {**removed, **tick.removed},
-                self._table_changes.taken(self._evaluator),
+                self._table_changes.durable_rows_taken(self._evaluator),
             )
         )
         self._inserts = {}

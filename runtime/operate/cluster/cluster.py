@@ -51,7 +51,12 @@ from bloomish.runtime.operate.cluster.launcher import (
 )
 from bloomish.runtime.operate.cluster.quiescence import QuiescenceDetector
 from bloomish.runtime.operate.overwrite_guard import TRACE, file_prefix_test, require_replaceable
-from bloomish.runtime.trace.tables import columns, inner, inputs, replicas
+from bloomish.runtime.trace.table_changes import (
+    column_names,
+    generated_collections,
+    replicated_tables,
+    user_inputs,
+)
 from bloomish.runtime.trace.trace import RunRecord, TraceFile
 from bloomish.targets.load import load
 from bloomish.targets.roles import Roles, roles
@@ -243,10 +248,10 @@ class RunningCluster:
                 time.time(),
                 self._settings.seed,
                 self.roles.name,
-                tuple(replicas(members)),
-                columns(members),
-                inputs(members),
-                inner(members),
+                tuple(replicated_tables(members)),
+                column_names(members),
+                user_inputs(members),
+                generated_collections(members),
             )
         )
         trace.close()

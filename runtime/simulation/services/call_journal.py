@@ -21,7 +21,7 @@ from bloomish.notation.program import Program
 from bloomish.programs.serving.functions import secret_of_call
 from bloomish.runtime.simulation.services.call_generator import CallGenerator
 from bloomish.runtime.simulation.services.reference_machine import Machine
-from bloomish.runtime.trace.keys import TEST_KEY
+from bloomish.runtime.trace.secret_keys import TEST_KEY
 from bloomish.targets.roles import TargetRole, roles
 from bloomish.targets.spec import TargetSpec
 

@@ -38,7 +38,7 @@ from bloomish.runtime.evaluate.reference.call_effects import (
 from bloomish.runtime.evaluate.reference.expressions import ExpressionCompiler, TickEnvironment
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema, KeyConflict, Relation
 from bloomish.runtime.evaluate.reference.rule_evaluator import LenientRule, RuleEvaluator
-from bloomish.runtime.trace.keys import TEST_KEY
+from bloomish.runtime.trace.secret_keys import TEST_KEY
 
 
 @dataclass(frozen=True)

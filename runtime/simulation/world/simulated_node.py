@@ -20,7 +20,7 @@ from bloomish.runtime.node.step.tick_recovery import RejectedRows
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import EPOCH, ClusterMember
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk, Tables
-from bloomish.runtime.trace.keys import TEST_KEY
+from bloomish.runtime.trace.secret_keys import TEST_KEY
 
 
 def core_class(evaluator: Evaluator) -> Callable[..., Core]:

@@ -9,7 +9,13 @@ from bloomish.runtime.evaluate.evaluator import Evaluator, Row, Tick
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.virtual_network import VirtualMessage
-from bloomish.runtime.trace.tables import TableChanges, columns, inner, inputs, replicas
+from bloomish.runtime.trace.table_changes import (
+    TableChanges,
+    column_names,
+    generated_collections,
+    replicated_tables,
+    user_inputs,
+)
 from bloomish.runtime.trace.trace import EventRecord, Receive, Record, RunRecord, Send, TickRecord
 
 
@@ -42,10 +48,10 @@ class TraceRecorder:
                 cluster.nodes,
                 "simulator",
                 seed=seed,
-                replicas=tuple(replicas(members)),
-                columns=columns(members),
-                inputs=inputs(members),
-                inner=inner(members),
+                replicas=tuple(replicated_tables(members)),
+                columns=column_names(members),
+                inputs=user_inputs(members),
+                inner=generated_collections(members),
             )
         )
 
@@ -97,7 +103,7 @@ class TraceRecorder:
                 tick.events,
                 {**added, **tick.added},
                 {**removed, **tick.removed},
-                tables.taken(evaluator),
+                tables.durable_rows_taken(evaluator),
                 clock,
             )
         )
@@ -114,5 +120,5 @@ class TraceRecorder:
     def record_event(self, what: str, node: str, now: int, text: str = "") -> None:
         """Write a fault of a node (a crash, a pause, a partition), or what it violates."""
         if what == "restarted":
-            self._tables[node].forget()  # the first tick will add what is on the node's disk
+            self._tables[node].reset()  # the first tick will add what is on the node's disk
         self.records.append(EventRecord(what, node, now / SECOND, text))

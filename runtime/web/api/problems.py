@@ -12,7 +12,7 @@ from bloomish.ir.errors import BloomishError, Message
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
 from bloomish.runtime.client.service.answers import Failed, Refused, SessionLost
 from bloomish.runtime.input.json_values import json_value
-from bloomish.runtime.trace.keys import without_keys
+from bloomish.runtime.trace.secret_keys import redact_keys
 
 SESSION = "Bloomish-Session"
 """The header with the session token, in both directions."""
@@ -82,7 +82,7 @@ class Problem(Exception):
 def json_line(data: object) -> bytes:
     """Return data as one line of JSON.  No line has the key of a service's secrets."""
     text = json.dumps(data, ensure_ascii=False, allow_nan=False)
-    return without_keys(f"{text}\n".encode(errors="backslashreplace"))
+    return redact_keys(f"{text}\n".encode(errors="backslashreplace"))
 
 
 def json_response(

@@ -15,7 +15,7 @@ from bloomish.analysis.result import Counterexample
 from bloomish.cli.main import run
 from bloomish.runtime.simulation.world.convergence import converged_collections, with_converged
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
-from bloomish.runtime.trace.tables import replicas
+from bloomish.runtime.trace.table_changes import replicated_tables
 from bloomish.targets.load import load
 from tests.analysis.coordination.case_files import Case
 
@@ -122,4 +122,4 @@ def test_converged_compares_the_nodes_of_one_role(tmp_path):
     roles = [("west-0", "west-1"), ("east-0", "east-1")]
     assert [one.nodes for one in converged_collections(simulated)] == roles
     members = [(member.node, member.program) for member in simulated.members]
-    assert [one.nodes for one in replicas(members)] == roles
+    assert [one.nodes for one in replicated_tables(members)] == roles

@@ -336,7 +336,7 @@ async def test_the_trace_tells_what_each_tick_took_sent_and_changed(tmp_path: Pa
 async def test_the_trace_shows_durable_rows_at_both_ends(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("bloomish.runtime.trace.tables.ROWS", 0)  # then no table is followed
+    monkeypatch.setattr("bloomish.runtime.trace.table_changes.ROWS", 0)  # then no table is followed
     directory, file = Directory("c"), tmp_path / "trace.jsonl"
     once = ConnectionLimits(resend_first=1e6)
     shop, stock = (node(Shop, one, directory, once, trace=file) for one in ("shop-0", "stock-0"))

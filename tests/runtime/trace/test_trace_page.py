@@ -22,7 +22,7 @@ from bloomish.runtime.simulation.world.trace_recorder import TraceRecorder
 from bloomish.runtime.simulation.world.world import World
 from bloomish.runtime.trace.layout import layout
 from bloomish.runtime.trace.page import page
-from bloomish.runtime.trace.tables import ROWS, TableChanges, inner
+from bloomish.runtime.trace.table_changes import ROWS, TableChanges, generated_collections
 from bloomish.runtime.trace.trace import (
     EventRecord,
     Receive,
@@ -369,4 +369,7 @@ def test_all_that_coordination_adds_counts_as_inner() -> None:
     )
     names = {one.name for _, one in ordered.collections("table", "output")}
     own = {one.name for _, one in plain.collections("table", "output")}
-    assert names - {*inner([(one.node, one.program) for one in ordered.members])} == own
+    assert (
+        names - {*generated_collections([(one.node, one.program) for one in ordered.members])}
+        == own
+    )

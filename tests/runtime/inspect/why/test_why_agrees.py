@@ -15,7 +15,7 @@ from bloomish.runtime.inspect.why.explanation_tree import ExplanationNode, rende
 from bloomish.runtime.inspect.why.row_patterns import OPEN
 from bloomish.runtime.inspect.why.state import DerivableState
 from bloomish.runtime.inspect.why.traced_run import TracedRun
-from bloomish.runtime.trace.tables import TableChanges
+from bloomish.runtime.trace.table_changes import TableChanges
 from bloomish.runtime.trace.trace import Receive, Record, Send, TickRecord
 from tests.runtime.evaluate.playing import evaluator
 from tests.runtime.evaluate.randomprograms import NODE, Case, Features, case

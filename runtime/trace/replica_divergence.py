@@ -19,12 +19,14 @@ def lasting_differences(
     """
     for collection, every_node in replicas:
         nodes = {node for node in every_node if node not in lost}
-        since = _differ_since(changes, collection, nodes)
+        since = _divergence_moment(changes, collection, nodes)
         if since is not None:
             yield collection, since
 
 
-def _differ_since(changes: Sequence[Sequence[Any]], collection: int, nodes: set[int]) -> int | None:
+def _divergence_moment(
+    changes: Sequence[Sequence[Any]], collection: int, nodes: set[int]
+) -> int | None:
     held: dict[int, set[int]] = {node: set() for node in nodes}
     holders: Counter[int] = Counter()
     apart: set[int] = set()

@@ -26,17 +26,17 @@ def new_key() -> str:
     return KEY_MARK + token_hex(32)
 
 
-def without_keys(text: bytes) -> bytes:
+def redact_keys(text: bytes) -> bytes:
     """Return a text in which each key, or its beginning, is blank.  The length stays the same."""
     if _MARK not in text and _HEX_MARK not in text:
         return text
     return _KEY.sub(lambda key: (_BLANK if _MARK in key[0] else _HEX_BLANK)[: len(key[0])], text)
 
 
-def blank_keys_in(record: logging.LogRecord) -> bool:
+def redact_log_record(record: logging.LogRecord) -> bool:
     """Blank the keys in a record of a log.  This is a filter that passes every record."""
     text = record.getMessage().encode(errors="backslashreplace")
-    if (blanked := without_keys(text)) != text:
+    if (blanked := redact_keys(text)) != text:
         record.msg = blanked.decode()
         record.args = ()
     return True

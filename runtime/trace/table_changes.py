@@ -32,11 +32,11 @@ class TableChanges:
         self.too_large: list[str] = []
         """Tables that have grown too large since `since_last_tick` was last called."""
 
-    def forget(self) -> None:
+    def reset(self) -> None:
         """Take all tables as empty, because the node has crashed."""
         self._before = dict.fromkeys(self._before, [])
 
-    def taken(self, evaluator: Evaluator) -> Rows:
+    def durable_rows_taken(self, evaluator: Evaluator) -> Rows:
         """Return the rows of durable channels that the last tick took."""
         return {name: rows for name in self._durable if (rows := evaluator.contents(name))}
 
@@ -60,7 +60,7 @@ class TableChanges:
         return added, removed
 
 
-def columns(members: Sequence[tuple[str, ir.Program]]) -> Columns:
+def column_names(members: Sequence[tuple[str, ir.Program]]) -> Columns:
     """Return the names of the columns of each node's tables and outputs."""
     return {
         node: {
@@ -72,7 +72,7 @@ def columns(members: Sequence[tuple[str, ir.Program]]) -> Columns:
     }
 
 
-def inputs(members: Sequence[tuple[str, ir.Program]]) -> tuple[str, ...]:
+def user_inputs(members: Sequence[tuple[str, ir.Program]]) -> tuple[str, ...]:
     """Return the inputs of all nodes, except for inputs that the runtime fills."""
     names = {
         collection.name
@@ -83,7 +83,7 @@ def inputs(members: Sequence[tuple[str, ir.Program]]) -> tuple[str, ...]:
     return tuple(sorted(name for name in names if name.rpartition(".")[2] not in INPUTS))
 
 
-def inner(members: Sequence[tuple[str, ir.Program]]) -> tuple[str, ...]:
+def generated_collections(members: Sequence[tuple[str, ir.Program]]) -> tuple[str, ...]:
     """Return the tables, outputs and channels that the user has not written."""
     programs = {id(program): program for _, program in members}.values()
     shown = (
@@ -101,7 +101,7 @@ def inner(members: Sequence[tuple[str, ir.Program]]) -> tuple[str, ...]:
     return tuple(sorted({*names}))
 
 
-def replicas(members: Sequence[tuple[str, ir.Program]]) -> Iterator[Replicas]:
+def replicated_tables(members: Sequence[tuple[str, ir.Program]]) -> Iterator[Replicas]:
     """Yield the tables that several nodes hold, and that should be equal at rest.
 
     A program states them with `converged(table)`.  If it states none, all its tables and outputs
