@@ -38,7 +38,7 @@ TRICKLE = 180
 HASTY = [
     sys.executable,
     "-c",
-    "from bloomish.runtime.node.step import upkeep; upkeep.ERASE_DELAY /= 10\n"
+    "from bloomish.runtime.node.step import store_maintenance as m; m.ERASE_DELAY /= 10\n"
     "from bloomish.cli.main import main; main()",
 ]
 """`bloomish` with a tenth of the usual delay of erasures.  An erasure would begin within 33 s."""

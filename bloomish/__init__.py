@@ -262,10 +262,10 @@ if TYPE_CHECKING:
     from bloomish.runtime.operate.cluster.launcher import StartFailed
     from bloomish.runtime.simulation.explore.verdict_testing import check
     from bloomish.runtime.simulation.random.testing import simulate
-    from bloomish.runtime.web.api.entry import asgi
+    from bloomish.runtime.web.api.asgi_entry import asgi
 
 _TOOLS = {
-    "asgi": "bloomish.runtime.web.api.entry",
+    "asgi": "bloomish.runtime.web.api.asgi_entry",
     **dict.fromkeys(["ChangesMissed", "TimedOut"], "bloomish.runtime.client.errors"),
     "check": "bloomish.runtime.simulation.explore.verdict_testing",
     "connect": "bloomish.runtime.client.client",

@@ -17,7 +17,7 @@ from bloomish.ir.errors import BloomishError, Message, ProgramError
 from bloomish.runtime.client.errors import RequestFailed, TimedOut
 from bloomish.runtime.store.errors import StoreDamaged
 from bloomish.runtime.store.schema_compatibility import UpgradeRefused
-from bloomish.runtime.web.api.problems import Problem
+from bloomish.runtime.web.api.error_responses import Problem
 
 ROOT = Path(__file__).parent.parent
 QUOTING = "the value 'a\n  help: b' is too long"
@@ -46,7 +46,7 @@ def test_a_text_from_another_process_gets_its_fields():
 
 
 def test_http_answers_with_the_fields():
-    body = Problem.of(RequestFailed(QUOTING, cure="shorten it")).body
+    body = Problem.from_exception(RequestFailed(QUOTING, cure="shorten it")).body
     assert (body["reason"], body["help"]) == (QUOTING, "shorten it")
 
 

@@ -389,9 +389,11 @@ class _ClusterRun:
                         self.cluster, time.monotonic() - started, self.keeps_data
                     )
                     if self.web is not None:
-                        from bloomish.runtime.web.console.serving import console_and_apis
+                        from bloomish.runtime.web.console.combined_site import (
+                            serve_console_and_apis,
+                        )
 
-                        serving = console_and_apis(
+                        serving = serve_console_and_apis(
                             self.web, self.cluster, self.output.print_message
                         )
                         await stack.enter_async_context(serving)

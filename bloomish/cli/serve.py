@@ -53,10 +53,10 @@ def serve(
     file = ClusterFile.read(cluster_file)
     options = api_cert, api_cert_key, api_authorize, api_caller
     server = web_server("--api", api, *options, origins=origins, error_details=api_error_details)
-    from bloomish.runtime.web.api.serving import apis_of_file
+    from bloomish.runtime.web.api.standalone import serve_apis
 
     async def serving() -> int:
-        async with apis_of_file(server, file, roles) as urls:
+        async with serve_apis(server, file, roles) as urls:
             for url in urls:
                 click.echo(f"the API: {url}", err=True)
             return await wait_for_signal()

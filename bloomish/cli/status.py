@@ -137,10 +137,10 @@ def status(
 def _serve_console(cluster_file: str, writes: bool, address: str, *options: str | None) -> int:
     """Serve the console until a signal comes."""
     server = web_server("--web", address, *options)
-    from bloomish.runtime.web.console.serving import console_of_file
+    from bloomish.runtime.web.console.combined_site import serve_console
 
     async def serve() -> int:
-        async with console_of_file(server, cluster_file, writes, partial(click.echo, err=True)):
+        async with serve_console(server, cluster_file, writes, partial(click.echo, err=True)):
             return await wait_for_signal()
 
     return asyncio.run(serve())

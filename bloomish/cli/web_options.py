@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from bloomish.runtime.web.api.entry import require
+from bloomish.runtime.web.api.asgi_entry import require_api_packages
 
 if TYPE_CHECKING:
     from bloomish.runtime.web.api.server import WebServer
@@ -56,7 +56,7 @@ def api_options(command: Callable[..., Any]) -> Callable[..., Any]:
 
 def web_server(option: str, address: str, *options: str | None, **more: Any) -> WebServer:
     """Return the server that an option asks for, or raise BloomishError."""
-    require("starlette", "uvicorn")
+    require_api_packages("starlette", "uvicorn")
     from bloomish.runtime.web.api.server import WebServer
 
     return WebServer(option, address, *options, **more)

@@ -316,7 +316,7 @@ class StopAfter:
 
     That changes the rule's result.  So whatever reads `head` must need only its first rows in that
     order, for each value of the atom's variables `after`.  It is an error in a rule with another
-    head: see `stops.py`.
+    head: see `early_termination.py`.
 
     `start` may name one of these variables.  Unless its value is None, whatever reads the head must
     need no row before that value.  Rows at that value do not count among the first ones.
@@ -495,7 +495,7 @@ class Assume:
     - "converged": at rest, all nodes of the role hold the same rows.
     - "ghost": only tests need the collection, and only other ghosts read it.
 
-    Only the analysis states the last two kinds: see `analysis/streams/batch.py`.
+    Only the analysis states the last two kinds: see `analysis/streams/batch_form.py`.
     """
 
     kind: OneOf[

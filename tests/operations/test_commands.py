@@ -18,7 +18,7 @@ from bloomish.cli.main import run
 from bloomish.runtime.network import certificates
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.store.database import PAGE_SIZE
-from bloomish.runtime.web.console.monitor import Monitor
+from bloomish.runtime.web.console.status_poller import StatusPoller
 from tests.runtime.node.replicas import REPLICAS, free_port
 from tests.runtime.node.support import async_test, until
 
@@ -79,10 +79,10 @@ class Site:
 
     async def shows(self, node: str | None, text: str, cure: str) -> str:
         """Wait until the console has such a finding.  Return its cure, which `status` gives too."""
-        monitor, found = Monitor(partial(ClusterFile.read, self.file)), []
+        monitor, found = StatusPoller(partial(ClusterFile.read, self.file)), []
 
         async def is_shown() -> bool:
-            state = await monitor.state(0)
+            state = await monitor.overview(0)
             findings = (*state["problems"], *state["warnings"])
             found[:] = [one for one in findings if one["node"] == node and text in one["text"]]
             return bool(found)

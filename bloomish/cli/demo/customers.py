@@ -11,7 +11,7 @@ from bloomish.cli.web_options import wait_for_signal
 from bloomish.runtime.client.client import RequestFailed
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.web.api.server import WebServer
-from bloomish.runtime.web.console.serving import console_and_apis
+from bloomish.runtime.web.console.combined_site import serve_console_and_apis
 
 USERS = ("ada", "bo", "cy", "di", "ed")
 ITEMS = ("tea", "cup", "spoon", "teapot")
@@ -27,7 +27,7 @@ async def serve_until_signalled(
     for name, member in cluster.members.items():
         if member.process is not None:
             say(f"  {name} is the process {member.process.pid}")
-    async with console_and_apis(server, cluster, lambda line: say(f"  {line}")):
+    async with serve_console_and_apis(server, cluster, lambda line: say(f"  {line}")):
         shopping = asyncio.create_task(_simulate_customer(cluster, Random(0)))
         try:
             await wait_for_signal()

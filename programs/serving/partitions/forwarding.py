@@ -37,7 +37,7 @@ class Forwarding(Program):
 
     client_request = scratch(request=str, call=Call)    # a new request from a client of this node
     route = use(Keys)
-    # How a client finds a key in an operation's arguments: see `runtime/client/service/routes.py`.
+    # How a client finds a key in an operation's arguments: see `client/service/call_routing.py`.
     client_route = known_as("routes", const(operation=str, route=Any))
 
 

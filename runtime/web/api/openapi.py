@@ -7,9 +7,9 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.runtime.input.json_values import json_schema
-from bloomish.runtime.web.api.calls import Call, Parameter
-from bloomish.runtime.web.api.problems import ERRORS, KEY, SESSION
-from bloomish.runtime.web.api.request import KEY_LENGTH
+from bloomish.runtime.web.api.call_schemas import ApiCall, Parameter
+from bloomish.runtime.web.api.error_responses import ERRORS, KEY, SESSION
+from bloomish.runtime.web.api.strict_request import KEY_LENGTH
 from bloomish.version import __version__
 
 Json = dict[str, Any]
@@ -62,16 +62,18 @@ _EVENTS = {
 }
 
 
-def openapi(program: ir.Program, calls: Mapping[str, Call], root: str) -> Json:
+def openapi_document(program: ir.Program, calls: Mapping[str, ApiCall], root: str) -> Json:
     """Return the document.  `root` is the path at which the application is mounted."""
     docs = {collection.name: collection.doc for collection in program.collections}
     paths: Json = {}
     for name, call in calls.items():
-        answer = {"description": "The answer.", "headers": {SESSION: _TOKEN}} | _body(_answer(call))
+        answer = {"description": "The answer.", "headers": {SESSION: _TOKEN}} | _json_body(
+            _answer_schema(call)
+        )
         route = {"tags": ["queries" if call.is_query else "operations"], "summary": name}
         route |= {"description": docs[name]} if docs.get(name) else {}
-        options = [_shared("parameters", "latest" if call.is_query else "key")]
-        options.append(_shared("parameters", "session"))
+        options = [_component_ref("parameters", "latest" if call.is_query else "key")]
+        options.append(_component_ref("parameters", "session"))
         schemas = {parameter.name: parameter.schema for parameter in call.parameters.values()}
         if call.cursor_option:
             options += [
@@ -83,19 +85,19 @@ def openapi(program: ir.Program, calls: Mapping[str, Call], root: str) -> Json:
         post = route | {
             "operationId": f"{name}.post" if call.is_query else name,
             "parameters": options,
-            "requestBody": {"required": True} | _body(_object(schemas, needed)),
+            "requestBody": {"required": True} | _json_body(_object_schema(schemas, needed)),
             "responses": _responses(answer),
         }
         paths[f"/{name}"] = {"post": post}
         if call.is_query:
-            get = route | {"parameters": [*map(_in_url, call.parameters.values()), *options]}
+            get = route | {"parameters": [*map(_url_parameter, call.parameters.values()), *options]}
             paths[f"/{name}"]["get"] = get | {"operationId": name, "responses": _responses(answer)}
             watch = {"operationId": f"{name}.watch", "responses": _responses(_EVENTS)}
             paths[f"/{name}/watch"] = {"get": get | watch}
     meanings: dict[str, list[str]] = {}
     for error, (status, meaning) in ERRORS.items():
         meanings.setdefault(str(status), []).append(f"`{error}`: {meaning}")
-    problem = _body(_shared("schemas", "Problem"))
+    problem = _json_body(_component_ref("schemas", "Problem"))
     return {
         "openapi": "3.1.0",
         "info": {"title": program.name, "version": __version__},
@@ -112,21 +114,23 @@ def openapi(program: ir.Program, calls: Mapping[str, Call], root: str) -> Json:
     }
 
 
-def _shared(kind: str, name: object) -> Json:
+def _component_ref(kind: str, name: object) -> Json:
     return {"$ref": f"#/components/{kind}/{name}"}
 
 
-def _body(schema: Json) -> Json:
+def _json_body(schema: Json) -> Json:
     return {"content": {"application/json": {"schema": schema}}}
 
 
-def _object(properties: Json, required: Iterable[str]) -> Json:
+def _object_schema(properties: Json, required: Iterable[str]) -> Json:
     closed = {"required": list(required), "additionalProperties": False}
     return {"type": "object", "properties": properties} | closed
 
 
-def _answer(call: Call) -> Json:
-    row = _object({name: json_schema(type_) for name, type_ in call.returns.items()}, call.returns)
+def _answer_schema(call: ApiCall) -> Json:
+    row = _object_schema(
+        {name: json_schema(type_) for name, type_ in call.returns.items()}, call.returns
+    )
     parts: Json = ({} if call.is_query else {"id": _TEXT}) | {
         "rows": {"type": "array", "items": row}
     }
@@ -134,13 +138,13 @@ def _answer(call: Call) -> Json:
     return {"type": "object", "properties": parts, "required": list(parts)}
 
 
-def _in_url(parameter: Parameter) -> Json:
+def _url_parameter(parameter: Parameter) -> Json:
     schema = parameter.schema["anyOf"][0] if parameter.optional else parameter.schema
-    is_plain = parameter.kinds and parameter.kinds.isdisjoint(("array", "object"))
-    value = {"schema": schema} if is_plain else _body(parameter.schema)
+    is_plain = parameter.json_types and parameter.json_types.isdisjoint(("array", "object"))
+    value = {"schema": schema} if is_plain else _json_body(parameter.schema)
     return {"name": parameter.name, "in": "query", "required": parameter.required} | value
 
 
 def _responses(success: Json) -> Json:
-    problems = {str(status): _shared("responses", status) for status, _ in ERRORS.values()}
+    problems = {str(status): _component_ref("responses", status) for status, _ in ERRORS.values()}
     return {"200": success} | problems

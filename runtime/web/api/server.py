@@ -19,7 +19,7 @@ from bloomish.runtime.evaluate.garbage_collection import collect_regularly
 from bloomish.runtime.network.node_directory import host_port_text
 from bloomish.runtime.network.transport import open_listener
 from bloomish.runtime.node.reload_environment import keep_across_reloads, value_from_earlier_version
-from bloomish.runtime.web.api.guard import checked_origins, is_loopback
+from bloomish.runtime.web.api.authorization import checked_origins, is_loopback
 from bloomish.targets.module_loading import import_module, run_file
 
 ADDRESS = re.compile(r"(?:(.*):)?([0-9]{1,5})")
@@ -59,9 +59,11 @@ class WebServer:
         _check_certificate(option, certificate, key)
         self._certificate = certificate
         self._key = key
-        self.authorize = None if authorize is None else _function(f"{option}-authorize", authorize)
-        self.caller = None if caller is None else _function(f"{option}-caller", caller)
-        self.console = None if console is None else _function("--web-authorize", console)
+        self.authorize = (
+            None if authorize is None else _load_function(f"{option}-authorize", authorize)
+        )
+        self.caller = None if caller is None else _load_function(f"{option}-caller", caller)
+        self.console = None if console is None else _load_function("--web-authorize", console)
         """The function that admits the users of the console, if it differs from the function for
         the API."""
         self.origins = checked_origins(origins)
@@ -137,7 +139,7 @@ def _check_certificate(option: str, certificate: str | None, key: str | None) ->
         ) from None
 
 
-def _function(option: str, text: str) -> Any:
+def _load_function(option: str, text: str) -> Any:
     """Return the function that `path/to/file.py:name` or `package.module:name` stands for."""
     where, _, name = text.rpartition(":")
     found: Any = None

@@ -17,13 +17,15 @@ FILE = "BLOOMISH_TOKEN_FILE"
 def authorize(request: Request) -> bool:
     """Admit a request with the token as its bearer token, or as the password of any user."""
     wanted = Path(os.environ[FILE]).read_bytes().strip()
-    if wanted and hmac.compare_digest(_given(request.headers.get("authorization", "")), wanted):
+    if wanted and hmac.compare_digest(
+        _given_token(request.headers.get("authorization", "")), wanted
+    ):
         return True
     why = "the token is missing or wrong\n  help: send `Authorization: Bearer TOKEN`"
     raise HTTPException(401, why, {"WWW-Authenticate": 'Basic realm="bloomish"'})
 
 
-def _given(header: str) -> bytes:
+def _given_token(header: str) -> bytes:
     scheme, _, text = header.partition(" ")
     if scheme.lower() == "bearer":
         return text.encode()

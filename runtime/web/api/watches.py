@@ -11,10 +11,10 @@ from typing import Any
 
 from bloomish.ir.errors import Message
 from bloomish.runtime.client.client import RemoteNode
-from bloomish.runtime.web.api.calls import Call
-from bloomish.runtime.web.api.events import Emit, event
-from bloomish.runtime.web.api.problems import Problem, json_line
-from bloomish.runtime.web.api.request import StrictRequest
+from bloomish.runtime.web.api.call_schemas import ApiCall
+from bloomish.runtime.web.api.error_responses import Problem, json_line
+from bloomish.runtime.web.api.server_sent_events import Emit, format_event
+from bloomish.runtime.web.api.strict_request import StrictRequest
 
 WATCHES = 1_000
 """How many watches share one stream."""
@@ -34,7 +34,7 @@ class OpenWatches:
         self._all = 0
 
     @contextmanager
-    def one_more(self, caller: str | None) -> Iterator[None]:
+    def count_watch(self, caller: str | None) -> Iterator[None]:
         """Count a watch during a block.  Raise Problem if there is no room for it."""
         if self._all >= OF_ALL:
             raise Problem("unavailable", f"{OF_ALL:,} watches are open already")
@@ -51,7 +51,7 @@ class OpenWatches:
                 del self._of[caller]
 
 
-class Outlet:
+class EventOutlet:
     """Where the events of a stream's watches go.
 
     A watch runs its query only when it has a turn, and keeps only a digest of the answer.  So a
@@ -63,13 +63,13 @@ class Outlet:
         self.turns = asyncio.Semaphore(UNSENT)
 
 
-class Watch:
+class QueryWatch:
     """A query whose answer is sent whenever it has changed.  `label` goes into each event."""
 
     def __init__(
         self,
         node: RemoteNode,
-        call: Call,
+        call: ApiCall,
         arguments: list[object],
         options: dict[str, Any],
         timeout: float,
@@ -83,7 +83,7 @@ class Watch:
         self._label = label
         self._digest = b""
 
-    async def run(self, outlet: Outlet) -> None:
+    async def run(self, outlet: EventOutlet) -> None:
         """Send answers until the query fails."""
         moments = self._calls.moments(self._call.name, self._arguments, self._options)
         async with aclosing(moments):
@@ -94,33 +94,33 @@ class Watch:
     async def _send_if_changed(self, emit: Emit) -> None:
         options = self._options
         ok = await self._calls.ask(self._call.name, self._arguments, dict(options), self._timeout)
-        options["session"], answer = ok.token, self._call.answer(ok)
+        options["session"], answer = ok.token, self._call.answer_json(ok)
         if (digest := blake2b(json_line(answer)).digest()) != self._digest:
             self._digest = digest
-            await emit(event(self._label | answer, id=ok.token))
+            await emit(format_event(self._label | answer, id=ok.token))
 
 
-async def parts_of(request: StrictRequest) -> list[StrictRequest]:
+async def watch_subrequests(request: StrictRequest) -> list[StrictRequest]:
     """Return a request for each watch that a body lists, as if it had come alone."""
     match await request.json():
         case {"watches": [_, *_] as listed, **others} if not others:
             if len(listed) > WATCHES:
                 raise Problem("too_large", f"more than {WATCHES:,} watches share one stream")
-            return [_part(request, item) for item in listed]
-    raise _malformed()
+            return [_watch_subrequest(request, item) for item in listed]
+    raise _malformed_body_error()
 
 
-def _part(request: StrictRequest, watch: object) -> StrictRequest:
+def _watch_subrequest(request: StrictRequest, watch: object) -> StrictRequest:
     match watch:
         case {"query": str(name), **rest} if name.isidentifier():
             arguments = rest.pop("arguments", {})
             latest = rest.pop("latest", False)
             if isinstance(arguments, dict) and isinstance(latest, bool) and not rest:
                 return request.part(name, "watch", "latest=true" * latest, arguments)
-    raise _malformed()
+    raise _malformed_body_error()
 
 
-def _malformed() -> Problem:
+def _malformed_body_error() -> Problem:
     return Problem(
         "bad_request",
         Message(

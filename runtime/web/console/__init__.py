@@ -1,1 +1,1 @@
-"""The console: a page that shows a running cluster.  `app.py` lists its routes."""
+"""The console: a page that shows a running cluster.  `routes.py` lists its routes."""

@@ -26,7 +26,7 @@ from bloomish.runtime.operate.cluster.status_polling import (
     node_state_label,
     pending_upgrades,
 )
-from bloomish.runtime.web.console.history import Interval, traffic_in, versions_in
+from bloomish.runtime.web.console.traffic_history import TrafficInterval, traffic_in, versions_in
 
 Json = dict[str, Any]
 SLOW = 0.5
@@ -34,9 +34,9 @@ SLOW = 0.5
 this."""
 
 
-def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
+def overview(file: ClusterFile, statuses: Statuses, recent: TrafficInterval) -> Json:
     """Return the findings, nodes, groups, escrow rights and frontiers, and the tasks and timers."""
-    found = [*assess_health(statuses).findings, *_failed_calls(recent)]
+    found = [*assess_health(statuses).findings, *_failed_call_warnings(recent)]
     found.sort(key=lambda finding: bool(finding.node))  # what concerns a whole group comes first
     services = leader_service_statuses(statuses)
     hosted = hosted_nodes(statuses)
@@ -47,16 +47,16 @@ def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
         statuses[node] = {**cast(Status, statuses[primary]), **hosted[node], "group": None}
     up = {name: status for name, status in statuses.items() if not isinstance(status, str)}
     return {
-        "problems": [_finding(finding) for finding in found if not finding.is_warning],
-        "warnings": [_finding(finding) for finding in found if finding.is_warning],
+        "problems": [_finding_json(finding) for finding in found if not finding.is_warning],
+        "warnings": [_finding_json(finding) for finding in found if finding.is_warning],
         "upgrades": list(pending_upgrades(statuses)),
         "nodes": [
             {"name": name, "role": role_name(name), "address": host_port_text(places[name])}
             | {"state": node_state_label(status)}
-            | ({} if isinstance(status, str) else _node(name, status, recent))
+            | ({} if isinstance(status, str) else _node_summary(name, status, recent))
             for name, status in statuses.items()
         ],
-        "groups": list(_groups(statuses)),
+        "groups": list(_group_summaries(statuses)),
         "rights": list(escrow_rights(statuses)),
         "frontiers": [
             {"node": node, **frontier} for node in up for frontier in up[node].get("frontiers", ())
@@ -73,7 +73,7 @@ def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
     }
 
 
-def _failed_calls(recent: Interval) -> Iterator[Finding]:
+def _failed_call_warnings(recent: TrafficInterval) -> Iterator[Finding]:
     """Yield a warning for each operation with failed calls, which `status` does not report."""
     for key, reason in sorted(recent.failures.items()):
         outcomes = recent.outcomes[key]
@@ -86,11 +86,11 @@ def _failed_calls(recent: Interval) -> Iterator[Finding]:
         )
 
 
-def _finding(finding: Finding) -> Json:
+def _finding_json(finding: Finding) -> Json:
     return {"node": finding.node or None, "text": finding.text, "cure": finding.cure}
 
 
-def _node(name: str, status: Status, recent: Interval) -> Json:
+def _node_summary(name: str, status: Status, recent: TrafficInterval) -> Json:
     logs = status["logs"]
     free = status["disk_free_bytes"]
     behind = max((log["behind"] for log in logs), default=None)
@@ -129,7 +129,7 @@ def _node(name: str, status: Status, recent: Interval) -> Json:
     }
 
 
-def _groups(statuses: Statuses) -> Iterator[Json]:
+def _group_summaries(statuses: Statuses) -> Iterator[Json]:
     """Yield each log with its members, and with its locks as its leader knows them."""
     logs = log_states_by_replica(statuses)
     services = leader_service_statuses(statuses)

@@ -15,23 +15,31 @@ TRUSTED = {ROOT / "analysis" / name for name in re.findall(r"`(\w+/\w+\.py)`", R
 
 def test_the_page_names_every_file_of_the_prover():
     files = {*ROOT.glob("analysis/proofs/*.py"), *ROOT.glob("analysis/logic/*.py")}
-    searching = "__init__ search prover proof words refutations watch".split()
-    others = [*searching, "failures", "integers", "models", "quantified"]
+    searching = "__init__ search_heuristics prover proof verdict_search refutations".split()
+    others = [
+        *searching,
+        "rule_failures",
+        "integer_encoding",
+        "models",
+        "induction_solver",
+        "solver_watchdog",
+    ]
     assert {file.stem for file in files ^ TRUSTED} == {*others}
 
 
 def test_the_trusted_part_takes_only_limits_and_hints_from_the_search():
     text = "".join(file.read_text() for file in TRUSTED)
     assert not re.search(
-        r"import .*\b(prover|proof|words|refutations)\b|\.(prover|proof|words|refutations) import",
+        r"import .*\b(prover|proof|verdict_search|refutations)\b"
+        r"|\.(prover|proof|verdict_search|refutations) import",
         text,
     )
-    assert {*re.findall(r"\bsearch\.(\w+)", text)} == {
+    assert {*re.findall(r"\bsearch_heuristics\.(\w+)", text)} == {
         "DEPTH",
         "FACTS",
         "UNFOLDED",
         "HOPS",
-        "bounds",
+        "candidate_count_bounds",
     }
 
 

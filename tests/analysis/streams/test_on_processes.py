@@ -13,7 +13,7 @@ import pytest
 from bloomish import connect, launch
 from bloomish.cli.main import run
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.web.console.monitor import Monitor
+from bloomish.runtime.web.console.status_poller import StatusPoller
 from tests.analysis.streams.test_windows import COUNT, written
 from tests.pages import ROOT
 from tests.programs.worlds import streams
@@ -71,8 +71,8 @@ async def test_a_producer_that_is_down_is_named_and_loses_no_window(tmp_path, ca
         assert f'bloomish_frontier{{stream="{STREAM}"}} 7.0' in metrics("shard-0")
         held = f'bloomish_frontier_held{{producer="source-1",stream="{STREAM}"}} 1.0'
         assert held in metrics("shard-0")
-        monitor = Monitor(partial(ClusterFile.read, file))
-        own, shown = (await monitor.state(0))["frontiers"]
+        monitor = StatusPoller(partial(ClusterFile.read, file))
+        own, shown = (await monitor.overview(0))["frontiers"]
         assert (own["node"], own["stream"], own["time"]) == ("source-0", "watermark", "100")
         assert (shown["node"], shown["time"], shown["held_by"]) == ("shard-0", "7", ("source-1",))
 

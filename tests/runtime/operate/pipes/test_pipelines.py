@@ -15,7 +15,7 @@ from bloomish import connect
 from bloomish.cli.main import run
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.pipes.source_runner import QUEUED
-from bloomish.runtime.web.console.monitor import Monitor
+from bloomish.runtime.web.console.status_poller import StatusPoller
 from tests.analysis.streams import test_quiescence
 from tests.pages import ROOT
 from tests.runtime.node.replicas import free_port
@@ -193,7 +193,9 @@ def test_bad_rows_and_silent_inputs_are_named(tmp_path):
             metrics = answer.read().decode()
         assert 'bloomish_sink_lag{sink="out"} 14.0' in metrics
         assert 'bloomish_source_lag{source="given:given.jsonl"} 0.0' in metrics
-        shown = asyncio.run(Monitor(lambda: ClusterFile.read(pipeline.file)).state(0))["sources"]
+        shown = asyncio.run(StatusPoller(lambda: ClusterFile.read(pipeline.file)).overview(0))[
+            "sources"
+        ]
         assert ("given:given.jsonl", 0) in [(one["name"], one["lag"]) for one in shown]
         pipeline.restart("node-0")
         pipeline.append("other.jsonl", rows([100, 101, 160]))

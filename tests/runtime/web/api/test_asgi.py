@@ -201,13 +201,13 @@ def test_the_status_says_whether_a_call_may_take_effect(replica, monkeypatch, er
 
 
 def test_a_quiet_watch_sends_comments_and_ends_with_its_caller(replica, monkeypatch):
-    monkeypatch.setattr("bloomish.runtime.web.api.events.HEARTBEAT", 0.01)
+    monkeypatch.setattr("bloomish.runtime.web.api.server_sent_events.HEARTBEAT", 0.01)
     response = replica.run(request(asgi(replica.node), "/shelf/watch?item=none", leave=b":\n\n"))
     assert 'data: {"rows": []}\n\n:\n\n' in response.text
     replica.run(asyncio.sleep(0))
     tasks = asyncio.all_tasks(replica.loop)
     assert not [task for task in tasks if "Streams" in repr(task)]
-    monkeypatch.setattr("bloomish.runtime.web.api.events.STREAMS", 0)
+    monkeypatch.setattr("bloomish.runtime.web.api.server_sent_events.STREAMS", 0)
     assert replica.call("/shelf/watch?item=none").status == 503
 
 
@@ -215,7 +215,7 @@ def test_an_event_source_is_not_told_to_give_up(replica, monkeypatch):
     url, events = "/shelf/watch?item=none", {"accept": "text/event-stream"}
     lost = replica.run(request(asgi(replica.node), url, headers=events | {"last-event-id": "?"}))
     assert lost.status == 200 and lost.text.startswith("event: error\nid: ")
-    monkeypatch.setattr("bloomish.runtime.web.api.events.STREAMS", 0)
+    monkeypatch.setattr("bloomish.runtime.web.api.server_sent_events.STREAMS", 0)
     away = replica.run(request(asgi(replica.node), url, headers=events))
     assert away.status == 200 and away.text.startswith('event: error\ndata: {"error": "unavail')
     assert replica.run(request(asgi(replica.node), "/nothing", headers=events)).status == 404

@@ -59,9 +59,9 @@ cluster = Cluster(vault=Vault * 1)
 """
 AUTH = """
 from collections import defaultdict
-from bloomish.runtime.web.api import guard
+from bloomish.runtime.web.api import authorization
 
-guard.RECHECK, uses = 0.5, defaultdict(lambda: iter(range(20)))
+authorization.RECHECK, uses = 0.5, defaultdict(lambda: iter(range(20)))
 
 async def caller(request):
     user, _, expires = request.headers.get("Authorization", "").partition(" ")

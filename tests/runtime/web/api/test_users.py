@@ -90,7 +90,7 @@ def expired():
     ],
 )
 def test_a_watch_ends_with_its_access(board, monkeypatch, route, function, first, later, said):
-    monkeypatch.setattr("bloomish.runtime.web.api.guard.RECHECK", 0.05)
+    monkeypatch.setattr("bloomish.runtime.web.api.authorization.RECHECK", 0.05)
     asked = []
 
     async def check(request):

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.web.console import checked
+from bloomish.runtime.web.console import check_runner
 from bloomish.targets.spec import TargetSpec
 
 
@@ -20,16 +20,16 @@ def test_the_end_answers_all_waiting_requests_and_begins_no_check(monkeypatch):
             running.remove(form)
 
     async def story():
-        checker, spec = checked.Checker(), TargetSpec("app.py")
+        checker, spec = check_runner.CheckRunner(), TargetSpec("app.py")
         waiting = [asyncio.create_task(checker.report(spec, n, "json")) for n in range(2)]
         while len(running) < 2:
             await asyncio.sleep(0)
-        checker.end()
+        checker.cancel_all()
         for request in (*waiting, checker.report(spec, 3, "html")):
             with pytest.raises(BloomishError, match="shutting down"):
                 await request
         await checker.close()
         assert not running
 
-    monkeypatch.setattr(checked, "_check", endless)
+    monkeypatch.setattr(check_runner, "_run_check", endless)
     asyncio.run(story())

@@ -14,8 +14,8 @@ from bloomish.runtime.node.status import clocks
 from bloomish.runtime.node.status.health import NoAnswer, assess_health
 from bloomish.runtime.node.status.latencies import BOUNDS, Histogram
 from bloomish.runtime.operate.cluster import status_polling
-from bloomish.runtime.web.console.history import History, quantile
-from bloomish.runtime.web.console.overview import _failed_calls, _finding
+from bloomish.runtime.web.console.overview import _failed_call_warnings, _finding_json
+from bloomish.runtime.web.console.traffic_history import TrafficHistory, quantile
 from tests.operations.test_commands import Site
 from tests.programs.serving.partitions.simulated import keys_in
 from tests.programs.serving.partitions.test_nodes import cluster_file
@@ -39,7 +39,7 @@ def test_the_console_and_status_give_each_finding_the_same_cure():
     sick["clock"] = {"ahead_of_client": 3600, "agreed": None}
     sick["logs"][0] |= {"demanded": "new", "behind": 1000, "repair_from": B, "unconfirmed": True}
     found = assess_health({A: sick, B: NoAnswer("refused", "its own cure"), C: status(C)})
-    shown = [_finding(one) for one in found.findings]
+    shown = [_finding_json(one) for one in found.findings]
     assert len(shown) == 19 and all(one["cure"] and HELP not in one["cure"] for one in shown)
     assert {
         "node": B,
@@ -100,42 +100,42 @@ def counting(name, id_, ok, refused=0, **more):
 
 
 def test_traffic_is_summed_over_nodes_and_survives_a_restart():
-    history = History()
+    history = TrafficHistory()
     history.add(100, {A: counting(A, 1, 1000), B: counting(B, 1, 50), C: status(C, incarnation=1)})
     history.add(102, {A: counting(A, 1, 1004, 1), B: counting(B, 1, 52), C: "down"})
     history.add(104, {A: counting(A, 2, 3), B: counting(B, 1, 53), C: "down"})
-    first, second = (one.data()["calls"]["replica buy"] for one in history.after(0))
+    first, second = (one.as_json()["calls"]["replica buy"] for one in history.intervals_after(0))
     assert (first["ok"], first["refused"], second["ok"]) == (6, 1, 1)
     assert 0.01 < first["median"] < first["p99"] <= 0.025
-    recent = history.recent().data()
+    recent = history.last_minute().as_json()
     assert (recent["seconds"], recent["calls"][""]["ok"]) == (4, 7)
     changes = [(one["node"], one["text"]) for one in history.changes]
     assert changes == [(A, "has restarted"), (C, "does not answer")]
     history.add(200, {A: counting(A, 2, 9), B: counting(B, 1, 99), C: "down"})
-    assert history.after(104) == []  # the nodes have not counted all the time
+    assert history.intervals_after(104) == []  # the nodes have not counted all the time
 
 
 def test_the_calls_of_a_node_that_has_missed_a_look_count():
-    history = History()
+    history = TrafficHistory()
     for time, node in enumerate((counting(A, 1, 10), "busy", counting(A, 1, 13)), 100):
         history.add(time, {A: node})
-    assert history.recent().outcomes["replica buy"]["ok"] == 3
+    assert history.last_minute().outcomes["replica buy"]["ok"] == 3
 
 
 def test_failing_calls_are_a_warning_for_a_minute():
-    history = History()
+    history = TrafficHistory()
     for second in range(0, 100, 2):
         node = counting(A, 1, second)
         calls = node["traffic"]["calls"]["buy"]
         calls["outcomes"]["failed"], calls["last_failure"] = min(second, 2), "division by zero"
         history.add(100 + second, {A: node})
         if second == 4:
-            (warning,) = _failed_calls(history.recent())
+            (warning,) = _failed_call_warnings(history.last_minute())
             assert warning.is_warning and warning.text == (
                 "replica.buy: 2 of 6 attempts failed in the last minute; "
                 "the last error: division by zero"
             )
-    assert not list(_failed_calls(history.recent()))
+    assert not list(_failed_call_warnings(history.last_minute()))
 
 
 def test_a_quantile_lies_in_its_bucket():

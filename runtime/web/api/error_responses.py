@@ -63,7 +63,7 @@ class Problem(Exception):
             self.headers["Retry-After"] = "1"
 
     @staticmethod
-    def of(fault: Problem | BloomishError) -> Problem:
+    def from_exception(fault: Problem | BloomishError) -> Problem:
         """Return what the caller is told about an exception."""
         if isinstance(fault, Problem):
             return fault

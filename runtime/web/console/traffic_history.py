@@ -34,7 +34,7 @@ _BECAME = {
 
 
 @dataclass
-class Interval:
+class TrafficInterval:
     """The traffic of all nodes during some seconds."""
 
     end: float
@@ -63,7 +63,7 @@ class Interval:
             times = sum(new["counts"]) - sum(old["counts"])
             self.work[node, kind] = times, new["seconds"] - old["seconds"]
 
-    def data(self) -> dict[str, Any]:
+    def as_json(self) -> dict[str, Any]:
         """Return the counts for JSON, with the median and the 99th percentile of each operation."""
         calls = {
             key: {outcome: counts[outcome] for outcome in OUTCOMES}
@@ -75,11 +75,11 @@ class Interval:
         return {"end": self.end, "seconds": self.seconds, "calls": calls, "channels": self.channels}
 
 
-class History:
+class TrafficHistory:
     """The last minutes of a cluster."""
 
     def __init__(self) -> None:
-        self._intervals: deque[Interval] = deque()
+        self._intervals: deque[TrafficInterval] = deque()
         self.changes: deque[dict[str, Any]] = deque(maxlen=CHANGES)
         """The newest first."""
         self._time = 0.0
@@ -89,11 +89,11 @@ class History:
 
     def add(self, time: float, statuses: Statuses) -> None:
         """Record the statuses of the next poll."""
-        interval = Interval(time, time - self._time)
+        interval = TrafficInterval(time, time - self._time)
         roles = {group: role for role, all_ in declared_roles(statuses).items() for group in all_}
         for name, status in statuses.items():
             before = self._statuses.get(name, status)
-            for text in _changes(before, status):
+            for text in _node_changes(before, status):
                 self.changes.appendleft({"time": time, "node": name, "text": text})
             if new := traffic_in(status):
                 old = self._counts.get(name)
@@ -107,13 +107,13 @@ class History:
         self._time = time
         self._statuses = statuses
 
-    def after(self, time: float) -> list[Interval]:
+    def intervals_after(self, time: float) -> list[TrafficInterval]:
         """Return the intervals that have ended after a time."""
         return [interval for interval in self._intervals if interval.end > time]
 
-    def recent(self) -> Interval:
+    def last_minute(self) -> TrafficInterval:
         """Return the last minute as one interval."""
-        return _together(self._time, self.after(self._time - RECENT))
+        return _merge_intervals(self._time, self.intervals_after(self._time - RECENT))
 
 
 def traffic_in(status: Status | str) -> TrafficStatus | None:
@@ -139,8 +139,8 @@ def _buckets(counts: CallCounts) -> Counter[int]:
     return Counter(dict(enumerate(counts["durations"])))
 
 
-def _together(end: float, intervals: Sequence[Interval]) -> Interval:
-    total = Interval(end, sum(interval.seconds for interval in intervals))
+def _merge_intervals(end: float, intervals: Sequence[TrafficInterval]) -> TrafficInterval:
+    total = TrafficInterval(end, sum(interval.seconds for interval in intervals))
     for interval in intervals:
         for key in interval.outcomes:
             total.outcomes[key] += interval.outcomes[key]
@@ -153,7 +153,7 @@ def _together(end: float, intervals: Sequence[Interval]) -> Interval:
     return total
 
 
-def _changes(before: Status | str, now: Status | str) -> Iterator[str]:
+def _node_changes(before: Status | str, now: Status | str) -> Iterator[str]:
     if not isinstance(before, str) and not isinstance(now, str):
         if versions_in(before) != versions_in(now):
             yield f"runs version {', '.join(versions_in(now))}"

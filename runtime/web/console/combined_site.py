@@ -15,14 +15,14 @@ from bloomish.runtime.client.client import connect
 from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
-from bloomish.runtime.web.api.app import Api
-from bloomish.runtime.web.api.application import Application
-from bloomish.runtime.web.api.guard import Guard
-from bloomish.runtime.web.api.link import Link
+from bloomish.runtime.web.api.asgi_base import Application
+from bloomish.runtime.web.api.authorization import Authorizer
+from bloomish.runtime.web.api.routes import Api
 from bloomish.runtime.web.api.server import WebServer
-from bloomish.runtime.web.api.serving import with_readiness
-from bloomish.runtime.web.console.app import Console
-from bloomish.runtime.web.console.guard import ConsoleGuard
+from bloomish.runtime.web.api.service_connection import ServiceConnection
+from bloomish.runtime.web.api.standalone import with_readiness_route
+from bloomish.runtime.web.console.authorization import ConsoleAuthorizer
+from bloomish.runtime.web.console.routes import Console
 from bloomish.targets.roles import TargetRole, service_roles
 
 PAUSE = 2.0
@@ -32,12 +32,12 @@ PAUSE = 2.0
 class _Site:
     """Consoles and APIs by path.  At a path that has both, the console gets `/` and `/-/...`."""
 
-    def __init__(self, server: WebServer, guard: ConsoleGuard) -> None:
+    def __init__(self, server: WebServer, guard: ConsoleAuthorizer) -> None:
         self._server = server
         self._guard = guard
         self.consoles: dict[str, Console] = {}
         self.apis: dict[str, Api] = {}
-        self._links: list[Link] = []
+        self._links: list[ServiceConnection] = []
 
     def add_console(
         self, path: str, file: Callable[[], ClusterFile], api_of: Callable[[str], str], writes: bool
@@ -45,7 +45,9 @@ class _Site:
         self.consoles[path] = Console(file, api_of, writes, self._guard)
         return self.consoles[path]
 
-    def add_api(self, path: str, link: Link, guard: Guard, writes: bool, details: bool) -> None:
+    def add_api(
+        self, path: str, link: ServiceConnection, guard: Authorizer, writes: bool, details: bool
+    ) -> None:
         self.apis[path] = Api(link, guard, reads_only=not writes, error_details=details)
         self._links.append(link)
 
@@ -67,7 +69,9 @@ class _Site:
     @asynccontextmanager
     async def serving(self) -> AsyncIterator[None]:
         try:
-            async with self._server.serving(with_readiness(self, self._links), self._end_streams):
+            async with self._server.serving(
+                with_readiness_route(self, self._links), self._end_streams
+            ):
                 yield
         finally:
             await asyncio.gather(*(console.close() for console in self.consoles.values()))
@@ -75,7 +79,7 @@ class _Site:
 
 
 @asynccontextmanager
-async def console_and_apis(
+async def serve_console_and_apis(
     server: WebServer, cluster: RunningCluster, report: Callable[[str], None]
 ) -> AsyncIterator[None]:
     """Serve a cluster that this process has launched.
@@ -83,11 +87,11 @@ async def console_and_apis(
     With several services, each is served under the name of its role, and has a console for its own
     nodes.
     """
-    guard = ConsoleGuard(server.console, server.authorize, server.port)
+    guard = ConsoleAuthorizer(server.console, server.authorize, server.port)
     site = _Site(server, guard)
     services = service_roles(cluster.roles)
     if server.caller is not None or any(map(_reads_caller, services)):
-        guard.expect_callers()
+        guard.require_own_credential()
 
     def api_of(role: str) -> str:
         return f"/{role}" if services[1:] else ""
@@ -97,9 +101,9 @@ async def console_and_apis(
         return replace(file, nodes={name: file.nodes[name] for name in nodes})
 
     site.add_console("", lambda: cluster.file, api_of, writes=True)
-    of_api = Guard(server.authorize, server.caller, server.origins)
+    of_api = Authorizer(server.authorize, server.caller, server.origins)
     for role in services:
-        link = Link(partial(cluster.connect, role.name))
+        link = ServiceConnection(partial(cluster.connect, role.name))
         site.add_api(api_of(role.name), link, of_api, writes=True, details=server.error_details)
         if services[1:]:
             site.add_console(api_of(role.name), partial(file_of, role.nodes), api_of, writes=True)
@@ -107,8 +111,8 @@ async def console_and_apis(
         for path in site.apis:
             report(f"the API{'' if guard.is_locked else ' and its page'}: {server.url}{path}/")
         if guard.is_locked or "" not in site.apis:
-            report(f"the console: {guard.link(server.url)}")
-        _report_a_later_secret(guard, server, report)
+            report(f"the console: {guard.console_url(server.url)}")
+        _report_secret_when_locked(guard, server, report)
         yield
 
 
@@ -117,20 +121,21 @@ def _reads_caller(role: TargetRole) -> bool:
     return service is not None and any(operation.has_caller for operation in service.operations)
 
 
-def _report_a_later_secret(
-    guard: ConsoleGuard, server: WebServer, report: Callable[[str], None]
+def _report_secret_when_locked(
+    guard: ConsoleAuthorizer, server: WebServer, report: Callable[[str], None]
 ) -> None:
     guard.when_locked = lambda: report(
-        f"a service has callers, so a secret now protects the console: {guard.link(server.url)}"
+        "a service has callers, so a secret now protects the console: "
+        f"{guard.console_url(server.url)}"
     )
 
 
 @asynccontextmanager
-async def console_of_file(
+async def serve_console(
     server: WebServer, path: str, writes: bool, report: Callable[[str], None]
 ) -> AsyncIterator[None]:
     """Serve the console of a cluster file, and follow the changes of that file."""
-    guard = ConsoleGuard(server.authorize, None, server.port)
+    guard = ConsoleAuthorizer(server.authorize, None, server.port)
     site = _Site(server, guard)
     read = partial(ClusterFile.read, path)
 
@@ -140,24 +145,26 @@ async def console_of_file(
 
     def api_of(role: str) -> str:
         if (place := f"/-/api/{role}") not in site.apis:
-            site.add_api(place, Link(partial(connection, role)), guard, writes, details=True)
+            site.add_api(
+                place, ServiceConnection(partial(connection, role)), guard, writes, details=True
+            )
         return place
 
     async def keep_looking() -> None:
         while True:
             with suppress(BloomishError):  # the page shows the error
-                await console.monitor.look()
+                await console.monitor.poll()
             await asyncio.sleep(PAUSE)
 
     for role in declared_roles(read().nodes):
         api_of(role)
     console = site.add_console("", read, api_of, writes)
-    await console.monitor.look()
+    await console.monitor.poll()
     looking = asyncio.create_task(keep_looking())
     try:
         async with site.serving():
-            report(f"the console: {guard.link(server.url)}")
-            _report_a_later_secret(guard, server, report)
+            report(f"the console: {guard.console_url(server.url)}")
+            _report_secret_when_locked(guard, server, report)
             yield
     finally:
         looking.cancel()

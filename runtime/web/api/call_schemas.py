@@ -16,7 +16,7 @@ from bloomish.runtime.client.service.answers import Ok
 from bloomish.runtime.client.service.call_encoding import Signature, callable_inputs
 from bloomish.runtime.input.cell_parsing import json_to_typed_value, parse_json
 from bloomish.runtime.input.json_values import json_schema, json_value
-from bloomish.runtime.web.api.problems import Problem
+from bloomish.runtime.web.api.error_responses import Problem
 
 
 @dataclass(frozen=True)
@@ -43,9 +43,9 @@ class Parameter:
         return not (self.optional or self.default)
 
     @cached_property
-    def kinds(self) -> set[str]:
+    def json_types(self) -> set[str]:
         """The JSON types of the parameter's values; empty if it takes any value."""
-        return _kinds(self.schema)
+        return _json_types(self.schema)
 
     @cached_property
     def is_text(self) -> bool:
@@ -53,7 +53,7 @@ class Parameter:
 
         All other values are written as JSON.
         """
-        return "string" in self.kinds
+        return "string" in self.json_types
 
     def from_text(self, text: str) -> object:
         """Return the JSON value for a text in a URL."""
@@ -63,19 +63,19 @@ class Parameter:
             return text  # this text fits only the type Any
 
 
-def _kinds(schema: Mapping[str, Any]) -> set[str]:
+def _json_types(schema: Mapping[str, Any]) -> set[str]:
     """Return the JSON types that a schema names."""
     own = schema.get("type", [])
-    inner = (kind for alternative in schema.get("anyOf", ()) for kind in _kinds(alternative))
+    inner = (kind for alternative in schema.get("anyOf", ()) for kind in _json_types(alternative))
     return {*([own] if isinstance(own, str) else own), *inner}
 
 
-def _by_schema(value: object, schema: Mapping[str, Any]) -> object:
+def _coerce_by_schema(value: object, schema: Mapping[str, Any]) -> object:
     """Apply two rules of JSON Schema that the reader of `--feed` files does not apply.
 
     2.0 counts as an integer, and an array is not accepted in place of a record.
     """
-    kinds = _kinds(schema)
+    kinds = _json_types(schema)
     if isinstance(value, float) and "integer" in kinds and abs(value) < 2**53:
         return int(value) if value.is_integer() else value
     if not kinds or not isinstance(value, (list, dict)):
@@ -83,22 +83,24 @@ def _by_schema(value: object, schema: Mapping[str, Any]) -> object:
     if (kind := "array" if isinstance(value, list) else "object") not in kinds:
         raise ValueError(f"there is an {kind} instead of: {', '.join(sorted(kinds))}")
     if "anyOf" in schema:
-        return _by_schema(value, schema["anyOf"][0])  # the other alternative is null
+        return _coerce_by_schema(value, schema["anyOf"][0])  # the other alternative is null
     named = schema.get("properties") or dict(enumerate(schema.get("prefixItems", ())))
     others = schema.get("items") or schema.get("additionalProperties") or {}
     if isinstance(value, list):
-        return [_by_schema(item, named.get(place, others)) for place, item in enumerate(value)]
-    return {key: _by_schema(item, named.get(key, others)) for key, item in value.items()}
+        return [
+            _coerce_by_schema(item, named.get(place, others)) for place, item in enumerate(value)
+        ]
+    return {key: _coerce_by_schema(item, named.get(key, others)) for key, item in value.items()}
 
 
-def in_order(value: object) -> object:
+def sort_json_keys(value: object) -> object:
     """Return JSON in which the members of each object are sorted, because they have no order."""
     if isinstance(value, dict):
-        return {name: in_order(value[name]) for name in sorted(value)}
-    return [*map(in_order, value)] if isinstance(value, list) else value
+        return {name: sort_json_keys(value[name]) for name in sorted(value)}
+    return [*map(sort_json_keys, value)] if isinstance(value, list) else value
 
 
-class Call:
+class ApiCall:
     """An operation or a query, as the node that runs the service describes it."""
 
     def __init__(self, name: str, collections: Mapping[str, CollectionInfo]) -> None:
@@ -114,35 +116,39 @@ class Call:
         self.cursor_option = signature.cursor_option
         self.limit_option = signature.limit_option
 
-    def arguments(self, given: object) -> list[object]:
+    def parse_arguments(self, given: object) -> list[object]:
         """Return the arguments that a JSON object names, or raise Problem."""
         if not isinstance(given, dict):
-            raise self._bad("the body is not a JSON object")
+            raise self._bad_argument_error("the body is not a JSON object")
         count = len(given)
         given = {self._present_name(name): value for name, value in given.items()}
         if len(given) < count:
-            raise self._bad("an argument is given under its name and under its former one")
+            raise self._bad_argument_error(
+                "an argument is given under its name and under its former one"
+            )
         if unknown := sorted(given.keys() - self.parameters.keys()):
-            raise self._bad(f"there is no argument {truncated_repr(unknown[0])}")
+            raise self._bad_argument_error(f"there is no argument {truncated_repr(unknown[0])}")
         arguments: list[object] = []
         for name, parameter in self.parameters.items():
             if name not in given and parameter.required:
-                raise self._bad(f"the argument `{name}` is missing")
+                raise self._bad_argument_error(f"the argument `{name}` is missing")
             if name not in given and parameter.default:
                 arguments += parameter.default
                 continue
             try:
-                value = _by_schema(given.get(name), parameter.schema)
+                value = _coerce_by_schema(given.get(name), parameter.schema)
                 arguments.append(json_to_typed_value(value, parameter.type))
             except ValueError as fault:
                 raise Problem(
                     "bad_argument", f"{self.name}: the argument `{name}`: {fault}"
                 ) from None
             except RecursionError:
-                raise self._bad(f"the argument `{name}` is nested too deeply") from None
+                raise self._bad_argument_error(
+                    f"the argument `{name}` is nested too deeply"
+                ) from None
         return arguments
 
-    def from_texts(self, texts: Mapping[str, str]) -> dict[str, object]:
+    def parse_url_parameters(self, texts: Mapping[str, str]) -> dict[str, object]:
         """Return the parameters of a URL as a JSON object."""
         known = {name: self.parameters.get(self._present_name(name)) for name in texts}
         return {
@@ -150,11 +156,11 @@ class Call:
             for name, parameter in known.items()
         }
 
-    def _bad(self, what: str) -> Problem:
+    def _bad_argument_error(self, what: str) -> Problem:
         names = ", ".join(self.parameters) or "no arguments"
         return Problem("bad_argument", Message(what, f"{self.name} takes {names}"))
 
-    def answer(self, ok: Ok[Any]) -> dict[str, object]:
+    def answer_json(self, ok: Ok[Any]) -> dict[str, object]:
         """Return an answer as JSON."""
         names = self.returns.keys()
         types = self.returns.values()
@@ -164,6 +170,6 @@ class Call:
         return {"rows": rows} if self.is_query else {"id": ok.id, "rows": rows}
 
 
-def calls_of(collections: Mapping[str, CollectionInfo]) -> dict[str, Call]:
+def callable_operations(collections: Mapping[str, CollectionInfo]) -> dict[str, ApiCall]:
     """Return the operations and queries that clients can call, by name."""
-    return {name: Call(name, collections) for name in callable_inputs(collections)}
+    return {name: ApiCall(name, collections) for name in callable_inputs(collections)}

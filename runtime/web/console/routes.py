@@ -33,17 +33,17 @@ from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
-from bloomish.runtime.web.api.application import Application, Reply, allow, path_below_root
-from bloomish.runtime.web.api.events import Emit, Stream, until_one_ends
-from bloomish.runtime.web.api.problems import HEADERS, Problem, json_response
-from bloomish.runtime.web.api.request import StrictRequest
-from bloomish.runtime.web.console import replicas
-from bloomish.runtime.web.console.checked import Checker
-from bloomish.runtime.web.console.guard import ConsoleGuard
-from bloomish.runtime.web.console.history import traffic_in, versions_in
-from bloomish.runtime.web.console.monitor import Monitor
-from bloomish.runtime.web.console.reader import Reader
-from bloomish.runtime.web.console.roles import described
+from bloomish.runtime.web.api.asgi_base import Application, Reply, path_below_root, require_method
+from bloomish.runtime.web.api.error_responses import HEADERS, Problem, json_response
+from bloomish.runtime.web.api.server_sent_events import Emit, Stream, run_until_one_ends
+from bloomish.runtime.web.api.strict_request import StrictRequest
+from bloomish.runtime.web.console import table_stream
+from bloomish.runtime.web.console.authorization import ConsoleAuthorizer
+from bloomish.runtime.web.console.check_runner import CheckRunner
+from bloomish.runtime.web.console.node_reader import NodeReader
+from bloomish.runtime.web.console.program_description import describe_program
+from bloomish.runtime.web.console.status_poller import StatusPoller
+from bloomish.runtime.web.console.traffic_history import traffic_in, versions_in
 from bloomish.targets.spec import TargetSpec
 
 MAX_BODY = 1_000_000
@@ -73,71 +73,77 @@ class Console(Application):
         file: Callable[[], ClusterFile],
         api_of: Callable[[str], str],
         writes: bool,
-        guard: ConsoleGuard,
+        guard: ConsoleAuthorizer,
     ) -> None:
         super().__init__()
         self._api_of = api_of
         self._writes = writes
         self._guard = guard
-        self.monitor = Monitor(file, guard.notice)
-        self._reader = Reader(file, guard.notice)
-        self._checker = Checker()
+        self.monitor = StatusPoller(file, guard.inspect_collections)
+        self._reader = NodeReader(file, guard.inspect_collections)
+        self._checker = CheckRunner()
 
     def end_streams(self) -> None:
         """End all server-sent events, and the requests that wait for a check."""
         super().end_streams()
-        self._checker.end()
+        self._checker.cancel_all()
 
     async def close(self) -> None:
         """Close all connections, and end all checks."""
         await self._checker.close()
         await self._reader.close()
 
-    async def _reply(self, scope: Scope, receive: Receive) -> Reply:
+    async def _handle_request(self, scope: Scope, receive: Receive) -> Reply:
         path = path_below_root(scope)
         name, _, route = path.partition("/")
         request = StrictRequest({**scope, "path_params": {"name": name}}, receive, MAX_BODY)
         await self._guard.admit(request)
-        allow(request, "GET")
+        require_method(request, "GET")
         if not path:
             page = _STATIC["page.html"].read_text(encoding="utf-8")
             root = escape(scope.get("root_path", ""))
             response = Response(page.replace("{root}", root), 200, _PAGE, "text/html")
-            self._guard.remember(request, response)
+            self._guard.set_cookie(request, response)
             return response
         try:
-            reply = await self._part(route, request.texts()) if name == "-" else None
+            reply = await self._handle_route(route, request.texts()) if name == "-" else None
         except NodeUnavailable:
             raise
         except BloomishError as fault:
             raise Problem("failed", str(fault)) from None
         finally:
             # This request may have just revealed that the service has callers.
-            self._guard.confirm(request)
+            self._guard.recheck(request)
         if reply is None:
             raise Problem(
                 "not_found", Message(f"there is no {truncated_repr(f'/{path}')}", "try /")
             )
-        return reply if isinstance(reply, Response) else partial(self._guarded, request, reply)
+        return (
+            reply if isinstance(reply, Response) else partial(self._guarded_stream, request, reply)
+        )
 
-    async def _guarded(self, request: StrictRequest, stream: Stream, emit: Emit) -> None:
+    async def _guarded_stream(self, request: StrictRequest, stream: Stream, emit: Emit) -> None:
         async def confirmed(event: bytes) -> None:
-            self._guard.confirm(request)
+            self._guard.recheck(request)
             await emit(event)
 
-        await until_one_ends(stream(confirmed), self._guard.keep_checking(request, None))
+        await run_until_one_ends(stream(confirmed), self._guard.recheck_periodically(request, None))
 
-    async def _part(self, route: str, given: dict[str, str]) -> Reply | None:
+    async def _handle_route(self, route: str, given: dict[str, str]) -> Reply | None:
         node = given.get("node", "")
         match route:
             case "state":
-                return json_response(await self.monitor.state(_number(given, "after")))
+                return json_response(await self.monitor.overview(_number_parameter(given, "after")))
             case "roles":
-                return json_response({"roles": await self._roles(), "writes": self._writes})
+                return json_response(
+                    {"roles": await self._describe_roles(), "writes": self._writes}
+                )
             case "reasons":
-                return json_response(await self._checker.reasons(*await self._version()))
+                return json_response(
+                    await self._checker.operation_reasons(*await self._version_info())
+                )
             case "picture":
-                picture = await self._checker.report(*await self._version(), "html")
+                picture = await self._checker.report(*await self._version_info(), "html")
                 # The page first asks with `wait`, because an iframe could not show an error.
                 if "wait" in given:
                     return json_response({})
@@ -145,27 +151,29 @@ class Console(Application):
             case "rows":
                 filters = {key[6:]: text for key, text in given.items() if key.startswith("where.")}
                 table = given.get("table", "")
-                start = int(_number(given, "start"))
-                return json_response(await self._reader.page(node, table, filters, start))
+                start = int(_number_parameter(given, "start"))
+                return json_response(await self._reader.table_page(node, table, filters, start))
             case "why":
                 return json_response(await self._reader.why(node, given.get("row", "")))
             case "tables":
-                return partial(replicas.send_changes, self._reader, [*self.monitor.file().nodes])
+                return partial(
+                    table_stream.send_changes, self._reader, [*self.monitor.file().nodes]
+                )
             case "plotly.js":
-                return _plotly()
+                return _plotly_script()
         if route in _STATIC and (kind := _TYPES.get(Path(route).suffix)):
             return Response(_STATIC[route].read_bytes(), 200, HEADERS, kind)
         return None
 
-    async def _version(self) -> tuple[TargetSpec, object]:
+    async def _version_info(self) -> tuple[TargetSpec, object]:
         """Return the program of the cluster file, and the versions that the nodes run."""
-        file, statuses = await self.monitor.last()
+        file, statuses = await self.monitor.last_poll()
         up = (status for status in statuses.values() if not isinstance(status, str))
         return file.spec, {version for status in up for version in versions_in(status)}
 
-    async def _roles(self) -> list[dict[str, Any]]:
+    async def _describe_roles(self) -> list[dict[str, Any]]:
         """Describe each role of which some node answers.  The groups of a service are one role."""
-        _, statuses = await self.monitor.last()
+        _, statuses = await self.monitor.last_poll()
 
         async def role(name: str, groups: list[str]) -> dict[str, Any] | None:
             nodes = [node for node in statuses if role_name(node) in groups]
@@ -174,7 +182,7 @@ class Console(Application):
                     continue
                 try:
                     async with self._reader.source(node) as source:
-                        program = described(source, traffic_in(statuses[node]))
+                        program = describe_program(source, traffic_in(statuses[node]))
                 except NodeUnavailable:
                     continue
                 return {"name": name, "nodes": nodes, "api": self._api_of(name), **program}
@@ -186,7 +194,7 @@ class Console(Application):
         return [description for description in found if description is not None]
 
 
-def _number(given: dict[str, str], name: str) -> float:
+def _number_parameter(given: dict[str, str], name: str) -> float:
     try:
         if math.isfinite(number := float(given.get(name, 0))) and number >= 0:
             return number
@@ -197,7 +205,7 @@ def _number(given: dict[str, str], name: str) -> float:
     )
 
 
-def _plotly() -> Response:
+def _plotly_script() -> Response:
     """Return the browser library in the package plotly.  Importing that package is not needed."""
     spec = find_spec("plotly")
     if spec is None or spec.origin is None:

@@ -20,7 +20,7 @@ from bloomish.targets.roles import service_roles
 log = logging.getLogger("bloomish.api")
 
 
-class Link:
+class ServiceConnection:
     """Opens a connection when it is first needed, and keeps it until `close`."""
 
     def __init__(self, opening: Callable[[], AbstractAsyncContextManager[RemoteNode]]) -> None:
@@ -33,19 +33,19 @@ class Link:
         loop = asyncio.get_running_loop()
         if self._holding is None or self._holding.done() or self._holding.get_loop() is not loop:
             self._opened = loop.create_future()
-            self._holding = loop.create_task(self._hold(self._opened))
+            self._holding = loop.create_task(self._hold_connection(self._opened))
         holding = self._holding
         node = await asyncio.shield(self._opened)
         if node.closed and not holding.cancelling():
             holding.cancel()  # after a restore of the cluster, only a new connection works
         return node
 
-    async def _hold(self, opened: asyncio.Future[RemoteNode]) -> None:
+    async def _hold_connection(self, opened: asyncio.Future[RemoteNode]) -> None:
         """Keep the connection in a task of its own, so that it ends with the event loop."""
         try:
             async with self._opening() as node:
                 if REPLY not in node.collections:
-                    raise _no_service(node.program)
+                    raise _no_service_error(node.program)
                 opened.set_result(node)
                 await asyncio.Future()
         except Exception as fault:
@@ -62,7 +62,7 @@ class Link:
             await asyncio.wait({self._holding})
 
 
-def link_to(service: object, data: str | Path | None) -> Link:
+def connection_to(service: object, data: str | Path | None) -> ServiceConnection:
     """Return the link for the first argument of `asgi`."""
     if isinstance(service, (str, Path)) and str(service).endswith(".toml"):
         service = connect(service)
@@ -73,7 +73,7 @@ def link_to(service: object, data: str | Path | None) -> Link:
                 cure="leave it out; `join` has a `data` of its own",
             )
         opening = service if isinstance(service, Opening) else nullcontext(service)
-        return Link(lambda: opening)
+        return ServiceConnection(lambda: opening)
     if isinstance(service, type) and issubclass(service, Service):
         service = f"{inspect.getfile(service)}:{service.__qualname__}"
     if not isinstance(service, (str, Path)):
@@ -87,7 +87,7 @@ def link_to(service: object, data: str | Path | None) -> Link:
     async def launched() -> AsyncIterator[RemoteNode]:
         async with launch(target, data=data, restart="on-failure") as cluster:
             if not (services := service_roles(cluster.roles)):
-                raise _no_service(cluster.roles.name)
+                raise _no_service_error(cluster.roles.name)
             role, *others = services
             if others:
                 raise BloomishError(
@@ -100,10 +100,10 @@ def link_to(service: object, data: str | Path | None) -> Link:
             async with cluster.connect(role.name) as node:
                 yield node
 
-    return Link(launched)
+    return ServiceConnection(launched)
 
 
-def _no_service(name: str) -> BloomishError:
+def _no_service_error(name: str) -> BloomishError:
     return BloomishError(
         f"{name} is no service, so it has no HTTP API",
         cure="derive the class from `Service`, and declare operations and queries",

@@ -17,10 +17,10 @@ from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.client.service.answers import SessionLost
 from bloomish.runtime.client.service.tokens import Token
 from bloomish.runtime.input.cell_parsing import parse_json
-from bloomish.runtime.web.api.problems import KEY, SESSION, Problem
+from bloomish.runtime.web.api.error_responses import KEY, SESSION, Problem
 
 KEY_LENGTH = 255
-PATIENCE = 30
+BODY_TIMEOUT = 30
 """Seconds that the next part of a body may take."""
 
 
@@ -54,12 +54,12 @@ class StrictRequest(Request):
         size = 0
         parts = super().stream()
         try:
-            while (part := await asyncio.wait_for(anext(parts, None), PATIENCE)) is not None:
+            while (part := await asyncio.wait_for(anext(parts, None), BODY_TIMEOUT)) is not None:
                 size += len(part)
                 self._check_size(size)
                 yield part
         except TimeoutError:
-            raise Problem("too_slow", f"the body has paused for {PATIENCE} seconds") from None
+            raise Problem("too_slow", f"the body has paused for {BODY_TIMEOUT} seconds") from None
 
     def _check_size(self, size: int) -> None:
         if size > self._max_body:

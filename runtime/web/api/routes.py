@@ -28,16 +28,21 @@ from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.call_encoding import CALLER, REPEATED, SORTED, has_callers
 from bloomish.runtime.client.service.caller import LONGEST
-from bloomish.runtime.web.api.application import Application, Reply, allow, path_below_root
-from bloomish.runtime.web.api.calls import Call, calls_of, in_order
-from bloomish.runtime.web.api.discretion import Discretion, unavailable
-from bloomish.runtime.web.api.events import Emit, Stream, problem_event, until_one_ends
-from bloomish.runtime.web.api.guard import Guard, check_tls
-from bloomish.runtime.web.api.link import Link
-from bloomish.runtime.web.api.openapi import openapi
-from bloomish.runtime.web.api.problems import SESSION, Problem, json_response
-from bloomish.runtime.web.api.request import StrictRequest
-from bloomish.runtime.web.api.watches import OpenWatches, Outlet, Watch, parts_of
+from bloomish.runtime.web.api.asgi_base import Application, Reply, path_below_root, require_method
+from bloomish.runtime.web.api.authorization import Authorizer, check_tls
+from bloomish.runtime.web.api.call_schemas import ApiCall, callable_operations, sort_json_keys
+from bloomish.runtime.web.api.error_redaction import ErrorRedactor, unavailable_problem
+from bloomish.runtime.web.api.error_responses import SESSION, Problem, json_response
+from bloomish.runtime.web.api.openapi import openapi_document
+from bloomish.runtime.web.api.server_sent_events import (
+    Emit,
+    Stream,
+    problem_event,
+    run_until_one_ends,
+)
+from bloomish.runtime.web.api.service_connection import ServiceConnection
+from bloomish.runtime.web.api.strict_request import StrictRequest
+from bloomish.runtime.web.api.watches import EventOutlet, OpenWatches, QueryWatch, watch_subrequests
 
 SHARED = "watch.events"
 """The route of a stream with several watches.  No query can have this name."""
@@ -48,8 +53,8 @@ class Api(Application):
 
     def __init__(
         self,
-        link: Link,
-        guard: Guard,
+        link: ServiceConnection,
+        guard: Authorizer,
         timeout: float = 10.0,
         max_body: int = 1_000_000,
         reads_only: bool = False,
@@ -64,10 +69,10 @@ class Api(Application):
         self._timeout = timeout
         self._max_body = max_body
         self._collections: Mapping[str, CollectionInfo] = {}
-        self._calls: dict[str, Call] = {}
+        self._calls: dict[str, ApiCall] = {}
         self._error_details = error_details
         self._watches = OpenWatches()
-        self._discretion: Discretion | None = None
+        self._discretion: ErrorRedactor | None = None
         self._serve: ASGIApp = super().__call__
         if guard.origins:
             self._serve = CORSMiddleware(
@@ -94,7 +99,7 @@ class Api(Application):
             return await Router(lifespan=self.lifespan)(scope, receive, send)
         await self._serve(scope, receive, send)
 
-    async def _reply(self, scope: Scope, receive: Receive) -> Reply:
+    async def _handle_request(self, scope: Scope, receive: Receive) -> Reply:
         root = scope.get("root_path", "")
         path = path_below_root(scope)
         name, _, rest = path.partition("/")
@@ -102,10 +107,10 @@ class Api(Application):
         if path == SHARED and request.method == "POST":
             return await self._shared_stream(request)
         caller = await self._guard.admit(request)
-        node = await self._node(request)
+        node = await self._node_connection(request)
         call = self._calls.get(name)
         if call is not None and not rest:
-            allow(request, *(("GET", "POST") if call.is_query else ("POST",)))
+            require_method(request, *(("GET", "POST") if call.is_query else ("POST",)))
             if self._reads_only and not call.is_query:
                 raise Problem(
                     "forbidden",
@@ -114,78 +119,82 @@ class Api(Application):
                         "start `bloomish status` with `--web-writes`",
                     ),
                 )
-            return await self._call(request, node, call, caller)
+            return await self._handle_call(request, node, call, caller)
         if call is not None and call.is_query and rest == "watch":
-            allow(request, "GET")
-            return lambda emit: self._watch(request, node, caller, Outlet(emit), {})
+            require_method(request, "GET")
+            return lambda emit: self._stream_watch(request, node, caller, EventOutlet(emit), {})
         if path == SHARED:
-            allow(request, "POST")
+            require_method(request, "POST")
         if path == "openapi.json":
-            allow(request, "GET")
-            async with self._discreetly(path, caller):
+            require_method(request, "GET")
+            async with self._redact_errors(path, caller):
                 program = from_json(await node.program_text())
-            return json_response(openapi(program, self._calls, root))
+            return json_response(openapi_document(program, self._calls, root))
         routes = ", ".join(f"{root}/{route}" for route in (*self._calls, "openapi.json"))
         raise Problem(
             "not_found", Message(f"there is no {truncated_repr(f'/{path}')}", f"try {routes}")
         )
 
-    async def _node(self, request: StrictRequest) -> RemoteNode:
+    async def _node_connection(self, request: StrictRequest) -> RemoteNode:
         """Return the connection for an admitted request.  Refresh the routes after an upgrade."""
         try:
             node = await self._link.node()
         except BloomishError as fault:
             if self._guard.names_callers and not self._error_details:
-                raise unavailable(fault) from None
+                raise unavailable_problem(fault) from None
             raise
         if node.collections is not self._collections:
-            self._collections, self._calls = node.collections, calls_of(node.collections)
-            self._guard.notice(node.collections)
+            self._collections, self._calls = node.collections, callable_operations(node.collections)
+            self._guard.inspect_collections(node.collections)
             serves_users = self._guard.names_callers or has_callers(node.collections)
             is_discreet = serves_users and not self._error_details
-            self._discretion = Discretion(node) if is_discreet else None
-        self._guard.confirm(request)
+            self._discretion = ErrorRedactor(node) if is_discreet else None
+        self._guard.recheck(request)
         return node
 
     @asynccontextmanager
-    async def _discreetly(self, name: str, caller: str | None) -> AsyncIterator[None]:
+    async def _redact_errors(self, name: str, caller: str | None) -> AsyncIterator[None]:
         """Turn an error in the block into a `Problem` with only what the caller may see."""
         try:
             yield
         except BloomishError as fault:
             if self._discretion is None:
-                raise Problem.of(fault) from None
-            raise await self._discretion.problem(fault, name, caller) from None
+                raise Problem.from_exception(fault) from None
+            raise await self._discretion.redact(fault, name, caller) from None
 
-    async def _call(
-        self, request: StrictRequest, node: RemoteNode, call: Call, caller: str | None
+    async def _handle_call(
+        self, request: StrictRequest, node: RemoteNode, call: ApiCall, caller: str | None
     ) -> Response:
-        async with self._discreetly(call.name, caller):
-            arguments, options = await _read(request, call, caller)
+        async with self._redact_errors(call.name, caller):
+            arguments, options = await _read_arguments(request, call, caller)
             ok = await node.calls.ask(call.name, arguments, options, self._timeout)
-        return json_response(call.answer(ok), headers={SESSION: ok.token})
+        return json_response(call.answer_json(ok), headers={SESSION: ok.token})
 
-    async def _watch(
+    async def _stream_watch(
         self,
         request: StrictRequest,
         node: RemoteNode,
         caller: str | None,
-        outlet: Outlet,
+        outlet: EventOutlet,
         label: dict[str, int],
     ) -> None:
         """Send the answers of a query for as long as its caller is authorized."""
         call = self._calls.get(name := request.path_params["name"])
         if call is None or not call.is_query:
             raise Problem("not_found", f"there is no query {truncated_repr(name)}")
-        async with self._discreetly(name, caller):
-            watch = Watch(node, call, *await _read(request, call, caller), self._timeout, label)
-            with self._watches.one_more(caller):
-                await until_one_ends(watch.run(outlet), self._guard.keep_checking(request, caller))
+        async with self._redact_errors(name, caller):
+            watch = QueryWatch(
+                node, call, *await _read_arguments(request, call, caller), self._timeout, label
+            )
+            with self._watches.count_watch(caller):
+                await run_until_one_ends(
+                    watch.run(outlet), self._guard.recheck_periodically(request, caller)
+                )
 
     async def _shared_stream(self, request: StrictRequest) -> Stream:
         """Return the stream of several watches.  The guard decides about each one."""
         check_tls(request)
-        parts = await parts_of(request)
+        parts = await watch_subrequests(request)
         verdicts: list[str | Problem | None] = []
         for part in parts:
             try:
@@ -195,19 +204,19 @@ class Api(Application):
         refusals = [verdict for verdict in verdicts if isinstance(verdict, Problem)]
         if len(refusals) == len(parts):
             raise refusals[0]
-        node = await self._node(request)
+        node = await self._node_connection(request)
 
-        async def watch(number: int, outlet: Outlet) -> None:
+        async def watch(number: int, outlet: EventOutlet) -> None:
             """Run one watch.  Its error becomes an event, and the other watches go on."""
             try:
                 if isinstance(caller := verdicts[number], Problem):
                     raise caller
-                await self._watch(parts[number], node, caller, outlet, {"watch": number})
+                await self._stream_watch(parts[number], node, caller, outlet, {"watch": number})
             except Problem as problem:
                 await outlet.emit(problem_event(problem, watch=number, status=problem.status))
 
         async def stream(emit: Emit) -> None:
-            outlet = Outlet(emit)
+            outlet = EventOutlet(emit)
             async with asyncio.TaskGroup() as group:
                 for number in range(len(parts)):
                     group.create_task(watch(number, outlet))
@@ -215,8 +224,8 @@ class Api(Application):
         return stream
 
 
-async def _read(
-    request: StrictRequest, call: Call, caller: str | None
+async def _read_arguments(
+    request: StrictRequest, call: ApiCall, caller: str | None
 ) -> tuple[list[object], dict[str, Any]]:
     """Return the arguments and the options of a call."""
     texts = request.texts()
@@ -236,7 +245,7 @@ async def _read(
     else:
         raise Problem("bad_argument", f"`latest` is {truncated_repr(latest)}, not true or false")
     if request.method == "GET":
-        return call.arguments(call.from_texts(texts)), options
+        return call.parse_arguments(call.parse_url_parameters(texts)), options
     given = await request.json()
     if texts:
         raise Problem(
@@ -251,8 +260,8 @@ async def _read(
             if options[option] is not None:
                 raise Problem("bad_argument", f"`{option}` is in the URL and in the body")
             options[option] = given.pop(option)
-    arguments = call.arguments(given)
+    arguments = call.parse_arguments(given)
     if options.get("idempotency_key") is not None:
         with suppress(RecursionError):  # the call itself will report the deep nesting
-            options[SORTED] = call.arguments(in_order(given))
+            options[SORTED] = call.parse_arguments(sort_json_keys(given))
     return arguments, options

@@ -31,13 +31,13 @@ ROWS = 50
 """How many rows of a table are shown at once."""
 CHARACTERS = 200
 """How many characters of a cell are shown at once."""
-PATIENCE = 5.0
+READ_TIMEOUT = 5.0
 """Seconds that a node may take to answer, and that a view may take to be computed."""
 EXPLAINING = 30.0
 """Seconds that an explanation may take."""
 
 
-class Reader:
+class NodeReader:
     """Keeps a connection to each node that somebody has read."""
 
     def __init__(self, file: Callable[[], ClusterFile], notice: Notice) -> None:
@@ -49,28 +49,28 @@ class Reader:
         """By program: the functions that it declared when its Python code was first needed."""
 
     @asynccontextmanager
-    async def source(self, node: str, seconds: float = PATIENCE) -> AsyncIterator[RowSource]:
+    async def source(self, node: str, seconds: float = READ_TIMEOUT) -> AsyncIterator[RowSource]:
         """Read a node during a block.  Raise NodeUnavailable if that takes too long."""
         if node not in self._file().nodes:
             raise BloomishError(f"the cluster has no node {node!r}")
         try:
             async with asyncio.timeout(seconds):
                 async with self._turns[node]:
-                    source = await self._opened(node)
+                    source = await self._open_source(node)
                 yield source
         except TimeoutError:
-            await self._drop(node)
+            await self._drop_connection(node)
             raise NodeUnavailable(f"{node} has not answered within {seconds:g} s") from None
         except NodeUnavailable:
-            await self._drop(node)
+            await self._drop_connection(node)
             raise
 
-    async def _opened(self, name: str) -> RowSource:
+    async def _open_source(self, name: str) -> RowSource:
         if (source := self._sources.get(name)) and source.remote and not source.remote.closed:
             await source.remote.why_not_ready()
             if source.held is source.remote.collections:  # no reconnect, so the same version
                 return source
-        await self._drop(name)
+        await self._drop_connection(name)
         file = self._file()
         node = await connect(name, cluster=file.directory, tls=file.tls, wait=False, timeout=1)
         try:
@@ -93,16 +93,16 @@ class Reader:
             )
         return externals_in(load(self._file().spec.text), program.name)
 
-    async def _drop(self, name: str) -> None:
+    async def _drop_connection(self, name: str) -> None:
         if (source := self._sources.pop(name, None)) and source.remote:
             await source.remote.close()
 
     async def close(self) -> None:
         """Close all connections."""
         for name in tuple(self._sources):
-            await self._drop(name)
+            await self._drop_connection(name)
 
-    async def page(
+    async def table_page(
         self, node: str, table: str, filters: Mapping[str, str], start: int
     ) -> dict[str, Any]:
         """Return some rows of a table.  A filter is a value, or a comparison such as `>= 10`."""
@@ -115,9 +115,9 @@ class Reader:
                 for name, given in filters.items()
                 if (text := given.strip())
             )
-            (rows,) = await source.rows([Selection(table, tests, start + ROWS + 1)], PATIENCE)
+            (rows,) = await source.rows([Selection(table, tests, start + ROWS + 1)], READ_TIMEOUT)
         shown = [
-            {"cells": cells_of(row, columns), "question": _question(table, row, columns)}
+            {"cells": format_cells(row, columns), "question": _why_question(table, row, columns)}
             for row in rows[start : start + ROWS]
         ]
         return {"rows": shown, "more": len(rows) > start + ROWS, "size": ROWS}
@@ -137,21 +137,22 @@ class Reader:
             return await asyncio.to_thread(explain)
 
 
-def cells_of(row: Row, columns: Sequence[ir.Column]) -> list[str | None]:
+def format_cells(row: Row, columns: Sequence[ir.Column]) -> list[str | None]:
     """Return the cells of a row as text, because JavaScript rounds long numbers."""
     return [
-        _cell(json_value(value, column.type)) for value, column in zip(row, columns, strict=True)
+        _format_cell(json_value(value, column.type))
+        for value, column in zip(row, columns, strict=True)
     ]
 
 
-def _cell(value: object) -> str | None:
+def _format_cell(value: object) -> str | None:
     if value is None:
         return None
     text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
     return text if len(text) <= CHARACTERS else f"{text[:CHARACTERS]}…"
 
 
-def _question(table: str, row: Row, columns: Sequence[ir.Column]) -> str:
+def _why_question(table: str, row: Row, columns: Sequence[ir.Column]) -> str:
     """Return the question for `why` about a row.  It has only the key, as other cells change."""
     has_key = any(column.key for column in columns)
     texts = (

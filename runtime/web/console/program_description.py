@@ -10,18 +10,18 @@ from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.ir.text import type_text, value_text
 from bloomish.runtime.inspect.query.row_source import RowSource
 from bloomish.runtime.network.node_status import TrafficStatus
-from bloomish.runtime.web.api.calls import Call, Parameter, calls_of
+from bloomish.runtime.web.api.call_schemas import ApiCall, Parameter, callable_operations
 
 Json = dict[str, Any]
 
 
-def described(source: RowSource, traffic: TrafficStatus | None) -> Json:
+def describe_program(source: RowSource, traffic: TrafficStatus | None) -> Json:
     """Return the program of a running node.  Its `traffic` has the classes of its operations."""
     assert source.remote is not None
     program = source.program
     service = source.program.service
     hidden = () if service else ephemeral_collections(program)
-    calls = calls_of(source.remote.collections) if service else {}
+    calls = callable_operations(source.remote.collections) if service else {}
     tables = [
         collection
         for collection in source.user_collections()
@@ -31,7 +31,7 @@ def described(source: RowSource, traffic: TrafficStatus | None) -> Json:
     return {
         "program": program.name,
         "is_service": service is not None,
-        "tables": [*map(_table, sorted(tables, key=lambda table: table.kind != "table"))],
+        "tables": [*map(_describe_table, sorted(tables, key=lambda table: table.kind != "table"))],
         "channels": [
             collection.name for collection in program.collections if collection.kind == "channel"
         ],
@@ -42,15 +42,15 @@ def described(source: RowSource, traffic: TrafficStatus | None) -> Json:
                 "doc": source.collections[operation.name].doc,
             }
             | {
-                "class": _class_of(operation, traffic),
-                "parameters": _parameters(calls.get(operation.name)),
+                "class": _operation_class(operation, traffic),
+                "parameters": _form_fields(calls.get(operation.name)),
             }
             for operation in operations
         ],
     }
 
 
-def _table(collection: ir.Collection) -> Json:
+def _describe_table(collection: ir.Collection) -> Json:
     columns = [
         {"name": column.name, "type": type_text(column.type), "key": column.key}
         for column in collection.columns
@@ -63,7 +63,7 @@ def _table(collection: ir.Collection) -> Json:
     }
 
 
-def _class_of(operation: ir.Operation, traffic: TrafficStatus | None) -> str | None:
+def _operation_class(operation: ir.Operation, traffic: TrafficStatus | None) -> str | None:
     """Return the class with which the node runs an operation; None if its release does not say."""
     if operation.kind == "query":
         return "query"
@@ -74,17 +74,17 @@ def _class_of(operation: ir.Operation, traffic: TrafficStatus | None) -> str | N
     return "free" if operation.name in traffic["free"] else "ordered"
 
 
-def _parameters(call: Call | None) -> list[Json] | None:
+def _form_fields(call: ApiCall | None) -> list[Json] | None:
     """Return the fields of a form; None if only the service itself makes such a call."""
-    return None if call is None else [*map(_field, call.parameters.values())]
+    return None if call is None else [*map(_form_field, call.parameters.values())]
 
 
-def _field(parameter: Parameter) -> Json:
+def _form_field(parameter: Parameter) -> Json:
     schemas = (parameter.schema, *parameter.schema.get("anyOf", ()))
     values = [value for schema in schemas for value in schema.get("enum", ()) if value is not None]
     values += [True, False] * any(schema.get("type") == "boolean" for schema in schemas)
     hints = [f"like {example}" for schema in schemas for example in schema.get("examples", ())]
-    hints += [f"a JSON {kind}" for kind in ("array", "object") if kind in parameter.kinds]
+    hints += [f"a JSON {kind}" for kind in ("array", "object") if kind in parameter.json_types]
     defaults = [f"by default {value_text(value)}" for value in parameter.default]
     return {
         "name": parameter.name,

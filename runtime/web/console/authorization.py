@@ -18,14 +18,14 @@ from bloomish.ir.errors import Message
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.call_encoding import has_callers
 from bloomish.runtime.node.reload_environment import keep_across_reloads
-from bloomish.runtime.web.api.guard import Authorize, Guard, check_site, check_tls
-from bloomish.runtime.web.api.problems import Problem
+from bloomish.runtime.web.api.authorization import Authorize, Authorizer, check_origin, check_tls
+from bloomish.runtime.web.api.error_responses import Problem
 
 TOKEN = "token"
 """The parameter of a URL that has the secret."""
 
 
-class ConsoleGuard(Guard):
+class ConsoleAuthorizer(Authorizer):
     """Admits a request if the function `own` returns True for it.
 
     Without `own`, it admits requests that have the secret.  While neither the service nor its API
@@ -41,38 +41,38 @@ class ConsoleGuard(Guard):
         """Whether a request needs the secret."""
         self.when_locked: Callable[[], None] = lambda: None
 
-    def link(self, url: str) -> str:
+    def console_url(self, url: str) -> str:
         """Return the address at which an operator opens the console of a server."""
         return f"{url}/?{TOKEN}={self._secret}" if self.is_locked else f"{url}/"
 
-    def expect_callers(self) -> None:
+    def require_own_credential(self) -> None:
         """Ask for the console's own credential from now on."""
         if not (self.is_locked or self._has_own):
             self.is_locked = True
             self.when_locked()
 
-    def notice(self, collections: Mapping[str, CollectionInfo]) -> None:
+    def inspect_collections(self, collections: Mapping[str, CollectionInfo]) -> None:
         """Ask for the console's own credential if a node's service reads `caller()`.
 
         The console may learn this only later: after an upgrade, or when a node that was down comes
         back.
         """
         if has_callers(collections):
-            self.expect_callers()
+            self.require_own_credential()
 
     async def admit(self, request: Request) -> None:
         """Raise Problem unless a request may pass."""
         if self.is_locked:
-            self.confirm(request)
+            self.recheck(request)
         else:
             await super().admit(request)
 
-    def confirm(self, request: Request) -> None:
+    def recheck(self, request: Request) -> None:
         """Raise Problem if a request lacks the secret, and the console needs that by now."""
         if not self.is_locked:
             return
         check_tls(request)
-        check_site(request)
+        check_origin(request)
         scheme, _, in_header = request.headers.get("authorization", "").partition(" ")
         given = (
             request.query_params.get(TOKEN, ""),
@@ -89,7 +89,7 @@ class ConsoleGuard(Guard):
                 ),
             )
 
-    def remember(self, request: Request, response: Response) -> None:
+    def set_cookie(self, request: Request, response: Response) -> None:
         """Let the browser of an admitted request send the secret from now on."""
         if self.is_locked:
             is_secure = request.scope.get("scheme") == "https"

@@ -18,7 +18,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.targets.spec import TargetSpec
 
 
-class Checker:
+class CheckRunner:
     """Remembers the reports on the version that a cluster runs."""
 
     def __init__(self) -> None:
@@ -30,7 +30,9 @@ class Checker:
         """The checks that run, also those of earlier versions."""
         self._has_ended = False
 
-    async def reasons(self, spec: TargetSpec, version: object) -> dict[str, dict[str, Any]]:
+    async def operation_reasons(
+        self, spec: TargetSpec, version: object
+    ) -> dict[str, dict[str, Any]]:
         """Return what `check` says about each operation, by service."""
         services = json.loads(await self.report(spec, version, "json")).get("services", ())
         return {
@@ -43,7 +45,7 @@ class Checker:
         checked, run = self._runs.get(form, (None, None))
         if not self._has_ended:
             if run is None or checked != (spec, version) or (run.done() and run.exception()):
-                run = asyncio.create_task(_check(spec, form))
+                run = asyncio.create_task(_run_check(spec, form))
                 self._runs[form] = (spec, version), run
                 self._unfinished.add(run)
                 run.add_done_callback(self._unfinished.discard)
@@ -52,7 +54,7 @@ class Checker:
             raise BloomishError("the console is shutting down")
         return run.result()
 
-    def end(self) -> None:
+    def cancel_all(self) -> None:
         """Cancel the checks, and begin no others.  A server waits for the requests for them."""
         if not self._has_ended:
             self._has_ended = True
@@ -61,11 +63,11 @@ class Checker:
 
     async def close(self) -> None:
         """End the checks, and wait until their processes are gone."""
-        self.end()
+        self.cancel_all()
         await asyncio.gather(*self._unfinished, return_exceptions=True)
 
 
-async def _check(spec: TargetSpec, form: str) -> str:
+async def _run_check(spec: TargetSpec, form: str) -> str:
     words = [*spec.options, "--format", form, "--", spec.text]
     process = await asyncio.create_subprocess_exec(
         *(sys.executable, "-m", "bloomish", "check", *words),

@@ -10,25 +10,25 @@ from typing import Any
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_status import Statuses
 from bloomish.runtime.operate.cluster.status_polling import Notice, fetch_statuses
-from bloomish.runtime.web.console.history import History
 from bloomish.runtime.web.console.overview import overview
+from bloomish.runtime.web.console.traffic_history import TrafficHistory
 
 PAUSE = 1.5
 """For how many seconds all pages share the last statuses."""
 
 
-class Monitor:
+class StatusPoller:
     """The statuses of a cluster, and their history."""
 
     def __init__(self, file: Callable[[], ClusterFile], notice: Notice = lambda _: None) -> None:
         self.file = file
         self._notice = notice
-        self._history = History()
+        self._history = TrafficHistory()
         self._turn = asyncio.Lock()
         self._looked: tuple[ClusterFile, Statuses] | None = None
         self._ended = 0.0
 
-    async def look(self) -> tuple[ClusterFile, Statuses]:
+    async def poll(self) -> tuple[ClusterFile, Statuses]:
         """Return the cluster file and the statuses.  Raise BloomishError if that file is bad."""
         async with self._turn:
             if self._looked is None or time.monotonic() - self._ended > PAUSE:
@@ -40,17 +40,17 @@ class Monitor:
                 self._ended = time.monotonic()
             return self._looked
 
-    async def last(self) -> tuple[ClusterFile, Statuses]:
+    async def last_poll(self) -> tuple[ClusterFile, Statuses]:
         """Return the result of the last poll, without waiting for a node that hangs now."""
-        return self._looked or await self.look()
+        return self._looked or await self.poll()
 
-    async def state(self, after: float) -> dict[str, Any]:
+    async def overview(self, after: float) -> dict[str, Any]:
         """Return the overview, with the traffic after a time."""
-        file, statuses = await self.look()
-        recent = self._history.recent()
+        file, statuses = await self.poll()
+        recent = self._history.last_minute()
         return overview(file, statuses, recent) | {
             "time": recent.end,
-            "recent": recent.data(),
-            "intervals": [interval.data() for interval in self._history.after(after)],
+            "recent": recent.as_json(),
+            "intervals": [interval.as_json() for interval in self._history.intervals_after(after)],
             "changes": list(self._history.changes),
         }

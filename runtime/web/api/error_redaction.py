@@ -15,23 +15,23 @@ from bloomish.ir.json import from_json
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.errors import OutcomeUnknown, RequestFailed
 from bloomish.runtime.client.service.answers import BadCall, Failed, Refused, SessionLost
-from bloomish.runtime.web.api.problems import ERRORS, Problem
+from bloomish.runtime.web.api.error_responses import ERRORS, Problem
 
 log = logging.getLogger("bloomish.api")
 
 _IN_THE_LOG = "the operator finds the details in the log of a node that runs with `--log-rows`"
 
 
-class Discretion:
+class ErrorRedactor:
     """Rewrites the errors of one version of a service, which a `node` runs."""
 
     def __init__(self, node: RemoteNode) -> None:
         self._node = node
         self._public: tuple[str, ...] | None = None
 
-    async def problem(self, fault: BloomishError, call: str, caller: str | None) -> Problem:
+    async def redact(self, fault: BloomishError, call: str, caller: str | None) -> Problem:
         """Return the part of an error that a caller may see.  The rest goes into a log."""
-        problem = Problem.of(fault)
+        problem = Problem.from_exception(fault)
         if isinstance(fault, (BadCall, SessionLost)):
             return problem
         if isinstance(fault, Refused):
@@ -39,7 +39,7 @@ class Discretion:
                 return problem
             problem.body["rows"] = []
         elif problem.body["error"] == "unavailable":
-            return unavailable(fault)
+            return unavailable_problem(fault)
         else:
             is_answered = isinstance(fault, (Failed, OutcomeUnknown))
             error = problem.body["error"]
@@ -56,7 +56,7 @@ class Discretion:
         return invariant in (self._public or ())
 
 
-def unavailable(fault: BloomishError) -> Problem:
-    """Return the error `unavailable` without its cause, which would name addresses and files."""
+def unavailable_problem(fault: BloomishError) -> Problem:
+    """Return `unavailable_problem` without its cause, which would name addresses and files."""
     log.warning("%s", fault)
     return Problem("unavailable", ERRORS["unavailable"][1])

@@ -15,18 +15,18 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.client import connect
 from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.web.api.app import Api
-from bloomish.runtime.web.api.guard import Guard
-from bloomish.runtime.web.api.link import Link
+from bloomish.runtime.web.api.authorization import Authorizer
+from bloomish.runtime.web.api.routes import Api
 from bloomish.runtime.web.api.server import WebServer
+from bloomish.runtime.web.api.service_connection import ServiceConnection
 
 READY = "/ready.txt"
 """The route for a load balancer.  It needs no authorization, and no query can have this name."""
-PATIENCE = 5.0
+READINESS_TIMEOUT = 5.0
 """Seconds that a replica may take to answer for that route."""
 
 
-def with_readiness(app: ASGIApp, links: Collection[Link]) -> ASGIApp:
+def with_readiness_route(app: ASGIApp, links: Collection[ServiceConnection]) -> ASGIApp:
     """Return an application that also answers `READY`: whether all links reach a replica."""
 
     async def answering(scope: Scope, receive: Receive, send: Send) -> None:
@@ -39,20 +39,20 @@ def with_readiness(app: ASGIApp, links: Collection[Link]) -> ASGIApp:
     return answering
 
 
-async def _can_answer(link: Link) -> bool:
+async def _can_answer(link: ServiceConnection) -> bool:
     """Return whether the API reaches a replica.
 
     That replica need not reach the log: without a majority it still answers queries and free calls.
     """
     with suppress(BloomishError, TimeoutError):
-        async with asyncio.timeout(PATIENCE):
+        async with asyncio.timeout(READINESS_TIMEOUT):
             await (await link.node()).status()  # a replica that has not begun gives no status
             return True
     return False
 
 
 @asynccontextmanager
-async def apis_of_file(
+async def serve_apis(
     server: WebServer, file: ClusterFile, roles: Sequence[str]
 ) -> AsyncIterator[list[str]]:
     """Serve some roles, or all, and yield their URLs.
@@ -66,12 +66,12 @@ async def apis_of_file(
         )
     served = list(dict.fromkeys(roles or known))
     links = {
-        f"/{role}" if served[1:] else "": Link(
+        f"/{role}" if served[1:] else "": ServiceConnection(
             partial(connect, role, cluster=file.directory, tls=file.tls)
         )
         for role in served
     }
-    guard = Guard(server.authorize, server.caller, server.origins)
+    guard = Authorizer(server.authorize, server.caller, server.origins)
     apis = {
         path: Api(link, guard, error_details=server.error_details) for path, link in links.items()
     }
@@ -83,7 +83,7 @@ async def apis_of_file(
     app = apis.get("") or Router([Mount(path, api) for path, api in apis.items()])
 
     try:
-        async with server.serving(with_readiness(app, links.values()), end_streams):
+        async with server.serving(with_readiness_route(app, links.values()), end_streams):
             yield [f"{server.url}{path}/" for path in apis]
     finally:
         await asyncio.gather(*(link.close() for link in links.values()))

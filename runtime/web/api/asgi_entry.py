@@ -13,8 +13,8 @@ if TYPE_CHECKING:
     from bloomish.notation.program import Service
     from bloomish.runtime.client.client import RemoteNode
     from bloomish.runtime.client.context_manager import Opening
-    from bloomish.runtime.web.api.app import Api
-    from bloomish.runtime.web.api.guard import Authorize, Identify
+    from bloomish.runtime.web.api.authorization import Authorize, Identify
+    from bloomish.runtime.web.api.routes import Api
 
 
 def asgi(
@@ -52,17 +52,17 @@ def asgi(
 
     A call is retried for `timeout` seconds.  A body has at most `max_body` bytes.
     """
-    require("starlette")
-    from bloomish.runtime.web.api.app import Api
-    from bloomish.runtime.web.api.guard import Guard
-    from bloomish.runtime.web.api.link import link_to
+    require_api_packages("starlette")
+    from bloomish.runtime.web.api.authorization import Authorizer
+    from bloomish.runtime.web.api.routes import Api
+    from bloomish.runtime.web.api.service_connection import connection_to
 
-    link = link_to(service, data)
-    guard = Guard(authorize, caller, origins)
+    link = connection_to(service, data)
+    guard = Authorizer(authorize, caller, origins)
     return Api(link, guard, timeout, max_body, error_details=error_details)
 
 
-def require(*packages: str) -> None:
+def require_api_packages(*packages: str) -> None:
     """Raise BloomishError unless these packages of the extra `api` are installed."""
     if missing := [name for name in packages if find_spec(name) is None]:
         raise BloomishError(

@@ -11,8 +11,8 @@ from starlette.responses import Response
 from starlette.types import Message, Receive, Scope, Send
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.web.api.events import Stream, Streams, as_stream
-from bloomish.runtime.web.api.problems import Problem, json_response
+from bloomish.runtime.web.api.error_responses import Problem, json_response
+from bloomish.runtime.web.api.server_sent_events import EventStreams, Stream, problem_stream
 
 Reply = Response | Stream
 """A response, or server-sent events."""
@@ -24,7 +24,7 @@ class Application(ABC):
     """An ASGI application for HTTP."""
 
     def __init__(self) -> None:
-        self._streams = Streams()
+        self._streams = EventStreams()
 
     def end_streams(self) -> None:
         """End all server-sent events."""
@@ -33,22 +33,22 @@ class Application(ABC):
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if is_head := scope["method"] == "HEAD":
             scope = {**scope, "method": "GET"}
-            send = partial(_without_body, send)
+            send = partial(_send_without_body, send)
         try:
-            reply = await self._reply(scope, receive)
+            reply = await self._handle_request(scope, receive)
             if not isinstance(reply, Response):
                 return await self._streams.serve(reply, receive, send, is_head)
         except (Problem, BloomishError) as fault:
-            problem = Problem.of(fault)
+            problem = Problem.from_exception(fault)
             reply = json_response(problem.body, problem.status, problem.headers)
             if problem.body["error"] in PASSING and _wants_events(scope):
-                reply = as_stream(problem)
+                reply = problem_stream(problem)
         except ClientDisconnect:
             return
         await reply(scope, receive, send)
 
     @abstractmethod
-    async def _reply(self, scope: Scope, receive: Receive) -> Reply:
+    async def _handle_request(self, scope: Scope, receive: Receive) -> Reply:
         """Return the reply to a request, or raise Problem or BloomishError."""
 
 
@@ -57,7 +57,7 @@ def path_below_root(scope: Scope) -> str:
     return f"{scope['path']}/".removeprefix(f"{scope.get('root_path', '')}/").strip("/")
 
 
-def allow(request: Request, *methods: str) -> None:
+def require_method(request: Request, *methods: str) -> None:
     """Raise Problem unless the request has one of these methods."""
     if request.method not in methods:
         text = f"this route does not take {request.method}\n  help: use {' or '.join(methods)}"
@@ -65,7 +65,7 @@ def allow(request: Request, *methods: str) -> None:
         raise Problem("wrong_method", text, {"Allow": allowed})
 
 
-async def _without_body(send: Send, message: Message) -> None:
+async def _send_without_body(send: Send, message: Message) -> None:
     await send({**message, "body": b""} if "body" in message else message)
 
 

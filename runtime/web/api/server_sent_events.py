@@ -9,7 +9,7 @@ from starlette.responses import Response
 from starlette.types import Receive, Send
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.web.api.problems import HEADERS, SESSION, Problem, json_line
+from bloomish.runtime.web.api.error_responses import HEADERS, SESSION, Problem, json_line
 
 Emit = Callable[[bytes], Awaitable[None]]
 """Sends an event.  It returns when the connection can take another one."""
@@ -23,7 +23,7 @@ STREAMS = 10_000
 _HEADERS = {**HEADERS, "Content-Type": "text/event-stream", "X-Accel-Buffering": "no"}
 
 
-def event(data: object, **fields: str) -> bytes:
+def format_event(data: object, **fields: str) -> bytes:
     """Return an event with JSON data."""
     head = "".join(f"{name}: {value}\n" for name, value in fields.items())
     return b"%sdata: %s\n" % (head.encode(), json_line(data))
@@ -32,10 +32,10 @@ def event(data: object, **fields: str) -> bytes:
 def problem_event(problem: Problem, **more: object) -> bytes:
     """Return the event that ends a watch."""
     fields = {"id": problem.headers[SESSION]} if SESSION in problem.headers else {}
-    return event(more | problem.body, event="error", **fields)
+    return format_event(more | problem.body, event="error", **fields)
 
 
-def as_stream(problem: Problem) -> Response:
+def problem_stream(problem: Problem) -> Response:
     """Return a problem as an event stream with status 200 and a single event.
 
     A browser's EventSource does not reconnect after any other status.
@@ -43,7 +43,7 @@ def as_stream(problem: Problem) -> Response:
     return Response(problem_event(problem), headers=_HEADERS)
 
 
-async def until_one_ends(*works: Awaitable[object]) -> None:
+async def run_until_one_ends(*works: Awaitable[object]) -> None:
     """Run awaitables until the first one returns or raises, and then cancel the others."""
     tasks = [asyncio.ensure_future(work) for work in works]
     try:
@@ -55,7 +55,7 @@ async def until_one_ends(*works: Awaitable[object]) -> None:
         raise faults[0]
 
 
-class _Body:
+class _EventStreamBody:
     """The body of an event stream.  The HTTP status is sent together with the first event."""
 
     def __init__(self, send: Send) -> None:
@@ -80,7 +80,7 @@ class _Body:
                 await self.write(b":\n\n")
 
 
-class Streams:
+class EventStreams:
     """The open streams of an application."""
 
     def __init__(self) -> None:
@@ -98,7 +98,7 @@ class Streams:
         """
         if len(self._open) >= STREAMS:
             raise Problem("unavailable", f"{STREAMS:,} streams are open already")
-        body = _Body(send)
+        body = _EventStreamBody(send)
         ending = asyncio.Event()
         has_left = False
 
@@ -115,11 +115,11 @@ class Streams:
 
         self._open.add(ending)
         try:
-            await until_one_ends(stream(emit), body.keep_alive(), left(), ending.wait())
+            await run_until_one_ends(stream(emit), body.keep_alive(), left(), ending.wait())
         except (Problem, BloomishError) as fault:
             if not body.begun:
                 raise
-            await body.write(event(Problem.of(fault).body, event="error"))
+            await body.write(format_event(Problem.from_exception(fault).body, event="error"))
         finally:
             self._open.discard(ending)
         if has_left:

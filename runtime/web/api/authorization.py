@@ -23,7 +23,7 @@ from starlette.requests import Request
 
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.runtime.client.collection_info import CollectionInfo
-from bloomish.runtime.web.api.problems import Problem
+from bloomish.runtime.web.api.error_responses import Problem
 
 Authorize = Callable[[Request], bool | Awaitable[bool]]
 Identify = Callable[[Request], str | Awaitable[str | None] | None]
@@ -39,11 +39,11 @@ _PROXIED = ("forwarded", "x-forwarded-for", "x-forwarded-host", "x-real-ip", "vi
 
 def is_loopback(host: str) -> bool:
     """Return whether a host can only be this machine.  No name is looked up."""
-    address = _address(host)
+    address = _parse_ip_address(host)
     return host == "localhost" if address is None else address.is_loopback
 
 
-def _address(host: str) -> IPv4Address | IPv6Address | None:
+def _parse_ip_address(host: str) -> IPv4Address | IPv6Address | None:
     try:
         address = ip_address(host)
     except ValueError:
@@ -51,7 +51,7 @@ def _address(host: str) -> IPv4Address | IPv6Address | None:
     return getattr(address, "ipv4_mapped", None) or address
 
 
-class Guard:
+class Authorizer:
     """Checks the requests of an API.  `bloomish.asgi` explains the arguments."""
 
     def __init__(
@@ -82,7 +82,7 @@ class Guard:
         """
         authorize = self._authorize
         identify = self._identify
-        if authorize is None and identify is None and (outside := _why_outside(request)):
+        if authorize is None and identify is None and (outside := _remote_reason(request)):
             raise Problem(
                 "forbidden",
                 Message(
@@ -92,17 +92,17 @@ class Guard:
             )
         check_tls(request)
         if authorize is None:
-            check_site(request, self.origins)
-        elif await _asked(authorize, request) is not True:
+            check_origin(request, self.origins)
+        elif await _call_user_hook(authorize, request) is not True:
             raise Problem("forbidden", "`authorize` has not returned True for this request")
-        caller = None if identify is None else await _asked(identify, request)
+        caller = None if identify is None else await _call_user_hook(identify, request)
         if isinstance(caller, str) and caller:
             return caller
         if caller is not None or (identify is not None and authorize is None):
             raise Problem("forbidden", "`caller` has not returned a user's name for this request")
         return None
 
-    async def keep_checking(self, request: Request, caller: str | None) -> None:
+    async def recheck_periodically(self, request: Request, caller: str | None) -> None:
         """Recheck a request periodically.  Raise Problem once it fails, or its caller changes."""
         while True:
             await asyncio.sleep(RECHECK)
@@ -113,11 +113,14 @@ class Guard:
             except TimeoutError:
                 raise Problem("unavailable", "the check of the caller has no result") from None
 
-    def notice(self, collections: Mapping[str, CollectionInfo]) -> None:
+    def inspect_collections(self, collections: Mapping[str, CollectionInfo]) -> None:
         """Take note of the collections of a node.  Only the console's guard needs them."""
 
-    def confirm(self, request: Request) -> None:
-        """Check an admitted request again, after `notice` has seen the node.  Raise Problem."""
+    def recheck(self, request: Request) -> None:
+        """Check an admitted request again, after `inspect_collections` has seen the node.
+
+        Raise Problem.
+        """
 
 
 def checked_origins(given: Iterable[str]) -> tuple[str, ...]:
@@ -139,7 +142,7 @@ def checked_origins(given: Iterable[str]) -> tuple[str, ...]:
 
 def check_tls(request: Request) -> None:
     """Raise Problem if a request may come from another machine, and is not encrypted."""
-    if request.scope.get("scheme") != "https" and (outside := _why_outside(request)):
+    if request.scope.get("scheme") != "https" and (outside := _remote_reason(request)):
         raise Problem(
             "forbidden",
             Message(
@@ -150,10 +153,10 @@ def check_tls(request: Request) -> None:
         )
 
 
-def check_site(request: Request, origins: Collection[str] = ()) -> None:
+def check_origin(request: Request, origins: Collection[str] = ()) -> None:
     """Raise Problem if a page of another site has made a request, unless it is among `origins`."""
     headers = request.headers
-    if not _from_another_site(request) or headers.get("origin") in origins:
+    if not _is_cross_site(request) or headers.get("origin") in origins:
         return
     why = "the request comes from a page of another site, whose origin is not listed"
     cure = "to let it call the API, list it in `origins=`, or with `run --api-origin`"
@@ -166,13 +169,13 @@ def check_site(request: Request, origins: Collection[str] = ()) -> None:
     raise Problem("forbidden", Message(why, cure))
 
 
-def _why_outside(request: Request) -> str:
+def _remote_reason(request: Request) -> str:
     """Return why a request may come from another machine, or ""."""
     client, server = ((request.scope.get(end) or ("",))[0] for end in ("client", "server"))
     # A Unix socket has no client.  Test clients call the application without a socket.
     if client not in ("", "testclient") and not is_loopback(client):
         return "the caller is outside loopback"
-    if _address(server) and not is_loopback(server):
+    if _parse_ip_address(server) and not is_loopback(server):
         return "the request has arrived outside loopback"
     if any(header in request.headers for header in _PROXIED):
         return "the request has passed a proxy"
@@ -182,7 +185,7 @@ def _why_outside(request: Request) -> str:
     return ""
 
 
-def _from_another_site(request: Request) -> bool:
+def _is_cross_site(request: Request) -> bool:
     headers = request.headers
     own = f"{request.scope.get('scheme', 'http')}://{headers.get('host')}".lower()
     if headers.get("origin", own).lower() != own:
@@ -191,7 +194,7 @@ def _from_another_site(request: Request) -> bool:
     return headers.get("sec-fetch-site") in ("cross-site", "same-site") and not followed_link
 
 
-async def _asked(function: Authorize | Identify, request: Request) -> object:
+async def _call_user_hook(function: Authorize | Identify, request: Request) -> object:
     """Return what a function of the user says about a request."""
     try:
         said: object

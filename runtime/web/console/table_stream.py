@@ -7,18 +7,18 @@ from collections.abc import Sequence
 
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.runtime.evaluate.selection import Selection
-from bloomish.runtime.web.api.events import Emit, event
-from bloomish.runtime.web.console.reader import Reader, cells_of
+from bloomish.runtime.web.api.server_sent_events import Emit, format_event
+from bloomish.runtime.web.console.node_reader import NodeReader, format_cells
 
 ROWS = 100
 PAUSE = 0.3
 
 
-async def send_changes(reader: Reader, replicas: Sequence[str], emit: Emit) -> None:
+async def send_changes(reader: NodeReader, replicas: Sequence[str], emit: Emit) -> None:
     """Send an event for each replica, and another one after each change."""
     last: list[bytes] = []
     while True:
-        events = await asyncio.gather(*(_event(reader, name) for name in replicas))
+        events = await asyncio.gather(*(_tables_event(reader, name) for name in replicas))
         for encoded_event in events:
             if encoded_event not in last:
                 await emit(encoded_event)
@@ -26,7 +26,7 @@ async def send_changes(reader: Reader, replicas: Sequence[str], emit: Emit) -> N
         await asyncio.sleep(PAUSE)
 
 
-async def _event(reader: Reader, replica: str) -> bytes:
+async def _tables_event(reader: NodeReader, replica: str) -> bytes:
     try:
         async with reader.source(replica) as source:
             tables = [
@@ -34,12 +34,12 @@ async def _event(reader: Reader, replica: str) -> bytes:
             ]
             found = await source.rows([Selection(table.name, (), ROWS + 1) for table in tables])
     except BloomishError as fault:
-        return event({"replica": replica, "problem": Message.of(fault).headline})
+        return format_event({"replica": replica, "problem": Message.of(fault).headline})
     shown = {
         table.name: {
-            "rows": [cells_of(row, table.columns) for row in rows[:ROWS]],
+            "rows": [format_cells(row, table.columns) for row in rows[:ROWS]],
             "more": len(rows) > ROWS,
         }
         for table, rows in zip(tables, found, strict=True)
     }
-    return event({"replica": replica, "tables": shown})
+    return format_event({"replica": replica, "tables": shown})
