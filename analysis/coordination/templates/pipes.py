@@ -14,7 +14,7 @@ entry, identity, last, more, name, number, old, rank, row, state, version = vari
 kind, serial = variables("kind serial")
 
 KEPT = 1_000
-"""How many of the rows that were set aside a node keeps.  `ir/pipes.py` has the same number."""
+"""How many of the rows that were set aside a node keeps.  `ir/sink_collections.py` has it, too."""
 
 
 class Counting(Program):
@@ -70,7 +70,7 @@ class Dropping(Program):
     """
 
     drop = input(entry=Any, rows=int)
-    # These two explain the ranks that a tick skips, for the rules in `runtime/node/pipes/rules.py`.
+    # These two explain the ranks that a tick skips, for the rules in `node/pipes/pipe_rules.py`.
     blame = input(skip=str, start=int, end=int, reason=str)
     postpone = input(start=int)
     # A rejected row is tried again.  It was set aside under this `number`.
