@@ -3,7 +3,7 @@
 All shims are in this package.  The present code calls each shim by a hook of one line:
 
 - `runtime/`: modules that have moved.  `bloomish.runtime` looks for its modules there, too.
-- `rooms.py`: the same for modules that are unchanged, and in another folder.
+- `rooms.py`: the same for modules in another folder.  `renamed_modules.py` lists their new names.
 - `log/`: the same for `bloomish.programs`.
 - `running.py`, `files.py`: arguments and files of `launch`, `connect` and `bloomish run`.
 - `json_keys.py`: keys that reports have beside their present ones.  These cannot warn.

@@ -14,6 +14,7 @@ from pathlib import Path
 from types import ModuleType
 
 from bloomish.deprecated import warn
+from bloomish.deprecated.renamed_modules import RENAMED
 
 PACKAGE = "bloomish.runtime."
 ROOMS = {
@@ -37,6 +38,8 @@ class MovedModules:
         """Return how to import an old name, or None for any other name."""
         if not name.startswith(PACKAGE) or self._exists(old := name.removeprefix(PACKAGE)):
             return None
+        if old in RENAMED:
+            return ModuleSpec(name, self, loader_state=PACKAGE + RENAMED[old])  # type: ignore[arg-type]
         for folder, rooms in ROOMS.items():
             names = (f"{room}.{old.removeprefix(folder)}" for room in rooms)
             if old.startswith(folder) and (new := next(filter(self._exists, names), None)):

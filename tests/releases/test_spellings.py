@@ -2,6 +2,7 @@
 
 import asyncio
 import importlib
+import importlib.util
 import json
 import sys
 
@@ -10,6 +11,7 @@ import pytest
 import bloomish
 from bloomish import Program, ir, output, table, variables
 from bloomish.cli.main import run
+from bloomish.deprecated.renamed_modules import RENAMED
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.tls import Credentials
 from tests.releases.scenarios import PROGRAMS
@@ -67,6 +69,19 @@ def test_a_module_in_another_folder_keeps_its_old_name(old, present, monkeypatch
     with pytest.warns(DeprecationWarning, match="use `bloomish.runtime.(evaluate|operate)"):
         found = importlib.import_module(f"bloomish.runtime.{old}")
     assert found is importlib.import_module(f"bloomish.runtime.{present}")
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_a_moved_module_with_a_new_name_keeps_its_old_name():
+    for old, present in RENAMED.items():
+        if present.endswith("ray_launcher"):  # importing it needs Ray
+            assert importlib.util.find_spec(f"bloomish.runtime.{old}").loader_state.endswith(
+                present
+            )
+        else:
+            found = importlib.import_module(f"bloomish.runtime.{old}")
+            assert found.__name__ == f"bloomish.runtime.{present}"
 
 
 def test_fixes_were_mends(capsys):
