@@ -120,15 +120,15 @@ class ChannelGuarantees:
         would take a round trip for each of its ticks.
         """
         ways = self.replication_analysis(logs, role).ways
-        rung: Guarantee | None = None
+        guarantee: Guarantee | None = None
         for visit in ways.visits_at(role, [entry]):
             if visit.is_repeated:
                 continue
             upstream = [cause for cause in _preceding_visits(ways, visit) if cause.role != role]
             if any(_chooses_write_order(ways, cause) for cause in upstream):
                 return "fifo"
-            rung = "once" if any(cause.causes for cause in upstream) else rung
-        return rung
+            guarantee = "once" if any(cause.causes for cause in upstream) else guarantee
+        return guarantee
 
     # ------------------------------------------------------------------ out of a log
 
@@ -307,7 +307,7 @@ class ChannelGuarantees:
         def is_queued(visit: Visit) -> bool:
             return (visit.role, visit.arrival) in queued
 
-        def climb(last: Visit, rung: Guarantee, why: str) -> None:
+        def require_along_path(last: Visit, guarantee: Guarantee, why: str) -> None:
             if last.is_repeated:
                 return
             for hop in (last, *_preceding_visits(ways, last, taken)):
@@ -318,13 +318,13 @@ class ChannelGuarantees:
                     if hop.is_signed or not _is_at_all_replicas(ways, cause)
                 ]
                 if is_free and senders and not hop.is_repeated:
-                    if hop.arrival not in needs or (rung, needs[hop.arrival].guarantee) == (
+                    if hop.arrival not in needs or (guarantee, needs[hop.arrival].guarantee) == (
                         "fifo",
                         "once",
                     ):
                         reason = why if hop is last else f"its rows go on as {last.arrival}"
                         needs[hop.arrival] = RequiredGuarantee(
-                            hop.arrival, senders[0].role, rung, reason
+                            hop.arrival, senders[0].role, guarantee, reason
                         )
 
         for visit in sorted(ways.visits, key=lambda visit: len(visit.path_from_input)):
@@ -333,30 +333,40 @@ class ChannelGuarantees:
                 for cause in _preceding_visits(ways, visit, taken)
             )
             if is_queued(visit):
-                climb(visit, "fifo", f"the queue at {visit.role} takes each row once, and in order")
+                require_along_path(
+                    visit, "fifo", f"the queue at {visit.role} takes each row once, and in order"
+                )
                 if has_order and _may_send_stale_rows(ways, visit):
                     why = f"an old row of {visit.table} must not overtake the row that replaces it"
                     needs[visit.arrival] = RequiredGuarantee(
                         visit.arrival, visit.causes[0].role, "fifo", why
                     )
             elif ways.is_logged(visit):
-                if rung := self.log_entry_guarantee(visit.role, visit.arrival, logs):
-                    climb(visit, rung, "")
+                if guarantee := self.log_entry_guarantee(visit.role, visit.arrival, logs):
+                    require_along_path(visit, guarantee, "")
             elif visit.shown and any(
                 hop.arrival in voiced for hop in _preceding_visits(ways, visit, taken)
             ):
-                climb(visit, "fifo", f"{min(visit.shown)} shows its rows in the order of a log")
+                require_along_path(
+                    visit, "fifo", f"{min(visit.shown)} shows its rows in the order of a log"
+                )
             elif visit.shown and has_order and not visit.is_reply:
-                climb(visit, "fifo", f"{min(visit.shown)} shows its rows in the order of a queue")
+                require_along_path(
+                    visit, "fifo", f"{min(visit.shown)} shows its rows in the order of a queue"
+                )
             elif visit.sender and (visit.sender.role, visit.sender.rule.name) in lossy:
                 if tables := [
                     access.table
                     for access in visit.writes()
                     if nodes[access.table].collection.durable
                 ]:
-                    climb(visit, "once", f"{tables[0]} is durable, and would miss a lost row")
+                    require_along_path(
+                        visit, "once", f"{tables[0]} is durable, and would miss a lost row"
+                    )
             elif _is_a_stored_result(ways, visit, decided):
-                climb(visit, "once", f"{next(visit.writes()).table} would miss a lost row")
+                require_along_path(
+                    visit, "once", f"{next(visit.writes()).table} would miss a lost row"
+                )
         return [*needs.values()]
 
     def has_same_tick_interference(self, role: str, rule: str) -> bool:

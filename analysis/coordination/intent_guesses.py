@@ -27,11 +27,11 @@ def intent_guesses(
     transactions: TransactionAnalysis, insertions: Sequence[Insertion]
 ) -> Iterator[Guess]:
     """Yield the questions whose other answer would change the plan."""
-    ladder = transactions.channel_guarantees
+    guarantees = transactions.channel_guarantees
     system = transactions.system
     logs = logged_arrivals_by_role(insertions)
     for role in dict.fromkeys(insertion.role for insertion in insertions if insertion.layout):
-        copies = ladder.replication_analysis(logs, role)
+        copies = guarantees.replication_analysis(logs, role)
         entries = [
             entry
             for insertion in insertions
@@ -109,12 +109,12 @@ def intent_violations(
 
     `forced` is the value of `--with`.
     """
-    ladder = transactions.channel_guarantees
+    guarantees = transactions.channel_guarantees
     logs = logged_arrivals_by_role(insertions)
     for role in logs:
-        for table, unit in ladder.replication_analysis(logs, role).varying_tables_deciding_copies(
-            role
-        ):
+        for table, unit in guarantees.replication_analysis(
+            logs, role
+        ).varying_tables_deciding_copies(role):
             rule = unit.rule
             why = (
                 f"{table} is stated to vary, but it decides what {rule.name} writes to the copies "
@@ -128,7 +128,7 @@ def intent_violations(
     for group in transactions.groups:
         if group.is_transaction and not ordered.isdisjoint(group.collections):
             sender = next(part.sender for part in group.parts if part.sender)
-            apart = _guess_about_messages(ladder.system, group).other.line
+            apart = _guess_about_messages(guarantees.system, group).other.line
             why = (
                 f"{' and '.join(group.collections)} form a transaction, and with `--with {forced}` "
                 "one part may take effect without the others: leave out `--with`"
@@ -150,32 +150,34 @@ def same_tick_warnings(points: Sequence[Point], forced: str) -> Iterator[str]:
         yield f"two rows that reach {point.rule} in one tick do not see each other: {cure}"
 
 
-def rivals_by_role(ladder: ChannelGuarantees) -> dict[str, str]:
+def rivals_by_role(guarantees: ChannelGuarantees) -> dict[str, str]:
     """Return the tables that are guessed to have copies only because timers decide them.
 
     The tables of each role are listed as the author would write them in a line.
     """
-    system = ladder.system
+    system = guarantees.system
     names: dict[str, list[str]] = {}
-    for table in ladder.replication_analysis({}).tables.values():
+    for table in guarantees.replication_analysis({}).tables.values():
         if table.has_guessed_rivals:
             name = source_name_of(system.program(table.role), system.nodes[table.id].collection)
             names.setdefault(table.role, []).append(name)
     return {role: ", ".join(tables) for role, tables in names.items()}
 
 
-def split_decisions(ladder: ChannelGuarantees, insertions: Sequence[Insertion]) -> Iterator[str]:
+def split_decisions(
+    guarantees: ChannelGuarantees, insertions: Sequence[Insertion]
+) -> Iterator[str]:
     """Yield a warning for each decision of timers that does not reach its receivers as one."""
     logs = logged_arrivals_by_role(insertions)
-    for role, tables in rivals_by_role(ladder).items():
-        if role not in logs and role in ladder.stored_plan.own_timers:
+    for role, tables in rivals_by_role(guarantees).items():
+        if role not in logs and role in guarantees.stored_plan.own_timers:
             yield (
                 f"each node of {role} decides {tables} by its own timer, and no log can be "
                 f'inserted, so they may differ: write `assume("varies", {tables})` if they may, or '
                 f'`assume("copies", {tables})` to see what prevents the log'
             )
     for role in logs:
-        for table in ladder.replication_analysis(logs, role).tables.values():
+        for table in guarantees.replication_analysis(logs, role).tables.values():
             if table.role == role and table.has_copies and table.rivalry:
                 for message, write in table.rivalry.signed_overwrites():
                     yield (
@@ -189,17 +191,17 @@ def plan_warnings(
     transactions: TransactionAnalysis, insertions: Sequence[Insertion]
 ) -> Iterator[str]:
     """Yield what the author may not expect of a plan."""
-    ladder = transactions.channel_guarantees
+    guarantees = transactions.channel_guarantees
     for commit in insertions:
         if commit.mechanism != "atomic commit":
             continue
         for role in sorted(transactions.transaction_channels.roles):
             listed = (
                 visit.arrival
-                for visit in ladder.message_paths.visits_at(role, commit.entries)
+                for visit in guarantees.message_paths.visits_at(role, commit.entries)
                 if visit.at.contains_kind("each")
             )
-            tables = ladder.replication_analysis({}).touched_tables(
+            tables = guarantees.replication_analysis({}).touched_tables(
                 role, {*commit.entries} - {*listed}
             )
             if names := ", ".join(
@@ -209,23 +211,25 @@ def plan_warnings(
                     f"each copy of {names} votes in the commit, so one node that is down stops all "
                     "transactions on its rows: each copy makes the commit less available. Send "
                     "each row to one of n shards instead, and write "
-                    f"`{replicated_role_text(ladder.system.roles[role], 'n')}`"
+                    f"`{replicated_role_text(guarantees.system.roles[role], 'n')}`"
                 )
 
 
 def copies_without_rows(
-    ladder: ChannelGuarantees, insertions: Sequence[Insertion]
+    guarantees: ChannelGuarantees, insertions: Sequence[Insertion]
 ) -> Iterator[str]:
     """Yield the stated copies that a row changes at one node only.  A log has its own warning."""
-    ways = ladder.message_paths
-    nodes = ladder.system.nodes
+    ways = guarantees.message_paths
+    nodes = guarantees.system.nodes
     logs = logged_arrivals_by_role(insertions)
     for visit in ways.visits:
-        is_alone = ladder.system.sizes[visit.role] == 1 or nodes[visit.arrival].kind == "periodic"
+        is_alone = (
+            guarantees.system.sizes[visit.role] == 1 or nodes[visit.arrival].kind == "periodic"
+        )
         if is_alone or visit.role in logs:
             continue
         for touch in visit.writes():
-            if ladder.stated.declared_kind(
+            if guarantees.stated.declared_kind(
                 touch.table
             ) == "copies" and not ways.why_written_at_two_nodes(visit, touch):
                 yield (

@@ -108,8 +108,8 @@ class PlanAttempt:
     @classmethod
     def begin(cls, start: AnalysedDeployment, request: PlanRequest) -> PlanAttempt:
         """Return an attempt that has inserted nothing yet."""
-        ladder = ChannelGuarantees(start.inference.system, request.kept, request.log != "paxos")
-        transactions = TransactionAnalysis(ladder)
+        guarantees = ChannelGuarantees(start.inference.system, request.kept, request.log != "paxos")
+        transactions = TransactionAnalysis(guarantees)
         new = cls(start, request, start, transactions, given_up={*request.refused})
         for point in start.report.unguarded:
             if (why := request.refused.get(role_and_rule_of(point))) is not None:

@@ -43,7 +43,7 @@ SUBMITTER = f"{TRANSACTIONS}:Submitter"
 def with_one_submitter(
     step: InsertionResult,
     before: Inference,
-    ladder: ChannelGuarantees,
+    guarantees: ChannelGuarantees,
     earlier: Sequence[Insertion],
 ) -> InsertionResult:
     """Extend the insertion of a commit, so that the replicas of an `earlier` log submit as one."""
@@ -51,7 +51,7 @@ def with_one_submitter(
         for log in earlier:
             if not log.has_log or log.role == commit.role:
                 continue
-            channels = ladder.duplicated_channels(
+            channels = guarantees.duplicated_channels(
                 log.role, logged_arrivals_by_role(earlier), commit.entries
             )
             # A row that comes in a later tick has the slot of its command only if the log waits.

@@ -75,9 +75,9 @@ class TransactionCandidate:
 class TransactionAnalysis:
     """The messages of a deployment that must take effect together."""
 
-    def __init__(self, ladder: ChannelGuarantees) -> None:
-        self.channel_guarantees = ladder
-        self.system = ladder.system
+    def __init__(self, guarantees: ChannelGuarantees) -> None:
+        self.channel_guarantees = guarantees
+        self.system = guarantees.system
 
     @cached_property
     def groups(self) -> list[TransactionCandidate]:

@@ -24,9 +24,9 @@ def guesses_about_votes(
     The rules do not show which effect matters.  If a debit also counts attempts, the effect with
     the condition must decide.  If a credit also updates a highest amount, the one without must.
     """
-    ladder = transactions.channel_guarantees
+    guarantees = transactions.channel_guarantees
     doubts: dict[str, list[_PartialEffect]] = {}
-    for role, effects, name, entry in _voting_entries(ladder, insertions):
+    for role, effects, name, entry in _voting_entries(guarantees, insertions):
         pairs = (
             [*effects.independent_effect_pairs(name)]
             if entry in transactions.transaction_channels.channels
@@ -38,7 +38,7 @@ def guesses_about_votes(
             tables = [rule.head for rule in effects.effect_rules_of(name)]
             doubts.setdefault(role, []).append(_PartialEffect(name, tables, guarded, other))
     for role, found in doubts.items():
-        yield _vote_guess(role, ladder.system.program(role), found)
+        yield _vote_guess(role, guarantees.system.program(role), found)
 
 
 class _PartialEffect(NamedTuple):
@@ -80,18 +80,21 @@ def _vote_guess(role: str, program: ir.Program, doubts: Sequence[_PartialEffect]
 
 
 def diverging_copy_warnings(
-    ladder: ChannelGuarantees, insertions: Sequence[Insertion]
+    guarantees: ChannelGuarantees, insertions: Sequence[Insertion]
 ) -> Iterator[str]:
     """Yield a warning for each table of copies that a refused part changes.
 
     Only the nodes that have refused a part take it, and they take it without a lock.
     """
-    for role, effects, name, entry in _voting_entries(ladder, insertions):
-        is_spread = ladder.message_paths.is_spread(role, entry)
+    for role, effects, name, entry in _voting_entries(guarantees, insertions):
+        is_spread = guarantees.message_paths.is_spread(role, entry)
         if not is_spread:
             continue
         for rule in effects.rules_despite_refusal(name):
-            if ladder.stated.declared_kind(table := ladder.system.id(role, rule.head)) == "copies":
+            if (
+                guarantees.stated.declared_kind(table := guarantees.system.id(role, rule.head))
+                == "copies"
+            ):
                 yield (
                     f"{rule.name} changes {table} also if {role} refuses {entry}, so its copies "
                     f"may differ after an abort: give {rule.name} the conditions of the refusal"
@@ -99,10 +102,10 @@ def diverging_copy_warnings(
 
 
 def _voting_entries(
-    ladder: ChannelGuarantees, insertions: Sequence[Insertion]
+    guarantees: ChannelGuarantees, insertions: Sequence[Insertion]
 ) -> Iterator[tuple[str, MessageEffects, str, str]]:
     """Yield each role that votes, its effects, and an entry's name in the role and in the graph."""
-    system = ladder.system
+    system = guarantees.system
     entries = {
         entry
         for insertion in insertions
@@ -119,7 +122,7 @@ def _voting_entries(
         voted = [
             name
             for name, id in ids.items()
-            if id in entries and ladder.message_paths.visits_at(role, [id])
+            if id in entries and guarantees.message_paths.visits_at(role, [id])
         ]
         effects = MessageEffects(program, frozenset(voted))
         yield from ((role, effects, name, ids[name]) for name in voted)

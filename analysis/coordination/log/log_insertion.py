@@ -563,8 +563,8 @@ class _LogInserter:
         )
         is_channel = found.kind == "channel"
         if is_channel and log.outbox:
-            rung = self._entry_guarantee(node)
-            found = replace(found, durable=rung is not None, fifo=rung == "fifo")
+            guarantee = self._entry_guarantee(node)
+            found = replace(found, durable=guarantee is not None, fifo=guarantee == "fifo")
         copies = self.options.copies(role)
         is_spread = node not in copies.logged(role) and copies.ways.is_spread(role, node)
         return LogEntrySource(
@@ -573,9 +573,11 @@ class _LogInserter:
 
     def _entry_guarantee(self, entry: str) -> Guarantee | None:
         """Return what the author has declared for an entry of a log, or what its rows need."""
-        ladder = self.options.channel_guarantees
-        declared = (ladder.system.nodes.get(entry) or self.inference.system.nodes[entry]).collection
-        needed = ladder.log_entry_guarantee(self.role, entry, self.options.logs)
+        guarantees = self.options.channel_guarantees
+        declared = (
+            guarantees.system.nodes.get(entry) or self.inference.system.nodes[entry]
+        ).collection
+        needed = guarantees.log_entry_guarantee(self.role, entry, self.options.logs)
         return "fifo" if declared.fifo else needed or ("once" if declared.durable else None)
 
     def _insert_final_log(self, trial: _TrialLog, reasons: Mapping[str, str]) -> InsertionResult:

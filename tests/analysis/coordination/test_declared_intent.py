@@ -34,7 +34,7 @@ def client(*rules):
     return "  client * 2:\n" + RANKED + "".join(f"    {rule}\n" for rule in rules)
 
 
-def ladder(text):
+def guarantees(text):
     return ChannelGuarantees(AnalysisGraph(as_deployment(cluster(text)).deployment))
 
 
@@ -90,7 +90,7 @@ SPREAD = {
 @pytest.mark.parametrize("name", SPREAD)
 def test_a_table_is_guessed_to_have_copies_if_one_row_writes_a_key_at_two_nodes(name):
     has_copies, *rules = SPREAD[name]
-    found = ladder(STORE + client(*rules))
+    found = guarantees(STORE + client(*rules))
     assert found.replication_analysis({}).tables["server.value"].guess == (
         "copies" if has_copies else "varies"
     )
@@ -126,7 +126,7 @@ PARTS = {
 @pytest.mark.parametrize("name", PARTS)
 def test_messages_are_a_transaction_only_if_one_row_reaches_two_nodes(name):
     channels, *rules = PARTS[name]
-    claim = TransactionAnalysis(ladder(BANK + client(*rules))).transaction_channels
+    claim = TransactionAnalysis(guarantees(BANK + client(*rules))).transaction_channels
     assert claim.channels == {f"Wire.{one}" for one in channels}
 
 
@@ -205,7 +205,7 @@ def test_the_lines_survive_printing(tmp_path):
 )
 def test_a_wrong_line_is_an_error(lines, words):
     with pytest.raises(BloomishError, match=words):
-        ladder(f"{STORE}    {lines}\n{TO_ALL}")
+        guarantees(f"{STORE}    {lines}\n{TO_ALL}")
 
 
 @pytest.mark.slow
