@@ -116,15 +116,7 @@ def coordinate(
     nodes: int = 1,
     shards: int = 1,
 ) -> Coordinated:
-    """Insert the coordination that the points of order of a target need.
-
-    - `mechanism` forces one mechanism: "paxos", "2pc", "seal" or "fifo".
-    - `log` says how several nodes keep a log: see `LogKind`.
-    - `nodes` is the number of nodes of a program that belongs to no cluster.
-    - `shards` is the number of logs that share the work, if every rule keeps to one key.
-
-    A service is compiled instead.  Raise BloomishError for an unknown mechanism or a .ded program.
-    """
+    """Insert the coordination that a target needs.  `bloomish.coordinate` explains the options."""
     return coordinate_deployment(as_deployment(target, nodes), make_request(mechanism, log, shards))
 
 

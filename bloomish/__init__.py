@@ -234,7 +234,7 @@ if TYPE_CHECKING:
     from bloomish.readers.sql.embedded_views import sql
 
 if TYPE_CHECKING:
-    from bloomish.analysis.coordinate import coordinate
+    from bloomish.entry_points import check, coordinate, simulate
     from bloomish.runtime.client.client import (
         LeaseLost,
         NodeUnavailable,
@@ -258,28 +258,24 @@ if TYPE_CHECKING:
     )
     from bloomish.runtime.client.service.tokens import Token
     from bloomish.runtime.node.join import join
-    from bloomish.runtime.operate.cluster.cluster import launch
-    from bloomish.runtime.operate.cluster.launcher import StartFailed
-    from bloomish.runtime.simulation.explore.verdict_testing import check
-    from bloomish.runtime.simulation.random.testing import simulate
+    from bloomish.runtime.operate.cluster.errors import StartFailed
+    from bloomish.runtime.operate.cluster.launch_entry import launch
     from bloomish.runtime.web.api.asgi_entry import asgi
 
 _TOOLS = {
     "asgi": "bloomish.runtime.web.api.asgi_entry",
     **dict.fromkeys(["ChangesMissed", "TimedOut"], "bloomish.runtime.client.errors"),
-    "check": "bloomish.runtime.simulation.explore.verdict_testing",
+    **dict.fromkeys(["check", "coordinate", "simulate"], "bloomish.entry_points"),
     "connect": "bloomish.runtime.client.client",
-    "coordinate": "bloomish.analysis.coordinate",
     "join": "bloomish.runtime.node.join",
-    "launch": "bloomish.runtime.operate.cluster.cluster",
-    "StartFailed": "bloomish.runtime.operate.cluster.launcher",
+    "launch": "bloomish.runtime.operate.cluster.launch_entry",
+    "StartFailed": "bloomish.runtime.operate.cluster.errors",
     "Token": "bloomish.runtime.client.service.tokens",
     "Acting": "bloomish.runtime.client.service.acting_as_user",
     **dict.fromkeys(
         ["CursorExpired", "Failed", "Ok", "Refused", "RowChange", "SessionLost", "FeedSnapshot"],
         "bloomish.runtime.client.service.answers",
     ),
-    "simulate": "bloomish.runtime.simulation.random.testing",
     **dict.fromkeys(
         [
             "LeaseLost",
@@ -293,7 +289,11 @@ _TOOLS = {
         "bloomish.runtime.client.client",
     ),
 }
-"""The public names that run or analyse a program, and the modules that define them."""
+"""The public names that run or analyse a program, and the modules that define them.
+
+`from bloomish import *` imports all these modules.  So each of them imports the analyses, the node,
+the protocols and the simulator only inside its functions.
+"""
 _WORDS = {
     "typing": "Any",
     "bloomish.ir.diagnostics": "ProgramWarning",

@@ -49,13 +49,10 @@ from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing
 from bloomish.runtime.node.replica.log_lookup import membership_inputs
 from bloomish.runtime.node.status.dropped_rows_text import drop_counts, drop_text
-from bloomish.runtime.operate.cluster.cluster import (
-    Restart,
-    RunningCluster,
-    launch,
-    roles_to_launch,
-)
-from bloomish.runtime.operate.cluster.launcher import Launcher, LocalProcesses, StartFailed
+from bloomish.runtime.operate.cluster.cluster import Restart, RunningCluster, roles_to_launch
+from bloomish.runtime.operate.cluster.errors import StartFailed
+from bloomish.runtime.operate.cluster.launch_entry import launch
+from bloomish.runtime.operate.cluster.launcher import Launcher, LocalProcesses
 from bloomish.runtime.operate.file_input import (
     BadOption,
     CollectionTarget,

@@ -29,7 +29,6 @@ from bloomish.runtime.client.collection_info import (
     collections_from_welcome,
 )
 from bloomish.runtime.client.context_manager import Opening
-from bloomish.runtime.client.dialer import Dialer
 from bloomish.runtime.client.errors import (
     LeaseLost,
     NodeUnavailable,
@@ -46,14 +45,14 @@ from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.evaluate.selection import LIMIT, Comparison, Selection, sort_rows
 from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.network.framing import pack
-from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.node_status import Status, TrafficStatus
-from bloomish.runtime.network.tls import Credentials
 
 if TYPE_CHECKING:
     from bloomish.runtime.client.service.acting_as_user import Acting
     from bloomish.runtime.client.service.answers import FeedSnapshot, RowChange
     from bloomish.runtime.client.service.caller import ServiceCaller
+    from bloomish.runtime.network.node_directory import Directory
+    from bloomish.runtime.network.tls import Credentials
 
 __all__ = [
     "Answer",
@@ -371,6 +370,8 @@ class RemoteNode(SharedState):
 
     async def _connection_to_role(self, role: str) -> RemoteNode:
         """Return a new connection to a group of the same partitioned service."""
+        from bloomish.runtime.client.dialer import Dialer  # late, as in `connect`
+
         if not (isinstance(self._dial, Dialer) and self._dial.has_cluster):
             raise RequestFailed(
                 "this needs a connection to each group",
@@ -578,6 +579,8 @@ class connect(Opening[RemoteNode]):
         timeout: float = 10.0,
         wait: bool = True,
     ) -> None:
+        from bloomish.runtime.client.dialer import Dialer  # the star import must not pay for it
+
         super().__init__()
         if cluster is None and str(address).endswith(".toml"):
             address, cluster = "", address

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import inspect
 import os
+import pickle
 import subprocess
 import sys
+from importlib import import_module
 from pathlib import Path
+from pkgutil import resolve_name
 
 import pytest
 
@@ -216,6 +220,44 @@ def test_the_import_is_light() -> None:
     assert ours == {"bloomish", "bloomish.version"}
     heavy = {"click", "rich", "networkx", "sqlglot", "msgpack", "pyDatalog", "asyncio", "numpy"}
     assert not heavy & imported_by("from bloomish import Program, sql")
+
+
+def test_the_star_imports_no_analysis_no_protocol_and_no_node() -> None:
+    folders = ("analysis", "programs", "runtime.simulation", "runtime.store", "runtime.node.step")
+    heavy = ("z3", "networkx", "starlette", *(f"bloomish.{folder}" for folder in folders))
+    imported = imported_by("from bloomish import *")
+    assert "bloomish.runtime.client.client" in imported
+    assert not [module for module in imported if module.startswith(heavy)]
+
+
+def test_the_star_gives_the_real_classes_and_functions() -> None:
+    names = {}
+    exec("from bloomish import *", names)
+    for name in set(bloomish.__all__) - bloomish.LANGUAGE - {"__version__"}:
+        given = names[name]
+        assert inspect.isclass(given) or inspect.isfunction(given), name
+        assert given.__doc__ and pickle.loads(pickle.dumps(given)) is given, name
+
+    class Launch(names["launch"]):
+        pass
+
+    assert isinstance(Launch("bloomish.programs.kvs"), bloomish.launch)
+    assert isinstance(names["join"]("cluster.toml", name="replica-0"), bloomish.join)
+
+
+@pytest.mark.parametrize(
+    "implementation",
+    [
+        "bloomish.runtime.simulation.explore.verdict_testing:check",
+        "bloomish.analysis.coordinate:coordinate",
+    ],
+)
+def test_an_entry_point_passes_on_each_parameter(implementation, monkeypatch) -> None:
+    name = implementation.partition(":")[2]
+    signature = inspect.signature(getattr(bloomish, name))
+    assert signature == inspect.signature(resolve_name(implementation))
+    monkeypatch.setattr(import_module(implementation.partition(":")[0]), name, lambda *given: given)
+    assert getattr(bloomish, name)(*signature.parameters) == tuple(signature.parameters)
 
 
 def test_every_public_name_is_there() -> None:

@@ -46,7 +46,7 @@ class Order(NamedTuple):
 
 def found(folder, patch):
     patch.setattr(
-        "bloomish.runtime.node.join.NodeOptions", partial(NodeOptions, waits_for_founding=True)
+        "bloomish.runtime.node.startup.NodeOptions", partial(NodeOptions, waits_for_founding=True)
     )
     with site_of(folder, version(folder), "book-0", "book-1") as site:
         (own := folder / "book-0" / "notes").write_text("mine")

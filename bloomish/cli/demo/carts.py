@@ -18,7 +18,7 @@ from itertools import groupby
 from typing import Any
 
 from bloomish.runtime.client.client import RemoteNode, Watch
-from bloomish.runtime.operate.cluster.cluster import launch
+from bloomish.runtime.operate.cluster.launch_entry import launch
 
 MODULE = "bloomish.programs.cart"
 SHOPPERS = ("shopper-0", "shopper-1", "shopper-2")

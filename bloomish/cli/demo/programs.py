@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from bloomish.runtime.client.client import RemoteNode
-from bloomish.runtime.operate.cluster.cluster import launch
+from bloomish.runtime.operate.cluster.launch_entry import launch
 
 PATIENCE = 60.0
 """Seconds for which a scene waits for its rows."""

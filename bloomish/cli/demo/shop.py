@@ -9,7 +9,8 @@ from tempfile import TemporaryDirectory
 
 from bloomish.runtime.client.client import NodeUnavailable, RemoteNode
 from bloomish.runtime.client.service.answers import Refused
-from bloomish.runtime.operate.cluster.cluster import RunningCluster, launch
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
+from bloomish.runtime.operate.cluster.launch_entry import launch
 from bloomish.runtime.simulation.torture.proxy_network import ProxyNetwork
 from bloomish.runtime.simulation.world.fault_schedule import LinkFault
 

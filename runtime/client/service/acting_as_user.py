@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.client.requests import USUAL
 from bloomish.runtime.client.service.answers import Ok
-from bloomish.runtime.client.service.call_encoding import CALLER
-from bloomish.runtime.client.service.caller import ServiceCaller
+
+if TYPE_CHECKING:
+    from bloomish.runtime.client.service.caller import ServiceCaller
 
 
 def caller_option(name: object) -> dict[str, str]:
     """Return the option with which a call names its caller, or raise RequestFailed."""
+    from bloomish.runtime.client.service.call_encoding import CALLER  # it loads the protocol
+
     if not isinstance(name, str) or not name:
         raise RequestFailed(
             f"the caller is {name!r}", cure="name a caller by a text that is not empty"

@@ -1,9 +1,5 @@
 """Starts, supervises and stops the node processes of a running cluster.
 
-    async with launch("programs/kvs.py") as cluster:
-        async with cluster.connect("client-0") as node:
-            ...
-
 Each process runs `bloomish node` with a cluster file that is written for it. `launch` returns when
 all nodes answer. A process that dies is reported or restarted; no process outlives the cluster.
 """
@@ -22,16 +18,11 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from itertools import product
 from pathlib import Path
-from types import TracebackType
 from typing import Any, Literal
 
 from bloomish.analysis.load import CannotBeCoordinated, load_target, missing_coordination_warning
 from bloomish.deprecated.files import DirectoryFile
-from bloomish.deprecated.running import former_launch
 from bloomish.files import destination
-from bloomish.ir.errors import BloomishError
-from bloomish.notation.cluster import Cluster
-from bloomish.notation.program import ProgramMeta
 from bloomish.programs.log.interface import ADD, DISK
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
 from bloomish.runtime.network.cluster_file import ClusterFile, absolute_target
@@ -42,12 +33,12 @@ from bloomish.runtime.node.group.keeper_program import LOG
 from bloomish.runtime.node.plan_validation import load_validated_target
 from bloomish.runtime.node.replica.log_lookup import log_prefixes
 from bloomish.runtime.node.status.group_status import hosted_nodes, primaries
+from bloomish.runtime.operate.cluster.errors import StartFailed
 from bloomish.runtime.operate.cluster.launcher import (
     Launcher,
     LocalProcesses,
     NodeProcess,
     NodeSlot,
-    StartFailed,
 )
 from bloomish.runtime.operate.cluster.quiescence import QuiescenceDetector
 from bloomish.runtime.operate.overwrite_guard import TRACE, file_prefix_test, require_replaceable
@@ -606,89 +597,3 @@ def roles_to_launch(spec: TargetSpec, data: str | Path | None) -> Roles:
 
 def _has_store(data: Path, node: str) -> bool:
     return (data / f"{node}.sqlite").exists()
-
-
-class launch:
-    """Run a target's nodes as processes of this machine: `async with launch(target) as cluster`.
-
-    `target` is a TARGET, or the roles of a target that is already loaded. `coordinate`, `mechanism`
-    and `shards` insert coordination first, as the options of `bloomish run` do.
-
-    - `evaluator`: "auto", "engine" or "reference".
-    - `data`: folder for durable tables. Without it they are kept in memory, and a node that dies
-      loses them.
-    - `trace`: file to write the trace to.
-    - `cluster_file`: where to write a cluster file for `connect`. It is there while the nodes run.
-    - `tls`: folder of certificates.
-    - `restart`: whether a node that dies is started again.
-    - `report`: takes each message for the user; by default a warning is logged.
-    - `check`: warn of outputs that need coordination, unless `coordinate` has inserted it.
-    - `limits`: values that replace those of `network.context.Limits`.
-    - `log_rows`: show rows in the output of the nodes. They may hold secrets.
-    - `routes`: changes the addresses under which nodes reach each other, to put a proxy in between.
-    """
-
-    @former_launch
-    def __init__(
-        self,
-        target: str | Path | Roles,
-        *,
-        coordinate: bool = False,
-        mechanism: str = "",
-        shards: int = 1,
-        evaluator: str = "auto",
-        seed: int = 0,
-        data: str | Path | None = None,
-        trace: str | Path | None = None,
-        cluster_file: str | Path | None = None,
-        tls: str | Path | None = None,
-        restart: Restart = "never",
-        limits: Mapping[str, float] | None = None,
-        report: Callable[[str], None] = log.warning,
-        check: bool = True,
-        launcher: Launcher | None = None,
-        routes: Routes = lambda node, directory: directory,
-        log_rows: bool = False,
-    ) -> None:
-        if isinstance(target, (Cluster, ProgramMeta)):
-            raise BloomishError(
-                "launch() needs the name of a program, because each node is a process that "
-                "imports it",
-                cure='write `launch("path/to/file.py:Name")`. In a notebook, '
-                "save the program with `%%writefile`; `check`, `coordinate` and `simulate` also "
-                "take it from a cell",
-            )
-        if not isinstance(target, Roles):
-            target = roles_to_launch(TargetSpec(str(target), coordinate, mechanism, shards), data)
-        settings = LaunchSettings(
-            evaluator,
-            seed,
-            _absolute(data),
-            _absolute(trace),
-            cluster_file if isinstance(cluster_file, DirectoryFile) else _absolute(cluster_file),
-            _absolute(tls),
-            restart,
-            limits or {},
-            report,
-            check,
-            launcher or LocalProcesses(),
-            routes,
-            log_rows,
-        )
-        self._cluster = RunningCluster(target, settings)
-
-    async def __aenter__(self) -> RunningCluster:
-        await self._cluster.start()
-        return self._cluster
-
-    async def __aexit__(
-        self,
-        kind: type[BaseException] | None,
-        fault: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
-        await self._cluster.stop()
-
-
-def _absolute(path: str | Path | None) -> Path | None:
-    return None if path is None else Path(path).absolute()

@@ -17,17 +17,12 @@ from pathlib import Path
 from typing import Protocol
 
 from bloomish import version
-from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import HostPort
 from bloomish.runtime.network.transport import BACKLOG
 
 KEPT_OUTPUT = 4096
 """How many characters of a node's last output explain why it did not start."""
-
-
-class StartFailed(BloomishError):
-    """A node did not start; the text says which one and why."""
 
 
 class NodeProcess(Protocol):

@@ -20,12 +20,8 @@ from typing import Any
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import HostPort, role_name
-from bloomish.runtime.operate.cluster.launcher import (
-    LocalNodeSlot,
-    LocalProcess,
-    LocalProcesses,
-    StartFailed,
-)
+from bloomish.runtime.operate.cluster.errors import StartFailed
+from bloomish.runtime.operate.cluster.launcher import LocalNodeSlot, LocalProcess, LocalProcesses
 from bloomish.runtime.operate.export.deployment_files import certificate_files, program_files
 
 try:

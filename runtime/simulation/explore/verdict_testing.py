@@ -123,13 +123,7 @@ def check(
     explain: bool = False,
     explore: bool = True,
 ) -> Report:
-    """Judge which collections need coordination, and why.
-
-    `replicas` is the number of nodes per role; by default a cluster's own numbers count. `explain`
-    adds how each rule got its mode. With `explore`, a few schedules are tried: they may witness a
-    flagged verdict, and a verdict that they refute becomes `needs coordination`. A program
-    that cannot be stratified, or whose lattice breaks a law, raises ProgramError.
-    """
+    """Judge which collections need coordination.  `bloomish.check` explains the arguments."""
     if isinstance(target, (str, Path)):
         target = load(str(target))
     if (parts := split_target(target)) is not None:  # the verdict on an operation is its class

@@ -17,8 +17,6 @@ them.
 
 from __future__ import annotations
 
-import functools
-import inspect
 import math
 import traceback
 from collections.abc import Callable, Sequence
@@ -27,7 +25,6 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 from bloomish.deprecated import former_name
-from bloomish.deprecated.running import former_simulate
 from bloomish.notation.cluster import Cluster
 from bloomish.notation.elaborate import compiled
 from bloomish.notation.program import ProgramMeta
@@ -51,7 +48,7 @@ from bloomish.runtime.simulation.random.final_properties import (
     run_until_quiet,
 )
 from bloomish.runtime.simulation.random.pre_post import promised_rows
-from bloomish.runtime.simulation.random.seeded_run import FAULTY_TIME, TICKS
+from bloomish.runtime.simulation.random.seeded_run import FAULTY_TIME
 from bloomish.runtime.simulation.services.world import ServiceWorld
 from bloomish.runtime.simulation.world.convergence import with_converged
 from bloomish.runtime.simulation.world.fault_schedule import (
@@ -210,71 +207,45 @@ Attempt = Callable[[int, FaultSchedule | None], tuple[Exception | None, World]]
 """Runs the test with a seed and a schedule; returns what it raised, and the world."""
 
 
-@former_simulate
-def simulate(
-    target: Any,
+def run_seeds(
+    test: Callable[[SimulatedRun], None],
+    cluster: SimulatedCluster,
     *,
-    coordinate: bool = False,
-    mechanism: str = "",
-    shards: int = 1,
-    seeds: int | Sequence[int] = 200,
-    faults: str = "default",
-    ticks: int = TICKS,
-    converged: Sequence[str] = (),
-    schedule: str | None = None,
-    evaluator: str = "auto",
-) -> Callable[[Callable[..., None]], Callable[..., None]]:
-    """Run the decorated test once per seed, with a `SimulatedRun` as its first argument.
+    seeds: int | Sequence[int],
+    faults: str,
+    ticks: int,
+    converged: Sequence[str],
+    schedule: str | None,
+    evaluator: str,
+) -> None:
+    """Run a test once per seed, and raise AssertionError for the first run that fails.
 
-    `target` is a Cluster, a Program class or the text of a target.  `coordinate`, `mechanism` and
-    `shards` insert coordination first.  Each run is then also compared with the original program.
-    `converged` names collections that must be the same at all nodes of a role once the run is
-    quiet.  `schedule` repeats the faults of an earlier run, instead of drawing new ones.  The test
-    may be a method of a test class: then the run comes after `self`.
+    `bloomish.simulate` explains the options.
     """
+    __tracebackhide__ = True
+    simulated = with_claims(with_converged(cluster, converged), evaluator)
+    rates = parse_rates(faults)
 
-    def decorate(test: Callable[..., None]) -> Callable[..., None]:
-        signature = inspect.signature(test)
-        names = list(signature.parameters)
-        before = int(names[:1] == ["self"])  # a method of a test class
+    def attempt(seed: int, repeated: FaultSchedule | None) -> tuple[Exception | None, World]:
+        if repeated is None:
+            drawn = draw_faults(rates, simulated.nodes, FAULTY_TIME, seed)
+            world = JudgedWorld(simulated, seed, rates, drawn, evaluator)
+        else:
+            world = JudgedWorld(simulated, seed, FaultRates(), repeated, evaluator)
+        run = SimulatedRun(world, ticks)
+        try:
+            test(run)
+            run.check()
+        except Exception as failure:  # whatever the test raises is its failure
+            return failure, world
+        return None, world
 
-        @functools.wraps(test)
-        def run_all_seeds(*args: Any, **kwargs: Any) -> None:
-            __tracebackhide__ = True
-            simulated = _load_cluster(target, coordinate, mechanism, shards)
-            simulated = with_claims(with_converged(simulated, converged), evaluator)
-            rates = parse_rates(faults)
-
-            def attempt(
-                seed: int, repeated: FaultSchedule | None
-            ) -> tuple[Exception | None, World]:
-                if repeated is None:
-                    drawn = draw_faults(rates, simulated.nodes, FAULTY_TIME, seed)
-                    world = JudgedWorld(simulated, seed, rates, drawn, evaluator)
-                else:
-                    world = JudgedWorld(simulated, seed, FaultRates(), repeated, evaluator)
-                run = SimulatedRun(world, ticks)
-                try:
-                    test(*args[:before], run, *args[before:], **kwargs)
-                    run.check()
-                except Exception as failure:  # whatever the test raises is its failure
-                    return failure, world
-                return None, world
-
-            repeated = None if schedule is None else parse_schedule(schedule, simulated.nodes)
-            seeds_to_try = range(seeds) if isinstance(seeds, int) else seeds
-            for seed in seeds_to_try:
-                failure, world = attempt(seed, repeated)
-                if failure is not None:
-                    raise _shrink_failure(attempt, seed, failure, world) from failure
-
-        # pytest must not take `run` for a fixture.
-        run_all_seeds.__signature__ = signature.replace(  # type: ignore[attr-defined]
-            parameters=[signature.parameters[name] for name in names[:before] + names[before + 1 :]]
-        )
-        return run_all_seeds
-
-    return decorate
+    repeated = None if schedule is None else parse_schedule(schedule, simulated.nodes)
+    seeds_to_try = range(seeds) if isinstance(seeds, int) else seeds
+    for seed in seeds_to_try:
+        failure, world = attempt(seed, repeated)
+        if failure is not None:
+            raise _shrink_failure(attempt, seed, failure, world) from failure
 
 
 def _shrink_failure(
@@ -313,7 +284,10 @@ def _failure_location(failure: Exception | None) -> list[tuple[str, int | None]]
     return [(frame.filename, frame.lineno) for frame in frames]
 
 
-def _load_cluster(target: Any, coordinate: bool, mechanism: str, shards: int) -> SimulatedCluster:
+def cluster_for_test(
+    target: Any, coordinate: bool, mechanism: str, shards: int
+) -> SimulatedCluster:
+    """Return the nodes for the target of `bloomish.simulate`, with the coordination it asks for."""
     name = "cluster" if isinstance(target, Cluster) else getattr(target, "__name__", str(target))
     spec = TargetSpec(name, coordinate, mechanism, shards)
     if not isinstance(target, (Cluster, ProgramMeta)):

@@ -23,7 +23,8 @@ from pathlib import Path
 from typing import Any
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.operate.cluster.cluster import RunningCluster, launch
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
+from bloomish.runtime.operate.cluster.launch_entry import launch
 from bloomish.runtime.operate.cluster.launcher import LocalProcesses
 from bloomish.runtime.simulation.torture.proxy_network import ProxyNetwork
 from bloomish.runtime.simulation.world.fault_schedule import (

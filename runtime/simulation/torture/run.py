@@ -21,7 +21,7 @@ from pathlib import Path
 
 from bloomish.files import replace_file
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
-from bloomish.runtime.operate.cluster.launcher import StartFailed
+from bloomish.runtime.operate.cluster.errors import StartFailed
 from bloomish.runtime.operate.overwrite_guard import file_prefix_test, require_replaceable
 from bloomish.runtime.simulation.linearizability.history import (
     History,

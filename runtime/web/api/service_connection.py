@@ -14,7 +14,7 @@ from bloomish.ir.service import REPLY
 from bloomish.notation.program import Service
 from bloomish.runtime.client.client import RemoteNode, connect
 from bloomish.runtime.client.context_manager import Opening
-from bloomish.runtime.operate.cluster.cluster import launch
+from bloomish.runtime.operate.cluster.launch_entry import launch
 from bloomish.targets.roles import service_roles
 
 log = logging.getLogger("bloomish.api")

@@ -35,7 +35,7 @@ from bloomish.runtime.node.status.clocks import (
 from bloomish.runtime.operate.restored_state import restored_replica_tables
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, run_seed
-from bloomish.runtime.simulation.random.testing import _load_cluster
+from bloomish.runtime.simulation.random.testing import cluster_for_test
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
 from tests.runtime.client.service.test_calls import until
@@ -189,7 +189,7 @@ class Leases(Program):
 
 @pytest.mark.slow
 def test_the_time_of_an_inserted_log_is_reported_and_a_restore_sets_it_back():
-    nodes = _load_cluster(Cluster(server=Leases * 3), True, "", 1)
+    nodes = cluster_for_test(Cluster(server=Leases * 3), True, "", 1)
     run, program = run_of(nodes, f"skew server-1 +{HOURS}"), nodes.members[0].program
     run.insert("server-1", "want", (1,))
     run.go(1.5)

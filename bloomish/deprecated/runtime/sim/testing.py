@@ -1,8 +1,8 @@
 """The old home of `bloomish.simulate`."""
 
 from bloomish.deprecated import warn
+from bloomish.entry_points import simulate
 from bloomish.runtime.simulation.random.testing import SimulatedRun as Run
-from bloomish.runtime.simulation.random.testing import simulate
 
 __all__ = ["Run", "simulate"]
 

@@ -13,7 +13,7 @@ import pytest
 from bloomish import RequestFailed, connect, launch
 from bloomish.cli.main import run
 from bloomish.runtime.operate import bootstrap
-from bloomish.runtime.operate.cluster.launcher import StartFailed
+from bloomish.runtime.operate.cluster.errors import StartFailed
 from bloomish.runtime.operate.cluster.status_polling import fetch_statuses
 from bloomish.runtime.web.console.overview import overview
 from bloomish.runtime.web.console.traffic_history import TrafficHistory

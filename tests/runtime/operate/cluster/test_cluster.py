@@ -22,7 +22,7 @@ from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.framing import MessageKind
 from bloomish.runtime.network.tls import Credentials
-from bloomish.runtime.operate.cluster.launcher import StartFailed
+from bloomish.runtime.operate.cluster.errors import StartFailed
 from tests.runtime.node.support import (
     HERE,
     WEATHER,
@@ -164,7 +164,7 @@ async def test_a_target_that_does_not_load_is_a_failed_start(tmp_path: Path) -> 
 def test_no_orphan_outlives_a_supervisor_that_is_killed() -> None:
     code = (
         "import asyncio, sys\n"
-        "from bloomish.runtime.operate.cluster.cluster import launch\n"
+        "from bloomish import launch\n"
         "async def main():\n"
         f"    async with launch({WEATHER!r}) as cluster:\n"
         "        print(*(m.process.pid for m in cluster.members.values()), flush=True)\n"

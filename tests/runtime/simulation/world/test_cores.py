@@ -4,10 +4,20 @@ from collections import Counter
 
 import pytest
 
-from bloomish import Address, Cluster, Program, _, channel, input, roster, table, variables
+from bloomish import (
+    Address,
+    Cluster,
+    Program,
+    _,
+    channel,
+    input,
+    roster,
+    simulate,
+    table,
+    variables,
+)
 from bloomish.runtime.node.step.core import Core
 from bloomish.runtime.node.step.native_core import NativeCore
-from bloomish.runtime.simulation.random.testing import simulate
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.runtime.simulation.world.test_durable_channels import COUNTING, FAULTS, counts, load
 

@@ -1,0 +1,124 @@
+"""`bloomish.launch`, which starts a `RunningCluster`.
+
+    async with launch("programs/kvs.py") as cluster:
+        async with cluster.connect("client-0") as node:
+            ...
+
+The supervisor is imported at the first use, so that `from bloomish import *` stays quick.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from types import TracebackType
+from typing import TYPE_CHECKING
+
+from bloomish.deprecated.running import former_launch
+from bloomish.ir.errors import BloomishError
+from bloomish.notation.cluster import Cluster
+from bloomish.notation.program import ProgramMeta
+
+if TYPE_CHECKING:
+    from bloomish.runtime.operate.cluster.cluster import Restart, Routes, RunningCluster
+    from bloomish.runtime.operate.cluster.launcher import Launcher
+    from bloomish.targets.roles import Roles
+
+log = logging.getLogger("bloomish.cluster")
+
+
+class launch:
+    """Run a target's nodes as processes of this machine: `async with launch(target) as cluster`.
+
+    `target` is a TARGET, or the roles of a target that is already loaded. `coordinate`, `mechanism`
+    and `shards` insert coordination first, as the options of `bloomish run` do.
+
+    - `evaluator`: "auto", "engine" or "reference".
+    - `data`: folder for durable tables. Without it they are kept in memory, and a node that dies
+      loses them.
+    - `trace`: file to write the trace to.
+    - `cluster_file`: where to write a cluster file for `connect`. It is there while the nodes run.
+    - `tls`: folder of certificates.
+    - `restart`: whether a node that dies is started again.
+    - `report`: takes each message for the user; by default a warning is logged.
+    - `check`: warn of outputs that need coordination, unless `coordinate` has inserted it.
+    - `limits`: values that replace those of `network.context.Limits`.
+    - `log_rows`: show rows in the output of the nodes. They may hold secrets.
+    - `routes`: changes the addresses under which nodes reach each other, to put a proxy in between.
+    """
+
+    @former_launch
+    def __init__(
+        self,
+        target: str | Path | Roles,
+        *,
+        coordinate: bool = False,
+        mechanism: str = "",
+        shards: int = 1,
+        evaluator: str = "auto",
+        seed: int = 0,
+        data: str | Path | None = None,
+        trace: str | Path | None = None,
+        cluster_file: str | Path | None = None,
+        tls: str | Path | None = None,
+        restart: Restart = "never",
+        limits: Mapping[str, float] | None = None,
+        report: Callable[[str], None] = log.warning,
+        check: bool = True,
+        launcher: Launcher | None = None,
+        routes: Routes = lambda node, directory: directory,
+        log_rows: bool = False,
+    ) -> None:
+        from bloomish.deprecated.files import DirectoryFile
+        from bloomish.runtime.operate.cluster.cluster import (
+            LaunchSettings,
+            RunningCluster,
+            roles_to_launch,
+        )
+        from bloomish.runtime.operate.cluster.launcher import LocalProcesses
+        from bloomish.targets.roles import Roles
+        from bloomish.targets.spec import TargetSpec
+
+        if isinstance(target, (Cluster, ProgramMeta)):
+            raise BloomishError(
+                "launch() needs the name of a program, because each node is a process that "
+                "imports it",
+                cure='write `launch("path/to/file.py:Name")`. In a notebook, '
+                "save the program with `%%writefile`; `check`, `coordinate` and `simulate` also "
+                "take it from a cell",
+            )
+        if not isinstance(target, Roles):
+            target = roles_to_launch(TargetSpec(str(target), coordinate, mechanism, shards), data)
+        settings = LaunchSettings(
+            evaluator,
+            seed,
+            _absolute(data),
+            _absolute(trace),
+            cluster_file if isinstance(cluster_file, DirectoryFile) else _absolute(cluster_file),
+            _absolute(tls),
+            restart,
+            limits or {},
+            report,
+            check,
+            launcher or LocalProcesses(),
+            routes,
+            log_rows,
+        )
+        self._cluster = RunningCluster(target, settings)
+
+    async def __aenter__(self) -> RunningCluster:
+        await self._cluster.start()
+        return self._cluster
+
+    async def __aexit__(
+        self,
+        kind: type[BaseException] | None,
+        fault: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        await self._cluster.stop()
+
+
+def _absolute(path: str | Path | None) -> Path | None:
+    return None if path is None else Path(path).absolute()
