@@ -19,7 +19,7 @@ from functools import cache, lru_cache
 from hashlib import blake2b
 from pathlib import Path
 from tempfile import NamedTemporaryFile
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from bloomish import ir
 from bloomish.analysis.cache_folder import cache_folder
@@ -94,14 +94,25 @@ def cached_json(question: str, find_out: Callable[[], Any]) -> Any:
 def cached_object(question: str, find_out: Callable[[], T]) -> T:
     """Return the answer to a question, and cache it as a pickle.
 
-    The caller must not change the answer, because it is shared.
+    The caller must not change the answer, because it is shared.  A process gets the same object each
+    time, so what is cached by the identity of a program stays valid.
     """
     file = _cache_file_for(question, suffix=".pickle")
-    return (
-        _read_or_compute(file, find_out, _unpickle_checked, _pickle_with_checksum)
-        if _is_private_folder(file.parent)
-        else find_out()
-    )
+    answers = _answers_in_memory(file)
+    if not answers:
+        if _is_private_folder(file.parent):
+            answers.append(
+                _read_or_compute(file, find_out, _unpickle_checked, _pickle_with_checksum)
+            )
+        else:
+            answers.append(find_out())
+    return cast(T, answers[0])
+
+
+@lru_cache(_IN_MEMORY)
+def _answers_in_memory(file: Path) -> list[object]:
+    """Return the list that holds the answer in a cache file, once this process has that answer."""
+    return []
 
 
 def _is_private_folder(folder: Path) -> bool:
@@ -158,7 +169,6 @@ def _pickle_with_checksum(value: object) -> bytes:
     return _checksum(data) + data
 
 
-@lru_cache(_IN_MEMORY)
 def _unpickle_checked(content: bytes) -> Any:
     """Return what `_pickle_with_checksum` wrote, or None if the file is damaged."""
     checksum = content[:_CHECKSUM_BYTES]

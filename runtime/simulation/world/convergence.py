@@ -14,6 +14,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.memoization import once_per_key
 from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
 from bloomish.runtime.evaluate.evaluator import Row
@@ -56,14 +57,24 @@ def with_converged(cluster: SimulatedCluster, names: Sequence[str]) -> Simulated
     for name in names:
         if name not in known:
             raise BloomishError(f"--converged {name}: there is no such collection")
-    programs: dict[int, ir.Program] = {}
-    for member in cluster.members:
-        program = member.program
-        own = {collection.name for collection in program.collections}
-        added = tuple(ir.Assume("converged", name, ()) for name in names if name in own)
-        programs[id(program)] = replace(program, assumptions=(*program.assumptions, *added))
-    members = (replace(member, program=programs[id(member.program)]) for member in cluster.members)
+    members = (
+        replace(member, program=_stating_converged(member.program, names))
+        for member in cluster.members
+    )
     return replace(cluster, members=tuple(members))
+
+
+def _stating_converged(program: ir.Program, names: Sequence[str]) -> ir.Program:
+    """Return a program that states `converged` for those of the collections that it has.
+
+    Each call returns the same object, because plans are cached by the identity of their program.
+    """
+    own = {collection.name for collection in program.collections}
+    added = tuple(ir.Assume("converged", name, ()) for name in names if name in own)
+    if not added:
+        return program
+    assumptions = (*program.assumptions, *added)
+    return once_per_key(program, added, lambda: replace(program, assumptions=assumptions))
 
 
 def converged_collections(cluster: SimulatedCluster) -> tuple[ConvergedCollection, ...]:
