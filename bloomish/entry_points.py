@@ -9,6 +9,7 @@ from __future__ import annotations
 import functools
 import inspect
 from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from bloomish.deprecated.running import former_simulate
@@ -72,6 +73,7 @@ def simulate(
     converged: Sequence[str] = (),
     schedule: str | None = None,
     evaluator: str = "auto",
+    start: datetime | None = None,
 ) -> Callable[[Callable[..., None]], Callable[..., None]]:
     """Run the decorated test once per seed, with a `SimulatedRun` as its first argument.
 
@@ -80,6 +82,9 @@ def simulate(
     `converged` names collections that must be the same at all nodes of a role once the run is
     quiet.  `schedule` repeats the faults of an earlier run, instead of drawing new ones.  The test
     may be a method of a test class: then the run comes after `self`.
+
+    The clocks of each run begin at `start`, a datetime with a time zone.  By default, that is
+    2023-11-14 22:13:20 UTC.  `run.now` reads the simulated time.
     """
 
     def decorate(test: Callable[..., None]) -> Callable[..., None]:
@@ -101,6 +106,7 @@ def simulate(
                 converged=converged,
                 schedule=schedule,
                 evaluator=evaluator,
+                start=start,
             )
 
         # pytest must not take `run` for a fixture.

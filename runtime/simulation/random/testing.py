@@ -21,10 +21,11 @@ import math
 import traceback
 from collections.abc import Callable, Sequence
 from copy import copy
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
 from bloomish.deprecated import former_name
+from bloomish.ir.errors import BloomishError
 from bloomish.notation.cluster import Cluster
 from bloomish.notation.elaborate import compiled
 from bloomish.notation.program import ProgramMeta
@@ -59,6 +60,7 @@ from bloomish.runtime.simulation.world.fault_schedule import (
     parse_schedule,
 )
 from bloomish.runtime.simulation.world.simulated_cluster import (
+    EPOCH,
     SimulatedCluster,
     cluster_of_target,
     with_claims,
@@ -73,6 +75,8 @@ if TYPE_CHECKING:
 
 AFTER_JUMP = 8.0
 """The last seconds of a `jump` are simulated, so that replicas compare clocks and fire timers."""
+START_YEARS = range(1971, 2200)
+"""The years in which a run may start.  Later, a float of seconds would lose microseconds."""
 
 
 class SimulatedRun:
@@ -89,6 +93,13 @@ class SimulatedRun:
     def nodes(self) -> tuple[str, ...]:
         """The names of all nodes."""
         return self.world.cluster.nodes
+
+    @property
+    def now(self) -> datetime:
+        """The simulated time, in UTC.  Under the faults `skew` and `jump`, a node's clock differs."""
+        skipped = max(node.skipped for node in self.world.nodes.values())
+        start = datetime.fromtimestamp(self.world.epoch, UTC)
+        return start + timedelta(seconds=(self.world.now + skipped) / SECOND)
 
     def insert(self, node: str, collection: str, *rows: Row) -> None:
         """Insert rows into a node now, as a client would."""
@@ -217,21 +228,23 @@ def run_seeds(
     converged: Sequence[str],
     schedule: str | None,
     evaluator: str,
+    start: datetime | None,
 ) -> None:
     """Run a test once per seed, and raise AssertionError for the first run that fails.
 
     `bloomish.simulate` explains the options.
     """
     __tracebackhide__ = True
+    epoch = _epoch_of(start)
     simulated = with_claims(with_converged(cluster, converged), evaluator)
     rates = parse_rates(faults)
 
     def attempt(seed: int, repeated: FaultSchedule | None) -> tuple[Exception | None, World]:
         if repeated is None:
             drawn = draw_faults(rates, simulated.nodes, FAULTY_TIME, seed)
-            world = JudgedWorld(simulated, seed, rates, drawn, evaluator)
+            world = JudgedWorld(simulated, seed, rates, drawn, evaluator, epoch=epoch)
         else:
-            world = JudgedWorld(simulated, seed, FaultRates(), repeated, evaluator)
+            world = JudgedWorld(simulated, seed, FaultRates(), repeated, evaluator, epoch=epoch)
         run = SimulatedRun(world, ticks)
         try:
             test(run)
@@ -248,6 +261,19 @@ def run_seeds(
             raise _shrink_failure(attempt, seed, failure, world) from failure
 
 
+def _epoch_of(start: object) -> float:
+    """Return the seconds since 1970 at which the clocks start, or raise BloomishError."""
+    if start is None:
+        return EPOCH
+    cure = "write `start=datetime(2030, 1, 31, tzinfo=UTC)`, or `start=datetime.now(UTC)`"
+    if not isinstance(start, datetime) or start.utcoffset() is None:
+        raise BloomishError(f"`start` is {start!r}, not a datetime with a time zone", cure=cure)
+    if start.year not in START_YEARS:
+        years = f"{START_YEARS[0]} to {START_YEARS[-1]}"
+        raise BloomishError(f"`start` is in the year {start.year}, not in {years}", cure=cure)
+    return start.timestamp()
+
+
 def _shrink_failure(
     attempt: Attempt, seed: int, failure: Exception, world: World
 ) -> AssertionError:
@@ -261,10 +287,11 @@ def _shrink_failure(
     if not _is_same_failure(failure, last):
         last = failure
     text = format_schedule(faults)
+    options = f'seeds=[{seed}], schedule="{text}"'
+    if world.epoch != EPOCH:  # the test may have started at `datetime.now()`
+        options += f', start=datetime.fromisoformat("{datetime.fromtimestamp(world.epoch, UTC)}")'
     return AssertionError(
-        f"{last}\n"
-        f"seed {seed}, faults: {text or 'none'}\n"
-        f'replay: @simulate(..., seeds=[{seed}], schedule="{text}")'
+        f"{last}\nseed {seed}, faults: {text or 'none'}\nreplay: @simulate(..., {options})"
     )
 
 

@@ -43,6 +43,8 @@ class SimulatedNode:
     suspendable: SuspendedViews
     group: SimulatedDisk | None = None
     """The disk of a replicated node."""
+    epoch: float = EPOCH
+    """What its clock shows at virtual time zero, in seconds since 1970."""
     up: bool = True
     """False between a crash and the restart."""
     never_returns: bool = False
@@ -107,7 +109,7 @@ class SimulatedNode:
 
     def clock(self, now: int) -> float:
         """Return what the node's clock shows, in seconds."""
-        return EPOCH + (now + self.skipped + self.clock_offset) / SECOND
+        return self.epoch + (now + self.skipped + self.clock_offset) / SECOND
 
     def receive(self, sender: str, frame: bytes) -> Frames:
         """Take a frame of another node.  Return what to send because of it."""

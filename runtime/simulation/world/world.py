@@ -54,7 +54,7 @@ from bloomish.runtime.simulation.world.fault_schedule import (
     NodeFault,
     ScheduledFault,
 )
-from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
+from bloomish.runtime.simulation.world.simulated_cluster import EPOCH, SimulatedCluster
 from bloomish.runtime.simulation.world.simulated_group import (
     FAILOVER,
     SimulatedGroup,
@@ -122,6 +122,8 @@ class World:
     planned: Sequence[ScheduledFault] = ()
     evaluator: str = "auto"
     recorder: TraceRecorder | None = None
+    epoch: float = field(default=EPOCH, kw_only=True)
+    """What the clocks show at virtual time zero, in seconds since 1970."""
 
     def __post_init__(self) -> None:
         self.now = 0
@@ -140,6 +142,7 @@ class World:
                 self.cluster.nodes,
                 self.cluster.suspended_views(member),
                 SimulatedGroup(member, self.seed, keepers) if survives_a_fault(member) else None,
+                self.epoch,
             )
             for member in self.cluster.members
         }
