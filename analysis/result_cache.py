@@ -94,8 +94,8 @@ def cached_json(question: str, find_out: Callable[[], Any]) -> Any:
 def cached_object(question: str, find_out: Callable[[], T]) -> T:
     """Return the answer to a question, and cache it as a pickle.
 
-    The caller must not change the answer, because it is shared.  A process gets the same object each
-    time, so what is cached by the identity of a program stays valid.
+    The caller must not change the answer, because it is shared.  A process gets the same object
+    each time, so what is cached by the identity of a program stays valid.
     """
     file = _cache_file_for(question, suffix=".pickle")
     answers = _answers_in_memory(file)

@@ -27,6 +27,7 @@ from bloomish.runtime.client.collection_info import (
     UNKNOWN,
     CollectionInfo,
     collections_from_welcome,
+    omitted_values,
 )
 from bloomish.runtime.client.context_manager import Opening
 from bloomish.runtime.client.errors import (
@@ -264,6 +265,7 @@ class RemoteNode(SharedState):
                 f"`request`; {self.program} has: {', '.join(known) or 'none'}"
             )
         rest = columns[1 + len(values) :]
+        named = omitted_values(declared.columns[1 + len(values) :]) | named
         if len(values) >= len(columns) or set(rest) != set(named):
             raise RequestFailed(f"{question} takes {', '.join(columns[1:])}")
         return ["", *values, *(named[name] for name in rest)]

@@ -6,7 +6,7 @@ MessagePack has neither sets nor tuples.  So sets and maps are sent as arrays.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from typing import Any, cast
@@ -14,7 +14,7 @@ from typing import Any, cast
 from bloomish import ir
 from bloomish.ir.json import decode_value
 from bloomish.ir.service import ANSWER, SERVING
-from bloomish.lattices.composed_types import expand_fully
+from bloomish.lattices.composed_types import expand_fully, is_optional
 from bloomish.lattices.records import class_converter, named_tuple_of
 from bloomish.lattices.values import Conform, Values
 from bloomish.runtime.evaluate.evaluator import Row
@@ -172,3 +172,12 @@ def _dicts_as_pairs(value: object) -> object:
     if isinstance(value, (tuple, list, set, frozenset)):
         return [_dicts_as_pairs(item) for item in value]
     return value
+
+
+def omitted_values(columns: Iterable[ir.Column]) -> dict[str, object]:
+    """Return the columns that a caller may leave out, each with the value that it then has."""
+    return {
+        column.name: column.default[0] if column.default else None
+        for column in columns
+        if column.default or is_optional(column.type)
+    }

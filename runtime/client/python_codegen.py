@@ -17,7 +17,7 @@ from bloomish.ir.service import ANSWER, Written, part_name
 from bloomish.ir.text import plain_type_text, value_text
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of
-from bloomish.lattices.composed_types import expand_fully
+from bloomish.lattices.composed_types import expand_fully, is_optional
 from bloomish.runtime.client.service.call_encoding import cursor_option
 from bloomish.runtime.client.shadowed_names import alias_shadowed_types
 from bloomish.runtime.network.framing import REQUEST
@@ -137,10 +137,13 @@ def _service_lines(program: ir.Program, types: _TypeWriter, blocking: bool) -> l
         )
         annotations = [types.annotation(column.type, given=True) for column in columns]
         for place in reversed(range(len(columns))):  # Python wants defaults last
-            if not columns[place].default:
+            if columns[place].default:
+                annotations[place] += " | EllipsisType = ..."
+                types.imports.add(("types", "EllipsisType"))
+            elif is_optional(columns[place].type):
+                annotations[place] += " = None"
+            else:
                 break
-            annotations[place] += " | EllipsisType = ..."
-            types.imports.add(("types", "EllipsisType"))
         parameters = "".join(
             f"{label}: {type_}, " for label, type_ in zip(labels, annotations, strict=True)
         )

@@ -12,13 +12,14 @@ from typing import Any, NamedTuple
 
 from bloomish import ir
 from bloomish.ir import limits
+from bloomish.ir.errors import pluralize
 from bloomish.ir.operation_signatures import EARLIER, CallVariant, Parameters, SignatureChange
 from bloomish.ir.order import bare, order_key
 from bloomish.ir.service import ANSWER, REPLY, SERVING, page_input, part_name
 from bloomish.ir.type_compatibility import converts_ints
 from bloomish.lattices.values import Values, ValueTypeError, truncated_repr
 from bloomish.programs.serving import records
-from bloomish.runtime.client.collection_info import CollectionInfo
+from bloomish.runtime.client.collection_info import CollectionInfo, omitted_values
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown
 from bloomish.runtime.client.service.answers import BadCall, Failed, Ok, Page, Refused, SessionLost
 from bloomish.runtime.client.service.page_cursors import PageCursors, PageStart
@@ -84,6 +85,7 @@ class Signature:
         self.is_query = self._input.names[OWN_COLUMNS - 1] == "latest"
         self.parameters: tuple[ir.Column, ...] = self._input.columns[OWN_COLUMNS:]
         self._names = self._input.names[OWN_COLUMNS:]
+        self._omitted = omitted_values(self.parameters)
         self.has_caller = _takes_caller(self._input)
         """Whether the operation's rules read `caller()`.  If so, its input row has the caller after
         the arguments.
@@ -157,19 +159,28 @@ class Signature:
     def _complete_arguments(
         self, values: Sequence[object], named: Mapping[str, object]
     ) -> list[object]:
-        rest = self.parameters[len(values) :]
-        given = {self.current_parameter_name(name): value for name, value in named.items()}
-        found = {column.name: column.default[0] for column in rest if column.default} | given
-        is_repeated = len(values) > len(self._names) or len(given) < len(named)
-        if is_repeated or found.keys() != {column.name for column in rest}:
-            raise BadCall(f"{self.name} takes {', '.join(self._names) or 'no arguments'}")
-        pairs = zip(
-            self.parameters, (*values, *(found[column.name] for column in rest)), strict=True
-        )
-        return [
-            column.default[0] if value is ... and column.default else value
-            for column, value in pairs
-        ]
+        """Return a value for each parameter.  `...` stands for an argument that is left out."""
+        if len(values) > len(self._names):
+            raise self._bad_call(f"the call has {pluralize(len(values), 'argument')}")
+        given = dict(zip(self._names, values, strict=False))
+        for spelling, value in named.items():
+            name = self.current_parameter_name(spelling)
+            if name not in self._names:
+                raise self._bad_call(f"there is no argument {truncated_repr(name)}")
+            if name in given:
+                raise self._bad_call(f"the argument `{name}` is given twice")
+            given[name] = value
+        arguments = self._omitted | {
+            name: value for name, value in given.items() if value is not ...
+        }
+        for name in self._names:
+            if name not in arguments:
+                raise self._bad_call(f"the argument `{name}` is missing")
+        return [arguments[name] for name in self._names]
+
+    def _bad_call(self, what: str) -> BadCall:
+        names = ", ".join(self._names) or "no arguments"
+        return BadCall(f"{self.name}: {what}", cure=f"{self.name} takes {names}")
 
     def arguments_of_row(self, row: Sequence[Any]) -> tuple[Any, ...]:
         """Return the arguments of a call, given its input row, which may end with the caller."""

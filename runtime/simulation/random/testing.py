@@ -96,7 +96,7 @@ class SimulatedRun:
 
     @property
     def now(self) -> datetime:
-        """The simulated time, in UTC.  Under the faults `skew` and `jump`, a node's clock differs."""
+        """The simulated time, in UTC.  The faults `skew` and `jump` move only a node's clock."""
         skipped = max(node.skipped for node in self.world.nodes.values())
         start = datetime.fromtimestamp(self.world.epoch, UTC)
         return start + timedelta(seconds=(self.world.now + skipped) / SECOND)

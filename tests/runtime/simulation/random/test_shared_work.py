@@ -3,7 +3,7 @@
 import pytest
 
 from bloomish import Cluster, Service, function, operation, query, simulate, table, variables
-from bloomish.runtime.evaluate.plan.planner import Planner
+from bloomish.runtime.evaluate.plan.planner import _Planner
 
 n = variables("n")
 OFFSET = 0
@@ -44,6 +44,6 @@ def test_a_second_test_plans_nothing_and_starts_empty(mode, options, tmp_path, m
     (tmp_path / "bloomish").mkdir()
     (tmp_path / "bloomish").chmod(mode)  # a folder that others can write to gets no pickles
     assert listed_after_adding(1, **options) == [1]
-    monkeypatch.setattr(Planner, "run", lambda self: pytest.fail("the program is planned again"))
+    monkeypatch.setattr(_Planner, "run", lambda self: pytest.fail("the program is planned again"))
     monkeypatch.setitem(globals(), "OFFSET", 10)
     assert listed_after_adding(2, **options) == [12]
