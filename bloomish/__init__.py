@@ -231,6 +231,7 @@ if TYPE_CHECKING:
         timer,
     )
     from bloomish.notation.terms import either, not_, when
+    from bloomish.notation.unique_columns import unique as unique
     from bloomish.readers.sql.embedded_views import sql
 
 if TYPE_CHECKING:
@@ -325,6 +326,8 @@ _WORDS = {
     "bloomish.notation.foreign_keys": "reference",
     "bloomish.notation.terms": "either not_ when",
     "bloomish.notation.or_zero": "or_zero",
+    # Not in `__all__`: a star import would replace what a released program has imported before.
+    "bloomish.notation.unique_columns": "unique",
     "bloomish.readers.sql.embedded_views": "sql",
 }
 """Modules, and the words of the language that they define."""

@@ -65,11 +65,12 @@ PLUMBING = {
 }
 """Methods that only bloomish itself calls."""
 WIDTH = 100
+PUBLIC = {*bloomish.__all__, *bloomish.LANGUAGE}
 
 
 def page() -> str:
     """Return the text of the page."""
-    names = sorted((one for one in bloomish.__all__ if not one.startswith("__")), key=str.lower)
+    names = sorted((one for one in PUBLIC if not one.startswith("__")), key=str.lower)
     exported = {name: getattr(bloomish, name) for name in names}
     errors = {name for name, one in exported.items() if _is_exception(one)}
     sections = {

@@ -129,6 +129,9 @@ def test_what_no_generated_service_uses():
     classes += [generated(seed)[1] for seed in (*range(150), 1887, 2726)] + [
         generated(0, "groups")[1]
     ]
+    with_columns = [generated(seed, "columns") for seed in range(12)]
+    assert any("= unique(" in text for text, _ in with_columns)
+    classes += [cls for _, cls in with_columns]
     wanted = SHARED - OF_PROGRAMS - {"choose()"} | OF_SERVICES  # it becomes `min_` in a service
     assert unused(wanted, [compile(one).program for one in classes]) == []
 

@@ -92,5 +92,6 @@ class Statements:
     facts: list[StatedFacts] = field(default_factory=list)
     boundaries: list[StatedAnnotation] = field(default_factory=list)
     hints: list[Any] = field(default_factory=list)  # of claims: see `guidance.py`
+    constraints: list[Any] = field(default_factory=list)  # of `unique`; each must get a name
     # Literals that no rule has taken yet, by identity, and where each was written.
     loose: dict[int, tuple[object, ir.Span]] = field(default_factory=dict)

@@ -37,6 +37,7 @@ from bloomish.notation.source_locations import (
     statement_at,
     user_frame,
 )
+from bloomish.notation.unique_columns import UniqueConstraint
 
 
 class ClassBody(Scope):
@@ -89,6 +90,8 @@ class ClassBody(Scope):
             self.statements.declared += value._name_parts(self)
         if isinstance(value, ForeignKey):
             self.statements.rules.append(value._dangling_reference_rule())
+        if isinstance(value, UniqueConstraint):
+            self.statements.rules += value._duplicate_rules()
 
     def __delitem__(self, name: str) -> None:
         self._declared.pop(name, None)
@@ -233,6 +236,14 @@ class ProgramMeta(type):
                 "join literals with `&`, not with a comma; write facts as `link <= [(...)]`",
                 code="RUL03",
             )
+        for constraint in namespace.statements.constraints:
+            if constraint._root is None:
+                raise ProgramError(
+                    constraint._data.span,
+                    "this `unique` has no name, which a refusal would give as its reason",
+                    "assign it: `taken = unique(...)`",
+                    code="KEY08",
+                )
         cls = super().__new__(metacls, name, bases, dict(namespace))
         type.__setattr__(cls, "_bloomish_scope", namespace)
         lint_source(cls, user_frame())

@@ -2,6 +2,7 @@
 
 python -m tests.services.composed_services 17            prints the service of a seed
 python -m tests.services.composed_services 17 groups     a partitioned service
+python -m tests.services.composed_services 17 columns    a service with unique columns
 
 Each name ends with the seed, so that one replica can run several services.  A rule that does not
 load is left out.
@@ -130,7 +131,8 @@ class Expressions:
 class Writer(Expressions):
     """Writes the declarations and rules of one service."""
 
-    def __init__(self, seed, has_groups):
+    def __init__(self, seed, kind):
+        has_groups = kind == "groups"
         super().__init__(random.Random(f"composed/{seed}/{has_groups}"), has_groups)
         self.seed, self.lines, self.relations, self.missed = seed, [], [], []
         groups = 3 if self.key == "int" else 2  # of two groups, one would get all small ints
@@ -138,6 +140,8 @@ class Writer(Expressions):
         self.lines += ["time_limit(seconds=60)"] * self.happens(0.1)
         self.tables = [self.table(number) for number in range(self.chance.choice((2, 3, 3)))]
         self.options()
+        if kind == "columns":
+            self.unique_column()
         if self.happens(0.5):
             const = self.declare(self.relation("const", 0, self.chance.choice((1, 1, 2))))
             self.lines.append(self.facts(const, 1))
@@ -190,6 +194,14 @@ class Writer(Expressions):
                 f'refers_{self.seed} = reference({child.name}, "{child.columns[0]}", '
                 f"to={parent.name}, cascade={self.happens(0.7)})"
             )
+
+    def unique_column(self):
+        table = self.chance.choice(self.tables)
+        column, *others = self.chance.sample(table.columns, len(table.columns))
+        within = others[: self.chance.randrange(2)]
+        ignore_case = table.types[table.columns.index(column)] == "str" and self.happens(0.6)
+        options = f"within={within}, ignore_case={ignore_case}"
+        self.lines.append(f'taken_{self.seed} = unique({table.name}, "{column}", {options})')
 
     def facts(self, relation, share):
         """Return a line with rows for a share of the first column's values."""
@@ -435,7 +447,7 @@ def _loaded(lines):
             return text, loaded(text, "Composed")
         except ProgramError as error:
             place = error.span.line - head.count("\n") - 1
-            if not 0 <= place < len(lines) or re.match(r"(?!refers)\w+ = ", lines[place]):
+            if not 0 <= place < len(lines) or re.match(r"(?!refers|taken)\w+ = ", lines[place]):
                 raise
             del lines[place]
 
@@ -444,7 +456,7 @@ def _loaded(lines):
 def generated(seed, kind=""):
     """Return the text and the class of a service.  The kind "groups" is partitioned."""
     for attempt in range(20):
-        writer = Writer(seed + 1_000_000 * attempt, kind == "groups")
+        writer = Writer(seed + 1_000_000 * attempt, kind)
         try:
             text, cls = _loaded(writer.lines + writer.first_rows())
         except ProgramError:

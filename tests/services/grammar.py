@@ -44,6 +44,7 @@ from typing import Any, Literal
 from uuid import UUID
 
 from bloomish import *
+from bloomish import unique
 from tests.services.grammar import Colour, Point, Span, mirrored
 
 """

@@ -36,6 +36,8 @@ from tests.services.composed_services import generated
 from tests.services.random_services import machine_of
 
 TOGETHER, ROUNDS, BURST = 40, 6, 2
+KINDS = {8: "columns", 9: "groups"}
+"""The kind of a service, by the last digit of its seed."""
 NAMES = {}
 exec(grammar.HEAD, NAMES)
 VALUES = [eval(text, NAMES) for some in grammar.CONSTANTS.values() for text in some]
@@ -190,7 +192,7 @@ def _together(services):
 @patch.multiple(service_compiler, add_edits=DEFAULT)  # no call of this test needs these
 @patch.multiple(groups_compiler, add_edits=DEFAULT)
 @patch.multiple(protocol_binding, add_snapshots=DEFAULT)
-@patch.multiple(clients_module, Inventor=DEFAULT)
+@patch.multiple(clients_module, CallGenerator=DEFAULT)
 def _world(services, **_):
     source = _together(services)
     if source.program.service.partition:
@@ -260,8 +262,8 @@ def main(first, end):
     counts, disagreements = Counter(), 0
     for start in range(first, end, 200):
         seeds = range(start, min(start + 200, end))
-        for kind in ("", "groups"):
-            found, more = judge([one for one in seeds if (one % 10 == 9) == bool(kind)], kind)
+        for kind in ("", *KINDS.values()):
+            found, more = judge([seed for seed in seeds if KINDS.get(seed % 10, "") == kind], kind)
             counts, disagreements = counts + more, disagreements + len(found)
             print(*found, sep="\n", end="", flush=True)
         print(f"{disagreements} disagree; {dict(counts)}", flush=True)

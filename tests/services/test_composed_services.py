@@ -82,7 +82,7 @@ def test_a_service_with_its_proved_classes_agrees_with_one_machine(seed, kind):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("kind", "count"), [("", 20), ("groups", 3)])
+@pytest.mark.parametrize(("kind", "count"), [("", 20), ("groups", 3), ("columns", 12)])
 def test_services_agree_with_one_machine_call_by_call(kind, count):
     found, counts = lockstep.judge(range(count), kind)
     assert not found, found[0]
