@@ -41,6 +41,7 @@ ROOMS = (
     ),
     "runtime.simulation",
     "pipes",
+    "editor",
     "cli",
 )
 """Each room may import itself and the rooms before it."""

@@ -24,6 +24,7 @@ TASKS = {
         "new": "Write a small project that runs: a service, its test and a cluster file.",
         "demo": "Show in a minute what needs coordination, and what goes on without it.",
         "book": 'Run the systems of the book "Distributed systems for fun and profit".',
+        "lsp": "Show errors, warnings and verdicts in an editor, as a language server.",
         "repl": "Run one node step by step, and look at its rows.",
         "show": "Print a program as rules, as data, as a plan or as a picture.",
         "client": "Print a typed class with the inputs and outputs of a program as methods.",

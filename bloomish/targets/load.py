@@ -125,18 +125,40 @@ def _require_file(path: Path) -> Path:
     return path
 
 
-def _select_from_module(target: str, module: types.ModuleType, name: str) -> Target:
-    """Return what `name` stands for in a module; without a name, its only cluster or program."""
-    clusters = {
-        attribute: value for attribute, value in vars(module).items() if isinstance(value, Cluster)
-    }
-    programs = {
-        attribute: value
-        for attribute, value in vars(module).items()
+def all_targets(file: str, module: types.ModuleType) -> list[Target]:
+    """Return each cluster that a loaded file defines, and each program that is in none of them."""
+    outermost = _top_level_programs(_programs_in(module))
+    alone = [cls for cls in outermost if not hasattr(cls, "_bloomish_claims")]
+    targets = []
+    for name, cluster in _clusters_in(module).items():
+        classes = [role.program for role in cluster.roles.values()]
+        if cluster.span.file == module.__file__ or any(cls in classes for cls in alone):
+            alone = [cls for cls in alone if cls not in classes]
+            targets.append(_cluster_target(f"{file}:{name}", name, cluster))
+    if not targets and len(alone) == 1:
+        return [_program(file, alone[0])]
+    return targets + [_program(f"{file}:{cls.__name__}", cls) for cls in alone]
+
+
+def _clusters_in(module: types.ModuleType) -> dict[str, Cluster]:
+    return {name: value for name, value in vars(module).items() if isinstance(value, Cluster)}
+
+
+def _programs_in(module: types.ModuleType) -> dict[str, Any]:
+    """Return the programs that a module defines, without those that it imports."""
+    return {
+        name: value
+        for name, value in vars(module).items()
         if isinstance(value, ProgramMeta)
         and value is not Program
         and value.__module__ == module.__name__
     }
+
+
+def _select_from_module(target: str, module: types.ModuleType, name: str) -> Target:
+    """Return what `name` stands for in a module; without a name, its only cluster or program."""
+    clusters = _clusters_in(module)
+    programs = _programs_in(module)
     if name:
         value: Any = module
         for part in name.split("."):

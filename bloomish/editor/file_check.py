@@ -1,0 +1,197 @@
+"""Loads and checks one file for the editor.  This runs the user's code, so it needs a worker."""
+
+from __future__ import annotations
+
+import gc
+import os
+import re
+import shlex
+import sys
+import traceback
+import warnings
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from pathlib import Path
+from types import ModuleType
+
+import bloomish
+from bloomish import ir
+from bloomish.analysis.report import full_report, service_report
+from bloomish.analysis.report.causes import ranked_causes
+from bloomish.analysis.result import Report
+from bloomish.analysis.target_loading import load_for_analysis
+from bloomish.editor.findings import Columns, Explanation, Findings, Problem, Schema
+from bloomish.editor.trust import is_trusted
+from bloomish.ir.diagnostics import Diagnostic, ProgramWarning
+from bloomish.ir.errors import BloomishError, Message, ProgramError, location_text
+from bloomish.ir.text import type_text
+from bloomish.notation.program import ProgramMeta
+from bloomish.runtime.simulation.explain.target_parts import split_target
+from bloomish.runtime.simulation.explore.verdict_testing import quick_check
+from bloomish.targets.load import Target, all_targets
+from bloomish.targets.module_loading import run_file
+from bloomish.targets.roles import unfilled_roster_warnings
+
+# Workers inherit these imports, so a file with `from bloomish import *` need not wait for them.
+for _name in bloomish.__all__:
+    getattr(bloomish, _name)
+gc.freeze()
+
+
+def check_file(path: Path) -> Iterator[Findings]:
+    """Yield the findings of loading a file.  If it has programs, then also yield their verdicts."""
+    _enter_project(path)
+    preloaded = set(sys.modules)
+    try:
+        module = run_file(path)
+        targets = all_targets(str(path), module)
+        problems = [problem for target in targets for problem in _load_warnings(target, path)]
+        schema = _schema(module)
+    except BloomishError as error:
+        yield Findings(tuple(_errors(error, path)))
+        return
+    files = (getattr(sys.modules[name], "__file__", None) for name in set(sys.modules) - preloaded)
+    imported = frozenset(os.path.realpath(file) for file in files if isinstance(file, str))
+    loaded = Findings(tuple(dict.fromkeys(problems)), (), schema, imported, is_final=not targets)
+    yield loaded
+
+    explanations: list[Explanation] = []
+    for target in targets:
+        try:
+            report = _report(target)
+        except BloomishError as error:
+            problems += _errors(error, path)
+        else:
+            problems += _warnings(report.warnings, target, path)
+            explanations += _explanations(report, target, path)
+    yield replace(
+        loaded,
+        problems=tuple(dict.fromkeys(problems)),
+        explanations=tuple(dict.fromkeys(explanations)),
+        is_final=True,
+    )
+
+
+def _enter_project(path: Path) -> None:
+    """Set this process up as for `bloomish check` in the project of a file."""
+    projects = (folder for folder in path.parents if (folder / "pyproject.toml").is_file())
+    project = next(filter(is_trusted, projects), path.parent)
+    os.chdir(project)
+    sys.path.insert(0, str(project))
+    sys.argv = [str(path)]
+    # Cached bytecode would hide a change of the same size within the same second.
+    sys.dont_write_bytecode = True
+    sys.setrecursionlimit(3_000)
+    gc.set_threshold(1_000_000)
+    warnings.simplefilter("ignore", ProgramWarning)
+
+
+def _schema(module: ModuleType) -> Schema:
+    return {
+        name: _collections(value.ir)
+        for name, value in vars(module).items()
+        if isinstance(value, ProgramMeta)
+    }
+
+
+def _collections(program: ir.Program) -> dict[str, Columns]:
+    """Return the columns that rules can name.  The parameter behind `caller()` is none of them."""
+    collections = {
+        collection.name: {column.name: type_text(column.type) for column in collection.columns}
+        for collection in program.collections
+    }
+    if program.service is not None:
+        for operation in program.service.operations:
+            if operation.has_caller:
+                collections[operation.name].popitem()
+    return collections
+
+
+def _is_in(span: ir.Span, path: Path) -> bool:
+    return span.line > 0 and os.path.realpath(span.file) == str(path)
+
+
+def _lines(span: ir.Span) -> range:
+    return range(span.line - 1, span.line + span.text.count("\n"))
+
+
+def _errors(error: BloomishError, path: Path) -> Iterator[Problem]:
+    """Yield each mistake at its line.  One in another file is at the line that led there."""
+    frames = traceback.extract_tb((error.__context__ or error).__traceback__)
+    frames += traceback.extract_tb(error.__traceback__)
+    numbers = [frame.lineno for frame in frames if frame.lineno and frame.filename == str(path)]
+    entry = range(numbers[-1] - 1, numbers[-1]) if numbers else range(1)
+    if not isinstance(error, ProgramError):
+        yield Problem("error", str(error), entry)
+        return
+    for mistake in (error, *error.more):
+        message = str(Message("\n".join((mistake.what, *mistake.notes)), mistake.cure))
+        if _is_in(mistake.span, path):
+            yield Problem("error", message, _lines(mistake.span), mistake.code)
+        else:
+            located = ": ".join(filter(None, (location_text(mistake.span), message)))
+            yield Problem("error", located, entry, mistake.code)
+
+
+def _load_warnings(target: Target, path: Path) -> Iterator[Problem]:
+    loaded = load_for_analysis(target)
+    texts = (*loaded.all_diagnostics, *loaded.warnings, *unfilled_roster_warnings(target))
+    return _warnings(texts, target, path)
+
+
+def _warnings(texts: Iterable[str], target: Target, path: Path) -> Iterator[Problem]:
+    """Yield each warning at its line.  One about another file is at the class that has it."""
+    classes = [compiled.program.span for compiled in target.programs]
+    class_lines = next((_lines(span) for span in classes if _is_in(span, path)), range(1))
+    for text in texts:
+        if not isinstance(text, Diagnostic):
+            place = re.match(r"(.+?):(\d+): ", text)
+            if place and _is_in(span := ir.Span(place[1], int(place[2])), path):
+                yield Problem("warning", text[place.end() :], _lines(span))
+            else:
+                yield Problem("warning", str(text), class_lines)
+        elif _is_in(text.span, path):
+            message = f"{Message(text.what, text.cure)}\n{text.how_to_ignore}"
+            yield Problem("warning", message, _lines(text.span), text.code)
+        else:
+            yield Problem("warning", str(text), class_lines, text.code)
+
+
+def _report(target: Target) -> Report:
+    """Return what `check` finds, without the slow trials of fixes."""
+    parts = split_target(target)
+    if parts is None:
+        return quick_check(target, 1, False, True)[0]
+    services = [explainer.classes() for explainer in parts.explainers()]
+    report = quick_check(parts.others, 1, False, True)[0] if parts.others else parts.empty_report
+    return service_report.with_verdicts(report, services)
+
+
+def _explanations(report: Report, target: Target, path: Path) -> Iterator[Explanation]:
+    """Yield the verdict of each declaration, and the race of each rule that has one."""
+
+    def text(lines: Iterable[str], name: str) -> str:
+        command = shlex.join(
+            ("bloomish", "check", os.path.relpath(target.spec.text), "--why", name)
+        )
+        return "\n".join(lines).strip() + f"\n\nmore: {command}"
+
+    for service in report.services:
+        for explained in service.operations:
+            name = explained.operation.name
+            details = text(service_report.why_lines(service, name), name)
+            if _is_in(explained.span, path):
+                yield Explanation(_lines(explained.span), details, name, explained.word)
+            for rule in (explained.rule, *explained.rules):
+                if rule is not None and _is_in(rule.span, path):
+                    yield Explanation(_lines(rule.span), details)
+    others = service_report.without_services(report)
+    for verdict in others.verdicts:
+        if _is_in(verdict.span, path):
+            details = text(full_report.why_lines(others, verdict.collection), verdict.collection)
+            name = verdict.collection.rpartition(".")[2]
+            yield Explanation(_lines(verdict.span), details, name, verdict.word)
+    for cause in ranked_causes(others):
+        if _is_in(cause.span, path):
+            details = text(full_report.why_lines(others, cause.name), cause.name)
+            yield Explanation(_lines(cause.span), details)

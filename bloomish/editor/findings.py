@@ -1,0 +1,46 @@
+"""What the editor shows about a saved file.  Lines count from 0."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Literal
+
+Columns = dict[str, str]
+"""The type of each column of a collection, in the order of the columns."""
+Schema = dict[str, dict[str, Columns]]
+"""The collections of each class, by the name of the class."""
+
+
+@dataclass(frozen=True, slots=True)
+class Problem:
+    """An error or a warning about the statement that has these `lines`."""
+
+    severity: Literal["error", "warning"]
+    message: str
+    lines: range = range(1)
+    code: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Explanation:
+    """What `check` says about a statement.  A declaration also has a `name` and a `verdict`."""
+
+    lines: range
+    text: str
+    name: str = ""
+    verdict: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Findings:
+    """All that is known so far.  `imported_files` has the files on which it depends."""
+
+    problems: tuple[Problem, ...] = ()
+    explanations: tuple[Explanation, ...] = ()
+    schema: Schema = field(default_factory=dict)
+    imported_files: frozenset[str] = frozenset()
+    is_final: bool = True
+
+    @property
+    def has_errors(self) -> bool:
+        return any(problem.severity == "error" for problem in self.problems)

@@ -1,0 +1,217 @@
+"""The language server, as an editor sees it."""
+
+import asyncio
+import os
+import re
+
+import psutil
+import pytest
+from lsprotocol import types as lsp
+
+from benchmarks.editor_client import connected_editor
+from tests.pages import ROOT
+
+pytestmark = pytest.mark.slow
+
+NAMES, BANK = re.findall(r"```python\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)[:2]
+LEAVES_A_MARK = "open(__file__ + '.ran', 'w').close()\n"
+ERROR, WARNING = lsp.DiagnosticSeverity.Error, lsp.DiagnosticSeverity.Warning
+
+
+def play(folder, scene, *options):
+    async def main():
+        async with connected_editor(folder, dict(os.environ), *options) as editor:
+            await scene(editor)
+
+    asyncio.run(main())
+
+
+def line_of(text, words):
+    return text[: text.index(words)].count("\n")
+
+
+def places(diagnostics):
+    return [(found.range.start.line, found.severity, found.code) for found in diagnostics]
+
+
+async def opened(editor, path, text):
+    path.write_text(text)
+    editor.open(path)
+    return await editor.diagnostics(path)
+
+
+async def hints(editor, path):
+    everything = lsp.Range(lsp.Position(0, 0), lsp.Position(1000, 0))
+    params = lsp.InlayHintParams(lsp.TextDocumentIdentifier(path.as_uri()), everything)
+    found = await editor.text_document_inlay_hint_async(params)
+    return {hint.position.line: hint.label for hint in found}
+
+
+async def hover(editor, path, line, column=5):
+    params = lsp.HoverParams(lsp.TextDocumentIdentifier(path.as_uri()), lsp.Position(line, column))
+    found = await editor.text_document_hover_async(params)
+    return found and found.contents.value
+
+
+async def completions(editor, path, text):
+    editor.change(path, text)
+    end = lsp.Position(text.count("\n"), len(text.rpartition("\n")[2].encode("utf-16-le")) // 2)
+    params = lsp.CompletionParams(lsp.TextDocumentIdentifier(path.as_uri()), end)
+    return [item.label for item in await editor.text_document_completion_async(params)]
+
+
+def test_a_service_gets_errors_then_warnings_then_classes(project):
+    path = project / "bank.py"
+    wrong = BANK.replace("deposit(a, n)", "deposit(a)").replace("transfer(_, b, n)", "pay(_, b, n)")
+    slipped = "print('noise')\n" + BANK.replace("statement(a) & ", "")
+
+    async def scene(editor):
+        first, second = await opened(editor, path, wrong)
+        assert first.range.start.line == line_of(wrong, "<+ deposit(a)")
+        assert places([second]) == [(line_of(wrong, "pay("), ERROR, "DEC01")]
+        assert "help: " in second.message
+
+        editor.save(path, slipped)
+        warning = (line_of(slipped, "statement = "), WARNING, "unread-parameter")
+        assert warning in places(await editor.diagnostics(path))
+        assert places(await editor.diagnostics(path)).count(warning) == 1
+
+        editor.save(path, BANK)
+        assert await editor.diagnostics(path) == await editor.diagnostics(path) == []
+        deposit = line_of(BANK, "deposit = ")
+        classes = {deposit: "free", deposit + 1: "ordered", deposit + 2: "query"}
+        assert await hints(editor, path) == classes
+        assert "each succeed" in await hover(editor, path, deposit + 1)
+        assert "each succeed" in await hover(editor, path, line_of(BANK, "transfer.refuse"))
+        assert await hover(editor, path, 0) is None
+
+        editor.change(path, "\n" + BANK.replace("deposit = operation(", "deposit = operation(x"))
+        assert await hints(editor, path) == {deposit + 2: "ordered", deposit + 3: "query"}
+
+    play(project, scene)
+
+
+def test_each_cluster_of_a_file_gets_verdicts_and_hovering_shows_the_race(project):
+    path = project / "names.py"
+    text = NAMES + BANK.replace("cluster = ", "banks = ")
+
+    async def scene(editor):
+        assert await opened(editor, path, text) == await editor.diagnostics(path) == []
+        verdicts = await hints(editor, path)
+        assert verdicts[line_of(text, "fans = ")] == "monotone"
+        assert verdicts[line_of(text, "owner = ")] == "needs coordination"
+        assert verdicts[line_of(text, "transfer = ")] == "ordered"
+        for words in ("owner = ", "<+ claimed"):
+            assert "replica-1 receives claim(" in await hover(editor, path, line_of(text, words))
+
+    play(project, scene)
+
+
+def test_a_changed_import_is_seen_and_its_columns_outlast_a_syntax_error(project):
+    (project / "roles").mkdir()
+    base_path = project / "base.py"
+    path = project / "roles" / "more.py"
+    base = "from bloomish import *\nclass Base(Program):\n    put = input(key=str)\n"
+    base += "    got = output(key=str)\n    got <= put\n"
+    text = "from bloomish import *\nfrom base import Base\nclass More(Base):\n    pass\n"
+
+    async def scene(editor):
+        await opened(editor, base_path, base.replace("<= put", "<= pot"))
+        (error,) = await opened(editor, path, text)
+        assert error.range.start.line == 1 and error.message.startswith("base.py:5: `pot`")
+
+        editor.save(base_path, base)
+        assert await editor.diagnostics(path) == await editor.diagnostics(path) == []
+
+        broken = f'{text}    f("🙂🙂") <= Base.put('
+        editor.save(path, broken)
+        assert places(await editor.diagnostics(path)) == [(4, ERROR, "PYT16")]
+        assert await completions(editor, path, broken) == ["key="]
+
+        editor.save(path, text)
+        assert await editor.diagnostics(path) == await editor.diagnostics(path) == []
+        editor.save(base_path, base.replace("<= put", "<= pat"))
+        assert "`pat`" in (await editor.diagnostics(path))[0].message
+
+    play(project, scene)
+
+
+def test_only_saved_files_that_import_bloomish_run_and_only_in_trusted_folders(project, tmp_path):
+    foreign = tmp_path / "foreign"
+    foreign.mkdir()
+    for module in ("multiprocessing", "click", "bloomish"):
+        (foreign / f"{module}.py").write_text(LEAVES_A_MARK)
+    marking = f"import bloomish\n{LEAVES_A_MARK}"
+
+    async def scene(editor):
+        (warning,) = await opened(editor, foreign / "bank.py", LEAVES_A_MARK + BANK)
+        assert f"bloomish lsp --trust {foreign}" in warning.message
+        typed = f"{BANK}    deposit("
+        assert await completions(editor, foreign / "bank.py", typed) == ["account=", "amount="]
+
+        assert await opened(editor, project / "plain.py", LEAVES_A_MARK) == []
+        editor.open(project / "new.py")
+        editor.change(project / "new.py", marking)
+        assert await editor.diagnostics(project / "new.py") == []
+        editor.change(project / "plain.py", marking)
+        assert await opened(editor, project / "saved.py", marking) == []
+
+    play(foreign, scene)
+    assert [*tmp_path.rglob("*.ran")] == [project / "saved.py.ran"]
+
+
+ENDLESS = """import bloomish, os, subprocess
+child = subprocess.Popen(["sleep", "1000"])
+with open("pids.new", "w") as file:
+    print(os.getpid(), child.pid, file=file)
+os.rename("pids.new", "pids")
+while True:
+    pass
+"""
+
+
+async def endless_processes(project):
+    while not (project / "pids").exists():
+        await asyncio.sleep(0.02)
+    processes = [psutil.Process(int(pid)) for pid in (project / "pids").read_text().split()]
+    (project / "pids").unlink()
+    return processes
+
+
+async def wait_for_the_end_of(processes):
+    for process in processes:
+        try:
+            while process.status() != psutil.STATUS_ZOMBIE:
+                await asyncio.sleep(0.02)
+        except psutil.NoSuchProcess:
+            pass
+
+
+def test_a_worker_and_its_children_end_at_the_next_save_and_with_the_server(project):
+    path = project / "endless.py"
+    last = []
+
+    async def scene(editor):
+        path.write_text(ENDLESS)
+        editor.open(path)
+        processes = await endless_processes(project)
+        editor.save(path, "import bloomish, os\nos._exit(1)\n")
+        assert "ended its process" in (await editor.diagnostics(path))[0].message
+        await wait_for_the_end_of(processes)
+
+        editor.save(path, "import bloomish\nimport builtins\nbuiltins.input()\n")
+        assert "EOFError" in (await editor.diagnostics(path))[0].message
+
+        editor.save(path, ENDLESS)
+        last.extend(await endless_processes(project))
+
+    play(project, scene, "--timeout", "1000")
+    asyncio.run(wait_for_the_end_of(last))
+
+
+def test_a_file_that_never_ends_is_stopped(project):
+    async def scene(editor):
+        (error,) = await opened(editor, project / "a.py", "import bloomish\nwhile True: pass\n")
+        assert "loading this file was stopped after 1 s" in error.message
+
+    play(project, scene, "--timeout", "1")
