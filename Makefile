@@ -177,7 +177,9 @@ $(BIN)/python:
 .venv/for-release: EXTRAS = [test,release]
 .venv/for-%: $(MADE_FROM) | $(BIN)/python
 	@echo "setting up .venv (the first build of the engine takes about five minutes)"
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.$(EXTRAS)'
+	@# This mode puts the clone on the path. Type checkers cannot follow the default, an import hook.
+	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.$(EXTRAS)' \
+		--config-settings editable_mode=compat
 	@# pip compiles what it copies, but not a clone. Without this, each process may do it again.
 	@$(BIN)/python -m compileall -q bloomish analysis runtime programs
 	@# pytest rewrites each file of tests. Without this, each worker does that at the same time.

@@ -1,6 +1,9 @@
 """`bloomish new` writes a project that passes its own tools."""
 
+import os
 import re
+import shlex
+import shutil
 import subprocess
 import sys
 
@@ -19,19 +22,90 @@ def project(tmp_path_factory):
     return folder
 
 
-@pytest.mark.slow(quick=1)
-@pytest.mark.sample("pytest -q", "ruff check .", "ruff format --check .")
-@pytest.mark.parametrize(
-    "command",
-    ["pytest -q", "ruff check .", "ruff format --check .", "mypy --follow-imports=silent ."],
-)
-def test_the_project_passes_its_tools(project, command, monkeypatch):
+MORE_RULES = """from typing import NamedTuple
+
+from bloomish import *
+
+item, size, tags = variables("item size tags")
+
+
+class Line(NamedTuple):
+    item: str
+    at: float
+
+
+@function
+def how_many(tags: SetUnion(str)) -> int:
+    return len(tags)
+
+
+class Lines(Program):
+    put = input(item=str, size=int | None)
+    lines = table(line=Line)
+    tagged = table(item=Key(str), tags=SetUnion(str))
+    large = output(item=str, size=int)
+    unsized = output(item=str)
+
+    lines(Line(item, now())) <+ put(item, size) & (size != None) & (size + 1 > 3)
+    tagged(item, {item}) <= lines(Line(item, _))
+    large(item, how_many(tags)) <= tagged(item, tags)
+    unsized(item) <= put(item, size) & (size == None)
+"""
+SPLIT_OPERATOR = re.compile(r"[\w)] < (?:\+|~|-\w+\()")
+
+
+@pytest.fixture(scope="module")
+def grown_project(project, tmp_path_factory):
+    """Return the project with more files of rules, such as those of the README."""
+    folder = shutil.copytree(project, tmp_path_factory.mktemp("grown") / "project")
+    pages = (ROOT / "README.md", project / "AGENTS.md", ROOT / "docs/reference/lattices.md")
+    text = "".join(page.read_text() for page in pages)
+    blocks = re.findall(r"```python\n(.*?)```", text, re.DOTALL)
+    programs = [block for block in blocks if re.search(r"\((Program|Service)\):", block)]
+    assert len(programs) >= 4
+    for number, program in enumerate((MORE_RULES, *programs)):
+        (folder / f"rules_{number}.py").write_text(program)
+    return folder
+
+
+def run_tool(command, folder):
     pytest.importorskip(command.split()[0])
-    monkeypatch.setenv("MYPYPATH", str(ROOT))  # mypy does not find an editable installation
-    done = subprocess.run(
-        [sys.executable, "-m", *command.split()], cwd=project, capture_output=True, text=True
-    )
+    # Otherwise pyright asks a package index for its latest version.
+    environment = os.environ | {"PYTHONPATH": str(ROOT), "PYRIGHT_PYTHON_IGNORE_WARNINGS": "1"}
+    arguments = [sys.executable, "-m", *shlex.split(command)]
+    done = subprocess.run(arguments, cwd=folder, env=environment, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.slow(quick=1)
+@pytest.mark.parametrize("command", ["pytest -q", "ruff check .", "mypy ."])
+def test_the_project_passes_its_tools(grown_project, command):
+    run_tool(command, grown_project)
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(shutil.which("node") is None, reason="pyright needs Node.js")
+def test_pyright_has_no_complaint(grown_project):
+    run_tool(f"pyright --warnings --pythonpath {shlex.quote(sys.executable)}", grown_project)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("files", [".", "rules_0.py toy_museum.py", "--isolated toy_museum.py"])
+def test_the_formatter_splits_no_operator(grown_project, files):
+    run_tool(f"ruff format --check {files}", grown_project)
+
+
+def test_our_examples_spell_the_operators_rightly():
+    patterns = ("README.md", "docs/**/*.md", "docs/**/*.ipynb", "benchmarks/programs/*.py")
+    patterns += ("programs/*.py", "programs/services/*.py", "programs/book/**/*.py")
+    split = [
+        f"{path}: {line}"
+        for pattern in patterns
+        for path in ROOT.glob(pattern)
+        for line in path.read_text().splitlines()
+        if SPLIT_OPERATOR.search(line) and "`" not in line  # prose may show the wrong form
+    ]
+    assert not split
 
 
 def test_the_cluster_file_names_the_service(project):

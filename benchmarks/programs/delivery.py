@@ -34,7 +34,7 @@ class Receiver(Wire):
     kept(text) <= Wire.plain(_, text)
     kept(text) <= Wire.durable(_, text)
     kept(text) <= Wire.repeated(_, _, text)
-    Wire.done(node, here, text) < ~Wire.repeated(_, node, text)
+    Wire.done(node, here, text) <~ Wire.repeated(_, node, text)
     rows(count()) <= kept(_)
 
 
@@ -42,14 +42,14 @@ class Plain(Wire):
     receivers = roster("receiver")
     write = input(text=str)
 
-    Wire.plain(node, text) < ~write(text) & receivers(node)
+    Wire.plain(node, text) <~ write(text) & receivers(node)
 
 
 class Durable(Wire):
     receivers = roster("receiver")
     write = input(text=str)
 
-    Wire.durable(node, text) < ~write(text) & receivers(node)
+    Wire.durable(node, text) <~ write(text) & receivers(node)
 
 
 class Outbox(Wire):
@@ -60,8 +60,8 @@ class Outbox(Wire):
     outbox = table(to=Address, text=str, durable=True)
 
     outbox(node, text) <= write(text) & receivers(node)
-    Wire.repeated(node, here, text) < ~outbox(node, text)
-    outbox(node, text) < -outbox(node, text) & Wire.done(_, node, text)
+    Wire.repeated(node, here, text) <~ outbox(node, text)
+    outbox(node, text) <- outbox(node, text) & Wire.done(_, node, text)
 
 
 class InOrder(Program):
@@ -78,7 +78,7 @@ class Fifo(Wire, InOrder):
     receivers = roster("receiver")
     write = input(text=str)
 
-    InOrder.fifo(node, text) < ~write(text) & receivers(node)
+    InOrder.fifo(node, text) <~ write(text) & receivers(node)
 
 
 plain = Cluster(receiver=Receiver, sender=Plain)

@@ -12,8 +12,8 @@ class Shelf(Service):
     put = operation(id=int, name=str, text=str, made=datetime)
     drop_from = operation(first=int)
 
-    notes < +-put
-    notes(n) < -drop_from(first) & notes(n, _, _, _) & (n >= first)
+    notes <+- put
+    notes(n) <- drop_from(first) & notes(n, _, _, _) & (n >= first)
 
 
 cluster = Cluster(replica=Shelf * 1)

@@ -26,7 +26,7 @@ class Served(Service):
     put = operation(key=str, value=str, ordered=True)
     get = query(key=str).returns(value=str)
 
-    words(key, value) < +-put(key, value)
+    words(key, value) <+- put(key, value)
     get.answer(value) <= get(key) & words(key, value)
 
 
@@ -40,8 +40,8 @@ class Copied(Program):
     apply = channel(to=Address, node=Address, request=str, key=str, value=str)
     words = table(key=Key(str), value=str)
 
-    apply(node, here, request, key, value) < ~put(request, key, value) & replicas(node)
-    words(key, value) < +-apply(_, _, _, key, value)
+    apply(node, here, request, key, value) <~ put(request, key, value) & replicas(node)
+    words(key, value) <+- apply(_, _, _, key, value)
     done(request) <= apply(_, here, request, _, _)
     word(key, value) <= words(key, value)
 

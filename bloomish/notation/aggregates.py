@@ -6,7 +6,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.notation.source_locations import fail
-from bloomish.notation.terms import NOTHING, Aggregate, Wild, require_value
+from bloomish.notation.terms import NOTHING, Aggregate, Wild, may_name_a_variable, require_value
 
 
 def _make_aggregate(name: Any, value: Any = None, by: Any = None) -> Aggregate:
@@ -23,6 +23,7 @@ def _make_arg_extremum(name: Any, value: Any, by: Any) -> Aggregate:
     return aggregate
 
 
+@may_name_a_variable
 def count(value: Any = None) -> Aggregate:
     """Count the matches of the body; `count(x)` counts the different values of x."""
     if isinstance(value, Wild):
@@ -74,6 +75,7 @@ def choose(value: Any) -> Aggregate:
     return _make_aggregate("choose", value)
 
 
+@may_name_a_variable
 def index(value: Any, per: Any = None) -> Aggregate:
     """Rank the values from 0 and keep every row; with `per=x`, rank them for each x."""
     return _make_aggregate("index", value, per)

@@ -24,6 +24,7 @@ from bloomish.notation.terms import (
     Wild,
     binary_term,
     lift,
+    may_name_a_variable,
     require_value,
 )
 
@@ -80,6 +81,7 @@ def random() -> Term:
     return Expression(ir.Random())
 
 
+@may_name_a_variable
 def size(of: Any) -> Term:
     """Return the length of a text or a tuple, or the size of a lattice value or a roster."""
     if isinstance(of, Collection):
@@ -103,6 +105,7 @@ class LatticeReferences(Reference):
         self.classes = classes
 
 
+@may_name_a_variable
 def field(value: Any, place: int, type: Any) -> Term:
     """Return an item of a tuple, counted from 0, with its type: `field(command, 1, int)`."""
     term = require_value(value, "`field()`")
@@ -134,7 +137,8 @@ def as_record(value: Any, record: Any) -> Term:
             "write `as_record(x, Line)`",
         )
     term = require_value(value, "`as_record()`")
-    return field(Expression(ir.TupleExpr((term._expr,)), term._uses), 0, record)
+    typed: Term = field(Expression(ir.TupleExpr((term._expr,)), term._uses), 0, record)
+    return typed
 
 
 # ------------------------------------------------------------------- literals
@@ -200,6 +204,7 @@ def each(*items_and_source: Any, position: Any = None) -> Body:
     return Body((literal,), values._uses.union(*(argument._uses for argument in terms)))
 
 
+@may_name_a_variable
 def at(tick: int, literal: Any) -> Any:
     """Limit a literal or facts to one tick, like Dedalus's `@N`.
 

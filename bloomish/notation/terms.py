@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from enum import Enum
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from bloomish import ir
 from bloomish.ir.errors import Message
@@ -24,8 +24,25 @@ from bloomish.notation.source_locations import expression_span, fail, user_frame
 INT_MIN, INT_MAX = -(1 << 63), (1 << 63) - 1
 NOTHING: frozenset[Reference] = frozenset()
 
+if TYPE_CHECKING:
+    # A term may stand for a value of any type, as in the record `Line(item, _)`.  Loading checks
+    # those types, so type checkers shall accept a term wherever they expect a value.
+    class _AnyValue(Any): ...  # type: ignore[misc]
+else:
 
-class Term(Operand):
+    class _AnyValue:
+        __slots__ = ()
+
+
+def may_name_a_variable(word: Callable[..., Any]) -> Any:
+    """Let type checkers accept `at = variables("at")` after `from bloomish import *`.
+
+    mypy keeps the type that a name has at its import, and would refuse `at + 1`.
+    """
+    return word
+
+
+class Term(Operand, _AnyValue):
     """An expression over a rule's variables."""
 
     __slots__ = ("_expr", "_uses")
@@ -141,10 +158,10 @@ class Term(Operand):
     def __ror__(self, other: Any) -> Term:
         return binary_term("|", other, self)
 
-    def __eq__(self, other: object) -> Condition:  # type: ignore[override]
+    def __eq__(self, other: object) -> Condition:
         return _compare("==", self, other)
 
-    def __ne__(self, other: object) -> Condition:  # type: ignore[override]
+    def __ne__(self, other: object) -> Condition:
         return _compare("!=", self, other)
 
     def __lt__(self, other: Any) -> Condition:
@@ -327,7 +344,7 @@ class MethodRef(Term):
         require_value(self._receiver, f"`.{self._name}`")
         return self
 
-    def __call__(self, *args: Any, **kwargs: Any) -> Term:  # type: ignore[override]
+    def __call__(self, *args: Any, **kwargs: Any) -> Term:
         if kwargs:
             fail("FUN03", f"`{self!r}` takes its arguments by position", f"write `{self!r}(x)`")
         receiver = require_value(self._receiver, f"`.{self._name}()`")

@@ -29,8 +29,8 @@ def new(folder: Path) -> None:
     Example:
         bloomish new shop
 
-    NAME is a folder that is new or empty. The project also has a README, settings for ruff and
-    mypy, and a summary of the language for coding assistants.
+    NAME is a folder that is new or empty. The project also has a README, settings for ruff,
+    black, mypy and pyright, and a summary of the language for coding assistants.
     """
     name = _module_name_for(folder)
     files = _project_files(name)
