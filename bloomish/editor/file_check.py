@@ -14,7 +14,6 @@ from dataclasses import replace
 from pathlib import Path
 from types import ModuleType
 
-import bloomish
 from bloomish import ir
 from bloomish.analysis.report import full_report, service_report
 from bloomish.analysis.report.causes import ranked_causes
@@ -31,11 +30,6 @@ from bloomish.runtime.simulation.explore.verdict_testing import quick_check
 from bloomish.targets.load import Target, all_targets
 from bloomish.targets.module_loading import run_file
 from bloomish.targets.roles import unfilled_roster_warnings
-
-# Workers inherit these imports, so a file with `from bloomish import *` need not wait for them.
-for _name in bloomish.__all__:
-    getattr(bloomish, _name)
-gc.freeze()
 
 
 def check_file(path: Path) -> Iterator[Findings]:
@@ -82,6 +76,7 @@ def _enter_project(path: Path) -> None:
     # Cached bytecode would hide a change of the same size within the same second.
     sys.dont_write_bytecode = True
     sys.setrecursionlimit(3_000)
+    gc.freeze()  # a collection would copy all memory that the worker shares with the others
     gc.set_threshold(1_000_000)
     warnings.simplefilter("ignore", ProgramWarning)
 
