@@ -52,7 +52,7 @@ OF_PROGRAMS = {
 OF_SERVICES = {
     *_words(ir.Operation, "kind"),
     *"set cascade position late ordered first counter escrow partition time_limit".split(),
-    *"caller stale change_feed secret first(several)".split(),
+    *"caller stale change_feed secret first(several) refuse(status)".split(),
     *"limits(seconds) limits(attempts) limits(concurrency)".split(),
 }
 
@@ -77,6 +77,7 @@ def _own(node):
             return {
                 op: True,
                 "set": sets,
+                "refuse(status)": node.status,
                 "cascade": origin == "cascade",
                 "secret": origin == "secret",
             }

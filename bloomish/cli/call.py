@@ -230,7 +230,13 @@ async def call_and_print(
         shown = ", ".join(map(value_text, refused.rows[:10])) + ", ..." * (len(rows) > 10)
         text = f"{refused.reason}: {shown}" if rows else refused.reason
         _report_failure(
-            form, "refused", text, reason=refused.reason, rows=rows, token=refused.token
+            form,
+            "refused",
+            text,
+            reason=refused.reason,
+            rows=rows,
+            status=refused.status,
+            token=refused.token,
         )
         question = shlex.quote(row_text(name, row))
         click.echo(f"  help: `bloomish why {question}` shows the derivation", err=True)

@@ -338,6 +338,8 @@ class Rule:
     the key: its name if the rule sets it, else "".  The operator is `<+-`, and a literal fetches
     the other columns.  The fetched columns are not written, so rules that set different columns do
     not conflict.
+
+    Only a `refuse` rule has a `status`: the HTTP status of its refusals, or 0 for the default.
     """
 
     name: str
@@ -349,6 +351,7 @@ class Rule:
     span: Span = field(default=Span(), compare=False)
     sets: tuple[str, ...] = field(default=(), repr=False, kw_only=True)
     stop_after: StopAfter | None = field(default=None, repr=False, kw_only=True)
+    status: int = field(default=0, repr=False, kw_only=True)
 
 
 @frozen

@@ -16,6 +16,8 @@ from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of
 
 REFUSE = "refuse"
+REFUSED_STATUS = 409
+"""The HTTP status of a refusal whose rule names none."""
 ANSWER = "answer"
 ID = "id"
 DUE = "due"

@@ -62,6 +62,7 @@ class StatedRule:
     rule: ir.Rule | None = None
     """The rule as data, without its name.  Subclasses use it again."""
     sets: tuple[str, ...] = ()
+    status: int = 0
 
 
 @dataclass(slots=True)

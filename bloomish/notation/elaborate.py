@@ -257,7 +257,8 @@ class _Elaborator:
             for construction in sorted(built, key=lambda construction: construction.cls.__name__)
         }
         rule = without_patterns(rule, self.collections, records)
-        rule = with_row_lookup(replace(rule, sets=stated.sets), stated.head.columns)
+        rule = replace(rule, sets=stated.sets, status=stated.status)
+        rule = with_row_lookup(rule, stated.head.columns)
         if not has_named_fields(rule):
             return rule
         declarations = ir.Program(

@@ -190,6 +190,7 @@ class Atom(Body):
         "_omitted",
         "_place",
         "_sets",
+        "_status",
     )
 
     def __init__(
@@ -210,6 +211,7 @@ class Atom(Body):
         # Whether the call has too few positional arguments; only a head may have that.
         self._is_short = is_short
         self._sets = sets
+        self._status = 0  # the HTTP status, if this is the head of a `refuse` rule that names one
         self._negated = negated
         self._at = at
         frame = user_frame()
@@ -400,7 +402,16 @@ def record_rule(head: Atom, op: str, body_value: Any) -> RecordedRule:
     literals = body._literals()
     span = span_at(frame)
     inside.statements.rules.append(
-        StatedRule(head._collection, args, operator_, literals, uses, span, sets=head._sets)
+        StatedRule(
+            head._collection,
+            args,
+            operator_,
+            literals,
+            uses,
+            span,
+            sets=head._sets,
+            status=head._status,
+        )
     )
     return RecordedRule()
 

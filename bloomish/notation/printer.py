@@ -282,7 +282,7 @@ class _SourceFileWriter(NameAllocator):
         first, *others = map(self.literal, literals)
         body = [first, *(f"& {literal}" for literal in others)]
         head = f"{written} {op} ("
-        if len(head) + 4 <= WIDTH or rule.sets:
+        if len(head) + 4 <= WIDTH or rule.sets or rule.status:
             return [head, *_fill_lines(body), ")"]
         args = _fill_lines(f"{self.expr(arg)}," for arg in rule.args)
         start, end = f"{self.collection(rule.head)}(", f") {rule.op} "

@@ -41,6 +41,7 @@ from bloomish.notation.collections import Collection
 from bloomish.notation.elaborate import Compiled, compiled, scope_of
 from bloomish.notation.embedding import Embedding
 from bloomish.notation.foreign_keys import ForeignKey
+from bloomish.notation.refusals import Refusals
 from bloomish.notation.source_locations import comment_at, fail, span_at, user_frame
 
 RESERVED = ("late", "ordered", "idempotency_key", "session", "latest", "timeout", "request")
@@ -79,7 +80,7 @@ class CompoundCollection(Collection):
 
     def _add_part(self, name: str, kind: ir.Kind, columns: tuple[ir.Column, ...]) -> None:
         data = ir.Collection("", kind, columns, span=self._data.span)
-        self._parts[name] = Collection(data)
+        self._parts[name] = Refusals(data) if name == REFUSE else Collection(data)
 
     def _name_parts(self, root: scope.Scope) -> list[Collection]:
         """Name the parts, now that the class body has assigned this collection."""
@@ -98,7 +99,7 @@ class CompoundCollection(Collection):
         return named
 
     if TYPE_CHECKING:
-        refuse: Collection
+        refuse: Refusals
         answer: Collection
         id: Collection
         secret: Collection

@@ -397,7 +397,8 @@ class Writer(Expressions):
         for reason in ("no", "never")[: chance.choice((0, 0, 0, 0, 1, 1, 2))]:
             body = self.grown(self.of_call(call), 0, 2)
             body.literals.append(self.literal(body))
-            self.rule(f'{call.name}.refuse("{reason}")', "<=", body)
+            status = {"no": ", status=403", "never": ", status=404"}[reason] * (number % 2)
+            self.rule(f'{call.name}.refuse("{reason}"{status})', "<=", body)
         for _ in range(chance.choice((1, 2, 2, 3)) * (kind == "operation")):
             self.write(call)
         if kind == "query" or self.happens(0.4):

@@ -149,8 +149,8 @@ class Judged:
         match made.outcome:
             case Failed():
                 return outcome.kind == "failed" or outcome.may_fail
-            case Refused(reason=reason):
-                return (outcome.kind, outcome.reason) == ("refused", reason)
+            case Refused(reason=reason, status=status):
+                return (outcome.kind, outcome.reason, outcome.status) == ("refused", reason, status)
             case Ok(rows=rows) if outcome.kind == "ok":
                 schema = self.machine.schemas.get(f"{made.exchange.call.operation}.answer")
                 got = as_sent([schema.row(row) for row in rows])

@@ -296,7 +296,8 @@ def _operation(chance, name, names, tables):
         lines += [f"{name}_rows = scratch(k=int, v=int)", f"{call} <= {name}(k, v)"]
         lines.append(f"{call} <= {name}(v, k) & {chance.choice(tables[names[0]][1])}")
     for reason in ("no", "never")[: chance.choice((0, 0, 1, 1, 2))]:
-        lines.append(f'{name}.refuse("{reason}") <= {body(1)}')
+        status = ", status=404" * (reason == "never")
+        lines.append(f'{name}.refuse("{reason}"{status}) <= {body(1)}')
     for _ in range(chance.choice((1, 1, 2))):
         write = chance.choice(tables[chance.choice(names)][2])
         lines.append(write.replace("@", body(0.2)).replace("$", name))

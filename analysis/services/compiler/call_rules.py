@@ -167,6 +167,29 @@ class CallCompiler:
             self.refusals.append((rule, refused(CALL, ir.Const(rank), WILD)))
         if refused is not None:
             self._next_stage(refused)
+        if any(rule.status for rule in rules):
+            self._add_status_rules()
+
+    def _add_status_rules(self) -> None:
+        """Make the HTTP status of the first `refuse` rule that matches the evidence of a refusal.
+
+        So the status is part of the outcome, wherever that is sent or remembered.  All other
+        evidence consists of tuples, so a client can tell a status from it.
+        """
+        path = self._reader.path
+        rank_column = ir.Column("rank", INT)
+        ranks = self._out.add_per_call_scratch(f"{path}.refusal_ranks", (rank_column,))
+        first = self._out.add_per_call_scratch(f"{path}.first_refusal", (rank_column,))
+        for stage in dict.fromkeys(refused.collection for _, refused in self.refusals):
+            self._out.rule(ranks(CALL, _RANK), atom(stage, CALL, _RANK, WILD))
+        self._out.rule(first(CALL, ir.Aggregate("min", _RANK)), ranks(CALL, _RANK))
+        for rank, (rule, refused) in enumerate(self.refusals):
+            if rule.status:
+                self._out.rule(
+                    self._evaluation_atom("evidence", CALL, _REASON, ir.Const(rule.status)),
+                    first(CALL, ir.Const(rank)),
+                    atom(refused.collection, CALL, ir.Const(rank), _REASON),
+                )
 
     def _implicit_refusals(self, head: str) -> list[ir.Rule]:
         """Return the implicit `refuse` rules: a timer is not due, or a new key is already taken."""

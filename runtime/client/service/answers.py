@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Generic, NamedTuple, TypeVar
 
+from bloomish.ir.service import REFUSED_STATUS
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.client.service.tokens import NEW, Token
 
@@ -50,14 +51,22 @@ class Refused(RequestFailed):
     """The service has refused a call, so the call has no effect.
 
     `reason` is that of a `refuse` rule, or the name of an invariant or of a table with a conflict.
-    `rows` then has the rows of the invariant, or the keys of the conflict.
+    `rows` then has the rows of the invariant, or the keys of the conflict.  `status` is the
+    HTTP status that the rule names, or else 409.
     """
 
-    def __init__(self, reason: str, rows: Sequence[Any] = (), token: Token = NEW) -> None:
+    def __init__(
+        self,
+        reason: str,
+        rows: Sequence[Any] = (),
+        token: Token = NEW,
+        status: int = REFUSED_STATUS,
+    ) -> None:
         super().__init__(reason, rows, token)
         self.reason = reason
         self.rows = list(rows)
         self.token = token
+        self.status = status
 
     def __str__(self) -> str:
         more = f", and {len(self.rows) - 3:,} more" if len(self.rows) > 3 else ""

@@ -489,7 +489,7 @@ class CallAttempts:
         if outcome == records.OK:
             return Ok(self.next_id, self.signature.rows(rows, self.arguments, self.limit), token)
         if outcome == records.REFUSED:
-            raise Refused(reason, rows, token)
+            raise _refusal(reason, rows, token)
         if outcome == records.FULL:
             reason = (
                 "the service remembers as many idempotency keys as it may\n"
@@ -501,7 +501,7 @@ class CallAttempts:
                 f"the last one got: {reason}"
             )
         if outcome == records.DECLINED:
-            raise Refused(reason, rows, token)
+            raise _refusal(reason, rows, token)
         if outcome == records.FAILED:
             raise Failed(reason, token)
         if outcome == records.LOST:
@@ -511,3 +511,11 @@ class CallAttempts:
                 left,
             )
         raise NodeUnavailable(f"{name}: {reason}")
+
+
+def _refusal(reason: str, evidence: Sequence[Any], token: Token) -> Refused:
+    """Return the error for a refusal, whose evidence is either rows or a lone HTTP status."""
+    match evidence:
+        case [int(status)]:
+            return Refused(reason, (), token, status)
+    return Refused(reason, evidence, token)

@@ -102,7 +102,7 @@ export class ServiceError extends Error {
   }
 }
 
-/** A rule, an invariant or a key has refused the call. */
+/** A rule, an invariant or a key has refused the call. Its `status` is 409, unless the rule names another. */
 export class Refused extends ServiceError {
   readonly reason: RefusalReason;
   /** The rows of the invariant, if the caller may see them. */

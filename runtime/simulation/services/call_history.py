@@ -7,9 +7,14 @@ from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
 from bloomish.ir.order import order_key
+from bloomish.ir.service import REFUSED_STATUS
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.call_effects import wire_form
-from bloomish.runtime.simulation.services.reference_machine import CallOutcome, MachineCall
+from bloomish.runtime.simulation.services.reference_machine import (
+    CallOutcome,
+    MachineCall,
+    outcome_text,
+)
 
 Tables = Mapping[str, list[Row]]
 FEED = "the feed"
@@ -53,16 +58,18 @@ class RecordedAnswer:
     rows: tuple[Row, ...] = ()
     reason: str = ""
     token: str = ""
+    status: int = REFUSED_STATUS
 
     def __str__(self) -> str:
-        return f"ok {list(self.rows)}" if self.kind == "ok" else f"{self.kind} ({self.reason})"
+        return outcome_text(self.kind, self.rows, self.reason, self.status)
 
     def is_explained_by(self, outcome: CallOutcome) -> bool:
         """Return whether a call with this outcome on one machine may get this answer."""
         if self.kind == "failed":
             return outcome.kind == "failed" or outcome.may_fail
         if self.kind == "refused":
-            return outcome.kind == "refused" and self.reason == outcome.reason
+            is_same = (self.reason, self.status) == (outcome.reason, outcome.status)
+            return outcome.kind == "refused" and is_same
         return outcome.kind == "ok" and same_rows(self.rows, outcome.rows)
 
 

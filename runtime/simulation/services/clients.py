@@ -83,8 +83,8 @@ def recorded_answer(machine: Machine, call: MachineCall, outcome: object) -> Rec
         case Ok(_, rows, token):
             conformed = (machine.schemas[f"{call.operation}.answer"].row(row) for row in rows)
             return RecordedAnswer("ok", tuple(conformed), token=token)
-        case Refused(reason=reason, token=token):
-            return RecordedAnswer("refused", reason=reason, token=token)
+        case Refused(reason=reason, token=token, status=status):
+            return RecordedAnswer("refused", reason=reason, token=token, status=status)
         case Failed(message=message, token=token):
             return RecordedAnswer("failed", reason=message, token=token)
     return None

@@ -20,7 +20,7 @@ from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.stratification import strata
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
-from bloomish.ir.service import HASHED
+from bloomish.ir.service import HASHED, REFUSED_STATUS
 from bloomish.ir.text import row_text
 from bloomish.ir.walk import mentions, walk
 from bloomish.lattices.values import Values, ValueTypeError
@@ -102,11 +102,20 @@ class CallOutcome:
     may_fail: bool = False
     """Whether a view could not be computed for some rows, which the call may or may not need."""
     writes: Writes = field(default_factory=dict, compare=False)
+    status: int = REFUSED_STATUS
+    """The HTTP status, if it was refused."""
 
     def __str__(self) -> str:
-        if self.kind == "ok":
-            return f"ok {list(self.rows)}"
-        return f"{self.kind} ({self.reason})"
+        return outcome_text(self.kind, self.rows, self.reason, self.status)
+
+
+def outcome_text(kind: str, rows: Iterable[Row], reason: str, status: int) -> str:
+    """Return an outcome, or the answer that a client got, as a finding shows it."""
+    if kind == "ok":
+        return f"ok {list(rows)}"
+    if status == REFUSED_STATUS:
+        return f"{kind} ({reason})"
+    return f"{kind} ({reason}, status {status})"
 
 
 Writes = dict[tuple[str, Any], tuple[Row, KeyWrites]]
@@ -353,7 +362,9 @@ class Machine:
         rules = [self.rules[rule] for rule in operation.rules]
         for rule in rules:
             if rule.rule.head == f"{name}.refuse" and (reasons := reading.derive(rule)):
-                return CallOutcome("refused", state, reason=min(str(row[0]) for row in reasons))
+                reason = min(str(row[0]) for row in reasons)
+                status = rule.rule.status or REFUSED_STATUS
+                return CallOutcome("refused", state, reason=reason, status=status)
         answer: list[Row] = list(self.facts.get(f"{name}.answer", ()))
         writes: Writes = {}
         for rule in rules:

@@ -9,6 +9,7 @@ from typing import Any
 from starlette.responses import Response
 
 from bloomish.ir.errors import BloomishError, Message
+from bloomish.ir.service import REFUSED_STATUS
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
 from bloomish.runtime.client.service.answers import Failed, Refused, SessionLost
 from bloomish.runtime.input.json_values import json_value
@@ -26,7 +27,7 @@ ERRORS = {
     "not_found": (404, "There is no such route."),
     "wrong_method": (405, "The route does not take this method."),
     "too_slow": (408, "The body did not arrive in time."),
-    "refused": (409, "A rule, an invariant or a key has refused the call."),
+    "refused": (REFUSED_STATUS, "A rule, an invariant or a key has refused the call."),
     "session_lost": (409, "No reachable replica knows the token. Go on with the new one."),
     "too_large": (413, "The body is too large."),
     "not_json": (415, "The Content-Type is not application/json."),
@@ -74,6 +75,7 @@ class Problem(Exception):
         if isinstance(fault, Refused):
             rows = [json_value(row) for row in fault.rows]
             problem.body = {"error": error, "reason": fault.reason, "rows": rows}
+            problem.status = fault.status
         if isinstance(fault, SessionLost):
             problem.body["help"] = f"go on with the header {SESSION} of this response"
         return problem

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+import json
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir.service import REFUSE, part_name
 from bloomish.runtime.input.json_values import json_schema
 from bloomish.runtime.web.api.call_schemas import ApiCall, Parameter
 from bloomish.runtime.web.api.error_responses import ERRORS, KEY, SESSION
@@ -14,6 +16,7 @@ from bloomish.version import __version__
 
 Json = dict[str, Any]
 
+_STATUSES = sorted({status for status, _ in ERRORS.values()})
 _TEXT = {"type": "string"}
 _TOKEN = {"description": "The token of the session. Send it with the next call.", "schema": _TEXT}
 _PARAMETERS = {
@@ -82,22 +85,22 @@ def openapi_document(program: ir.Program, calls: Mapping[str, ApiCall], root: st
             ]
             schemas |= {call.cursor_option: _NEXT_PAGE, call.limit_option: _PAGE_SIZE}
         needed = [parameter.name for parameter in call.parameters.values() if parameter.required]
+        errors = _error_responses(program, name)
         post = route | {
             "operationId": f"{name}.post" if call.is_query else name,
             "parameters": options,
             "requestBody": {"required": True} | _json_body(_object_schema(schemas, needed)),
-            "responses": _responses(answer),
+            "responses": {"200": answer} | errors,
         }
         paths[f"/{name}"] = {"post": post}
         if call.is_query:
             get = route | {"parameters": [*map(_url_parameter, call.parameters.values()), *options]}
-            paths[f"/{name}"]["get"] = get | {"operationId": name, "responses": _responses(answer)}
-            watch = {"operationId": f"{name}.watch", "responses": _responses(_EVENTS)}
+            paths[f"/{name}"]["get"] = get | {
+                "operationId": name,
+                "responses": {"200": answer} | errors,
+            }
+            watch = {"operationId": f"{name}.watch", "responses": {"200": _EVENTS} | errors}
             paths[f"/{name}/watch"] = {"get": get | watch}
-    meanings: dict[str, list[str]] = {}
-    for error, (status, meaning) in ERRORS.items():
-        meanings.setdefault(str(status), []).append(f"`{error}`: {meaning}")
-    problem = _json_body(_component_ref("schemas", "Problem"))
     return {
         "openapi": "3.1.0",
         "info": {"title": program.name, "version": __version__},
@@ -106,10 +109,7 @@ def openapi_document(program: ir.Program, calls: Mapping[str, ApiCall], root: st
         "components": {
             "parameters": _PARAMETERS,
             "schemas": {"Problem": _PROBLEM},
-            "responses": {
-                status: {"description": " ".join(texts)} | problem
-                for status, texts in meanings.items()
-            },
+            "responses": {str(status): _error_response(status) for status in _STATUSES},
         },
     }
 
@@ -145,6 +145,31 @@ def _url_parameter(parameter: Parameter) -> Json:
     return {"name": parameter.name, "in": "query", "required": parameter.required} | value
 
 
-def _responses(success: Json) -> Json:
-    problems = {str(status): _component_ref("responses", status) for status, _ in ERRORS.values()}
-    return {"200": success} | problems
+def _error_responses(program: ir.Program, name: str) -> Json:
+    """Return the errors of a call: those of every route, and the statuses that its rules name."""
+    refusals: dict[int, list[ir.Rule]] = {}
+    for rule in program.rules:
+        if rule.status and rule.head == part_name(name, REFUSE):
+            refusals.setdefault(rule.status, []).append(rule)
+    return {
+        str(status): _error_response(status, refusals[status])
+        if status in refusals
+        else _component_ref("responses", status)
+        for status in sorted({*_STATUSES, *refusals})
+    }
+
+
+def _error_response(status: int, refusals: Sequence[ir.Rule] = ()) -> Json:
+    """Describe the errors with a status.  `refusals` has the `refuse` rules that name it."""
+    meanings = [f"`{error}`: {text}" for error, (code, text) in ERRORS.items() if code == status]
+    if refusals:
+        reasons = ", ".join(dict.fromkeys(map(_reason_text, refusals)))
+        meanings.append(f"`refused`: A rule has refused the call, with one of: {reasons}.")
+    return {"description": " ".join(meanings)} | _json_body(_component_ref("schemas", "Problem"))
+
+
+def _reason_text(refusal: ir.Rule) -> str:
+    reason = refusal.args[0]
+    if isinstance(reason, ir.Const):
+        return json.dumps(reason.value, ensure_ascii=False)
+    return "a computed reason"

@@ -51,6 +51,8 @@ const scenes: Record<string, () => Promise<void>> = {
   async errors() {
     const refusal = await thrown(Refused, client().put({ box: "errors", n: -1 }));
     same([refusal.reason, refusal.status, refusal.name], ["negative", 409, "Refused"]);
+    const named = await thrown(Refused, client().put({ box: "errors", n: -1001 }));
+    same([named.reason, named.status, named.rows], ["negative", 403, []]);
     // @ts-expect-error: no rule has this reason
     refusal.reason === "positive";
     same((await thrown(Refused, client().put({ box: "errors", n: 1001 }))).rows, [[1001]]);

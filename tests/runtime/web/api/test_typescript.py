@@ -48,6 +48,7 @@ class Vault(Service):
     echo = query(**COLUMNS).returns(**COLUMNS)
 
     too_much(n) <= boxes(n=n) & (n > 1000)
+    put.refuse("negative", status=403) <= put(_, n) & (n < -1000)
     put.refuse("negative") <= put(_, n) & (n < 0)
     boxes(id_, box, n) <+ put(box, n) & put.id(id_)
     inside.refuse("unlucky") <= inside(box) & boxes(_, box, 13)
