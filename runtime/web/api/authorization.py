@@ -80,9 +80,19 @@ class Authorizer:
 
         Raise Problem if the request is not authorized.
         """
-        authorize = self._authorize
+        await self.check_access(request)
         identify = self._identify
-        if authorize is None and identify is None and (outside := _remote_reason(request)):
+        caller = None if identify is None else await _call_user_hook(identify, request)
+        if isinstance(caller, str) and caller:
+            return caller
+        if caller is not None or (identify is not None and self._authorize is None):
+            raise Problem("forbidden", "`caller` has not returned a user's name for this request")
+        return None
+
+    async def check_access(self, request: Request) -> None:
+        """Raise Problem unless a request may pass, whoever its caller is."""
+        authorize = self._authorize
+        if authorize is None and self._identify is None and (outside := _remote_reason(request)):
             raise Problem(
                 "forbidden",
                 Message(
@@ -95,12 +105,6 @@ class Authorizer:
             check_origin(request, self.origins)
         elif await _call_user_hook(authorize, request) is not True:
             raise Problem("forbidden", "`authorize` has not returned True for this request")
-        caller = None if identify is None else await _call_user_hook(identify, request)
-        if isinstance(caller, str) and caller:
-            return caller
-        if caller is not None or (identify is not None and authorize is None):
-            raise Problem("forbidden", "`caller` has not returned a user's name for this request")
-        return None
 
     async def recheck_periodically(self, request: Request, caller: str | None) -> None:
         """Recheck a request periodically.  Raise Problem once it fails, or its caller changes."""

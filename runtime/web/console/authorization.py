@@ -3,6 +3,8 @@
 Once a service or its API has callers, the users of that API are not the operators.  The console
 then takes only a credential of its own: the function of `--web-authorize`, or else a secret that
 the command prints.  The first response puts the secret into a cookie, for the page's requests.
+
+With that credential, a form may call as any user, wherever the API lets the request pass.
 """
 
 from __future__ import annotations
@@ -10,6 +12,8 @@ from __future__ import annotations
 import hmac
 import secrets
 from collections.abc import Callable, Mapping
+from contextlib import suppress
+from urllib.parse import unquote_to_bytes
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -23,6 +27,8 @@ from bloomish.runtime.web.api.error_responses import Problem
 
 TOKEN = "token"
 """The parameter of a URL that has the secret."""
+CALL_AS = "Bloomish-Call-As"
+"""The header in which the console names the caller of a call, percent-encoded."""
 
 
 class ConsoleAuthorizer(Authorizer):
@@ -37,6 +43,8 @@ class ConsoleAuthorizer(Authorizer):
         self._has_own = own is not None
         self._secret = keep_across_reloads("console", secrets.token_hex(24))
         self._cookie = f"bloomish-console-{port}"  # all ports of a host share their cookies
+        self.expects_callers = False
+        """Whether a service or its API has callers."""
         self.is_locked = False
         """Whether a request needs the secret."""
         self.when_locked: Callable[[], None] = lambda: None
@@ -47,6 +55,7 @@ class ConsoleAuthorizer(Authorizer):
 
     def require_own_credential(self) -> None:
         """Ask for the console's own credential from now on."""
+        self.expects_callers = True
         if not (self.is_locked or self._has_own):
             self.is_locked = True
             self.when_locked()
@@ -60,17 +69,30 @@ class ConsoleAuthorizer(Authorizer):
         if has_callers(collections):
             self.require_own_credential()
 
-    async def admit(self, request: Request) -> None:
+    async def check_access(self, request: Request) -> None:
         """Raise Problem unless a request may pass."""
         if self.is_locked:
             self.recheck(request)
         else:
-            await super().admit(request)
+            await super().check_access(request)
+
+    async def check_own_credential(self, request: Request) -> None:
+        """Raise Problem unless a request has the console's credential, even if none is needed yet.
+
+        A page of another site may send the operator's cookies, so its requests never pass.
+        """
+        if self._has_own:
+            check_origin(request)
+            await super().check_access(request)
+        else:
+            self._check_secret(request)
 
     def recheck(self, request: Request) -> None:
         """Raise Problem if a request lacks the secret, and the console needs that by now."""
-        if not self.is_locked:
-            return
+        if self.is_locked:
+            self._check_secret(request)
+
+    def _check_secret(self, request: Request) -> None:
         check_tls(request)
         check_origin(request)
         scheme, _, in_header = request.headers.get("authorization", "").partition(" ")
@@ -94,3 +116,42 @@ class ConsoleAuthorizer(Authorizer):
         if self.is_locked:
             is_secure = request.scope.get("scheme") == "https"
             response.set_cookie(self._cookie, self._secret, secure=is_secure, httponly=True)
+
+
+class FormAuthorizer(Authorizer):
+    """Checks the requests of an API that the forms of a console call.
+
+    A request with the console's credential may name its caller.  That name replaces the API's
+    function `caller`, but not its other checks.
+    """
+
+    def __init__(self, api: Authorizer, console: ConsoleAuthorizer) -> None:
+        super().__init__(origins=api.origins)
+        self.names_callers = api.names_callers
+        self._api = api
+        self._console = console
+
+    async def admit(self, request: Request) -> str | None:
+        """Return the caller of a request, if any.  Raise Problem if it is not authorized."""
+        if CALL_AS not in request.headers:
+            return await self._api.admit(request)
+        await self._console.check_own_credential(request)
+        await self._api.check_access(request)
+        return _named_caller(request)
+
+    def inspect_collections(self, collections: Mapping[str, CollectionInfo]) -> None:
+        """Let the API's own checks take note of the collections of a node."""
+        self._api.inspect_collections(collections)
+
+    def recheck(self, request: Request) -> None:
+        """Let the API's own checks look at an admitted request again."""
+        self._api.recheck(request)
+
+
+def _named_caller(request: Request) -> str:
+    """Return the name in the header `CALL_AS`, or raise Problem."""
+    encoded, *others = request.headers.getlist(CALL_AS)
+    if encoded and not others:
+        with suppress(UnicodeDecodeError):
+            return unquote_to_bytes(encoded.encode("latin-1")).decode()
+    raise Problem("bad_request", f"{CALL_AS} must be one user's name, as percent-encoded UTF-8")

@@ -21,7 +21,7 @@ from bloomish.runtime.web.api.routes import Api
 from bloomish.runtime.web.api.server import WebServer
 from bloomish.runtime.web.api.service_connection import ServiceConnection
 from bloomish.runtime.web.api.standalone import with_readiness_route
-from bloomish.runtime.web.console.authorization import ConsoleAuthorizer
+from bloomish.runtime.web.console.authorization import ConsoleAuthorizer, FormAuthorizer
 from bloomish.runtime.web.console.routes import Console
 from bloomish.targets.roles import TargetRole, service_roles
 
@@ -48,7 +48,8 @@ class _Site:
     def add_api(
         self, path: str, link: ServiceConnection, guard: Authorizer, writes: bool, details: bool
     ) -> None:
-        self.apis[path] = Api(link, guard, reads_only=not writes, error_details=details)
+        of_forms = FormAuthorizer(guard, self._guard)
+        self.apis[path] = Api(link, of_forms, reads_only=not writes, error_details=details)
         self._links.append(link)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:

@@ -185,7 +185,8 @@ class Console(Application):
                         program = describe_program(source, traffic_in(statuses[node]))
                 except NodeUnavailable:
                     continue
-                return {"name": name, "nodes": nodes, "api": self._api_of(name), **program}
+                calling = {"api": self._api_of(name), "has_callers": self._guard.expects_callers}
+                return {"name": name, "nodes": nodes, **calling, **program}
             return None
 
         found = await asyncio.gather(

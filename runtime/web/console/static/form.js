@@ -3,6 +3,7 @@ import { card, el, prose } from "./dom.js";
 import { url } from "./server.js";
 
 const sessions = new Map(); // the token for each API, so that a query sees the earlier calls
+let lastCaller = ""; // the next form begins with this name
 
 // JSON is sent exactly as it was typed, because JavaScript would round long numbers.
 function jsonOf(text, parameter) {
@@ -21,13 +22,14 @@ function field({ name, choices, required, hint }) {
   return el("select", { "data-argument": name }, options);
 }
 
-async function call({ role, name, parameters }, fields, key) {
+async function call({ role, name, parameters }, fields, key, caller) {
   const pairs = parameters.flatMap((one, place) => {
     const text = fields[place].value;
     return text || one.required ? [`${JSON.stringify(one.name)}: ${jsonOf(text, one)}`] : [];
   });
   const headers = { "Content-Type": "application/json" };
   if (key) headers["Idempotency-Key"] = key;
+  if (caller) headers["Bloomish-Call-As"] = encodeURIComponent(caller);
   if (sessions.has(role.api)) headers["Bloomish-Session"] = sessions.get(role.api);
   const began = performance.now();
   const response = await fetch(url(`${role.api}/${name}`), { method: "POST", headers, body: `{${pairs.join(", ")}}` });
@@ -47,12 +49,16 @@ export function callForm(operation, writes) {
   const labels = operation.parameters.map((one, place) => el("label", el("span", one.name, el("span.dim", one.type)), fields[place]));
   const [key, button, output] = [el("input", { placeholder: "optional" }), el("button", `Call ${operation.name}`), el("output")];
   const keyLabel = !isQuery && el("label", el("span.dim", "Idempotency-Key"), key);
-  const form = el("form.call.pad", { autocomplete: "off" }, labels, keyLabel, button, output);
+  const { has_callers: hasCallers } = operation.role;
+  const caller = el("input", { "data-caller": "", placeholder: "a user's name", value: hasCallers ? lastCaller : "" });
+  caller.oninput = () => (lastCaller = caller.value);
+  const callerLabel = hasCallers && el("label", el("span.dim", "Call as"), caller);
+  const form = el("form.call.pad", { autocomplete: "off" }, labels, callerLabel, keyLabel, button, output);
   form.onsubmit = async (event) => {
     event.preventDefault();
     [button.disabled, output.className, output.textContent] = [true, "", "waiting"];
     const lost = (error) => [false, `no response, so the outcome is unknown: ${error.message}`];
-    const [ok, text] = await call(operation, fields, key.value).catch(lost);
+    const [ok, text] = await call(operation, fields, key.value, caller.value).catch(lost);
     [button.disabled, output.className, output.textContent] = [false, ok ? "" : "failure", text];
   };
   return card("Call it", `POST ${operation.role.api}/${operation.name}`, form);

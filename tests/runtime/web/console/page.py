@@ -31,10 +31,13 @@ class Page:
     def follow(self, link):
         self.until(lambda: self.browser.find_element("partial link text", link).click() or True)
 
-    def call(self, name, **arguments):
+    def call(self, name, caller=None, /, **arguments):
         self.follow("Operations")
         self.follow(name)
         self.says("form button", f"Call {name}")
+        if caller is not None:
+            self.find("[data-caller]").clear()
+            self.find("[data-caller]").send_keys(caller)
         for argument, text in arguments.items():
             field = self.find(f"[data-argument={argument}]")
             if field.tag_name == "select":
