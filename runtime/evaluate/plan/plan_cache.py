@@ -10,6 +10,7 @@ from bloomish.analysis.result_cache import cached_object
 from bloomish.checks.empty_ticks import events_forcing_tick
 from bloomish.ir.externals import Externals
 from bloomish.ir.memoization import once_per_key
+from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.plan.callbacks import CallbackRecipes, CallbackTable, Function
 from bloomish.runtime.evaluate.plan.expressions import qualified_name
 from bloomish.runtime.evaluate.plan.plan_types import Plan
@@ -37,6 +38,7 @@ class _CachedPlan(NamedTuple):
     plan: Plan
     read: ReadPlan
     recipes: CallbackRecipes
+    schemas: Mapping[str, CollectionSchema]
     waking: Sequence[str]
 
 
@@ -61,26 +63,22 @@ class PlanCache:
             return self._known[id(program)][1]
 
         callbacks = CallbackTable(program, externals, self._rosters, node, seed)
-        made, read, callbacks.recipes, waking = self._cached_plan(program, externals)
-        schemas = {
-            collection.name: CollectionSchema(collection, callbacks.values)
-            for collection in program.collections
-        }
+        made, read, callbacks.recipes, schemas, waking = self._cached_plan(program, externals)
         planned = EnginePlan(made, read, callbacks, callbacks.make_functions(), schemas, waking)
         if "random" not in callbacks.recipes.names:
             self._known[id(program)] = program, planned
         return planned
 
     def _cached_plan(self, program: ir.Program, externals: Externals) -> _CachedPlan:
-        # Skip the cache on disk: the plan holds the bottom values of the user's lattices, and the
-        # cache key does not cover them.
-        if program.lattices:
-            return self._make_plan(program, externals, "")
         rosters = str(sorted(self._rosters.items()))
         question = self._version and f"plan {self._version} {rosters}"
+        # Skip the cache on disk: the plan holds the bottom values of the user's lattices, and the
+        # question does not cover them.
+        if program.lattices:
+            question = ""
         # Part of the key, because the engine implements some functions itself.
         names = map(qualified_name, externals.functions.values())
-        key = ("plan", rosters, *names)
+        key = ("plan", rosters, *names, *externals.lattices.values())
         return once_per_key(program, key, lambda: self._make_plan(program, externals, question))
 
     def _make_plan(self, program: ir.Program, externals: Externals, question: str) -> _CachedPlan:
@@ -92,4 +90,9 @@ class PlanCache:
             return made, callbacks.recipes, events_forcing_tick(program)
 
         made, recipes, waking = cached_object(question, anew) if question else anew()
-        return _CachedPlan(made, ReadPlan(made), recipes, waking)
+        values = Values(program.lattices, externals.lattices)
+        schemas = {
+            collection.name: CollectionSchema(collection, values)
+            for collection in program.collections
+        }
+        return _CachedPlan(made, ReadPlan(made), recipes, schemas, waking)

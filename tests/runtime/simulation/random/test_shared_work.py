@@ -2,8 +2,9 @@
 
 import pytest
 
-from bloomish import Cluster, Service, function, operation, query, simulate, table, variables
+from bloomish import Cluster, Key, Service, function, operation, query, simulate, table, variables
 from bloomish.runtime.evaluate.plan.planner import _Planner
+from tests.services.grammar import Span
 
 n = variables("n")
 OFFSET = 0
@@ -16,10 +17,12 @@ def shifted(n: int) -> int:
 
 class Numbers(Service):
     numbers = table(n=int)
+    spans = table(n=Key(int), span=Span)
     add = operation(n=int)
     listed = query().returns(n=int)
 
     numbers(shifted(n)) < +add(n)
+    spans(n, (n, n)) < +add(n)
     listed.answer(n) <= numbers(n)
 
 
