@@ -119,17 +119,19 @@ build/stream-peers:
 	$@/bin/python -m pip install --quiet 'bytewax==0.21.*' 'pathway==0.33.*' \
 		'opentelemetry-sdk<1.39' || { rm -rf $@; exit 1; }
 
-# Release 0.7.0, with an engine of its own.
-build/released:
+# Releases 0.7.0 and 0.8.0, each with an engine of its own.
+build/released: COMMIT := a1085a38
+build/released-0.8.0: COMMIT := 78deb7d6
+build/released build/released-0.8.0:
 	mkdir -p $@
-	git archive a1085a38 | tar -x -C $@ && $(MAKE) -C $@ .venv/for-demo || { rm -rf $@; exit 1; }
+	git archive $(COMMIT) | tar -x -C $@ && $(MAKE) -C $@ .venv/for-demo || { rm -rf $@; exit 1; }
 
 build/flink: benchmarks/peers/flink/pom.xml benchmarks/peers/flink/Job.java
 	rm -rf $@ $@.new
 	$(JARS)
 	javac -proc:none -cp '$@.new/*' -d $@.new benchmarks/peers/flink/Job.java && mv $@.new $@
 
-bench: .venv/for-bench build/stream-peers build/released build/flink build/kafka
+bench: .venv/for-bench build/stream-peers build/released build/released-0.8.0 build/flink build/kafka
 	$(BIN)/python -m benchmarks
 
 check: .venv/for-check
