@@ -213,8 +213,9 @@ class TextWriter:
     def sides(self, rule: ir.Rule) -> tuple[str, ir.Operator, tuple[ir.Literal, ...]]:
         """Return the text of a rule's head, its operator and its body, as a user writes them."""
         if rule.status:
-            arguments = f"{self._comma_list_text(rule.args)}, status={rule.status}"
-            return f"{self.collection(rule.head)}({arguments})", rule.op, rule.body
+            (reason,) = map(self.expr, rule.args)
+            head = f"{self.collection(rule.head)}({reason}, status={rule.status})"
+            return head, rule.op, rule.body
         if not rule.sets:
             return self.atom(rule.head, rule.args), rule.op, rule.body
         key = updated_row_key(rule)
