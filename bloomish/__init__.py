@@ -195,6 +195,7 @@ if TYPE_CHECKING:
     from bloomish.notation.functions import function
     from bloomish.notation.guidance import arbitrary, calls, contract, lemma, opaque
     from bloomish.notation.helper_functions import formatted, greatest, joined, least, one_of
+    from bloomish.notation.json_type import Json as Json
     from bloomish.notation.lattices import (
         Antichain,
         Bool,
@@ -327,6 +328,7 @@ _WORDS = {
     "bloomish.notation.terms": "either not_ when",
     "bloomish.notation.or_zero": "or_zero",
     # Not in `__all__`: a star import would replace what a released program has imported before.
+    "bloomish.notation.json_type": "Json",
     "bloomish.notation.unique_columns": "unique",
     "bloomish.readers.sql.embedded_views": "sql",
 }

@@ -19,8 +19,8 @@ from tests.services.composed_services import generated
 from tests.services.random_services import service
 
 UNUSED_BY_PROGRAMS = """
-    / Antichain Default Enum GCounter List Literal ORSet Optional PNCounter Pair Renamed UUID When
-    bytes date datetime eventually record timedelta unary:- |
+    / Antichain Default Enum GCounter Json List Literal ORSet Optional PNCounter Pair Renamed UUID
+    When bytes date datetime eventually record timedelta unary:- |
 """
 
 
@@ -35,7 +35,7 @@ SHARED = {
     *(f"unary:{one}" for one in _words(ir.Unary, "op")),
     *(f"{one}()" for one in typing.get_args(ir.AggregateName)),
     *"index(per) notin facts <+ <- <+- table scratch const invariant Default Renamed".split(),
-    *"int float str bytes bool Address Any Optional List Enum Literal tuple record".split(),
+    *"int float str bytes bool Address Any Json Optional List Enum Literal tuple record".split(),
     *BY_NAME,
     *ARITY,
     "own-lattice",

@@ -30,12 +30,13 @@ from bloomish.checks.type_relations import (
     type_of_constant,
 )
 from bloomish.ir.errors import ProgramError, pluralize
+from bloomish.ir.json_documents import DOCUMENT, has_json, with_documents_as_bytes
 from bloomish.ir.scalars import AMOUNTS, ARITHMETIC
 from bloomish.ir.schema import Schema, schema_of
 from bloomish.ir.text import expr_text, type_text, value_text
 from bloomish.lattices.composed_types import ARITY, expand, is_optional, item_of, leaf_types
 from bloomish.lattices.methods import NoSuchMethod, method_of
-from bloomish.lattices.plain_methods import OF_TEXT, plain_methods
+from bloomish.lattices.plain_methods import JSON_BUILDERS, OF_TEXT, plain_methods
 from bloomish.lattices.values import Values, ValueTypeError
 
 COMPARISONS = ("==", "!=", "<", "<=", ">", ">=")
@@ -51,6 +52,7 @@ _FIXES = {
 }
 """Maps the sorted names of two incompatible types to the advice in the error message."""
 
+READ_JSON = "read the JSON value with `.as_str()`, `.as_int()`, `.as_float()` or `.as_bool()`"
 _STORE_THE_MAP = (
     "put the map into a column such as `MapUnion(str, Max(int))`, and read it from there"
 )
@@ -329,7 +331,8 @@ class ExpressionChecker:
         if expr.name not in methods:
             if receiver == ANY and expr.name not in OF_TEXT:
                 return ANY
-            fix = f"its methods are {', '.join(methods)}; " if methods else ""
+            listed = ", ".join(name for name in methods if name not in JSON_BUILDERS)
+            fix = f"its methods are {listed}; " if listed else ""
             fix += "compute anything else in a function marked @function"
             if receiver == ANY:
                 fix = (
@@ -412,7 +415,10 @@ class ExpressionChecker:
         """Return the type of an expression as text if it cannot go into a column, or None."""
         if isinstance(expr, ir.Const):
             try:
+                # The engine encodes no JSON, so a constant must have its documents already.
                 self.values.lift(expr.value, column)
+                if has_json(column):
+                    self.values.lift(expr.value, with_documents_as_bytes(column))
             except ValueTypeError:
                 return "no value" if expr.value is None else type_text(type_of_constant(expr.value))
             return None
@@ -541,7 +547,7 @@ def _check_template(template: ir.Expr, values: int) -> None:
 
 def _conversion_hint(left: ir.Type, right: ir.Type) -> str:
     first, second = sorted(type_text(plain_type(type_)) for type_ in (left, right))
-    return _FIXES.get((first, second), "")
+    return READ_JSON if DOCUMENT.name in (first, second) else _FIXES.get((first, second), "")
 
 
 def _not_iterable_error(text: str, type_: ir.Type) -> TypeMismatch:

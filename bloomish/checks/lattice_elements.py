@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir.json_documents import EXAMPLES
 from bloomish.ir.order import order_key
 from bloomish.ir.scalars import BY_NAME
 from bloomish.lattices.composed_types import ARITY, expand
@@ -21,6 +22,7 @@ _SMALL: dict[str, tuple[Any, ...]] = {
     "bool": (False, True),
     "Address": ("node-0", "node-1"),
     "Any": (0, "a", (1, "b")),
+    "Json": EXAMPLES,
 }
 
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import assert_never
 
 from bloomish import ir
-from bloomish.checks.expression_types import ExpressionChecker, TypeMismatch
+from bloomish.checks.expression_types import READ_JSON, ExpressionChecker, TypeMismatch
 from bloomish.checks.type_relations import (
     NUMBERS,
     are_comparable,
@@ -177,6 +177,8 @@ def _head_fix(arg: ir.HeadArg, column: ir.Column, problem: str) -> str:
         return f"declare `{type_text(column.type)} | None`, or leave the row out"
     if choices := _allowed_values_text(column):
         return choices
+    if problem == "Json":
+        return READ_JSON
     if problem == "Any":
         return (
             f"declare the column that it comes from as {type_text(column.type)}, or convert it in "

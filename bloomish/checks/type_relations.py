@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
+from bloomish.ir.json_documents import DOCUMENT, is_document
 from bloomish.ir.scalars import BY_CLASS
 from bloomish.lattices.composed_types import expand, is_optional, item_of
 
@@ -189,7 +190,7 @@ def type_of_constant(value: object) -> ir.Type:
     if isinstance(value, str):
         return STR
     if isinstance(value, bytes):
-        return BYTES
+        return DOCUMENT if is_document(value) else BYTES
     if scalar := BY_CLASS.get(type(value)):
         return ir.Plain(scalar.name)
     if isinstance(value, tuple):

@@ -17,6 +17,7 @@ from bloomish import ir
 from bloomish.cli.terminal_escaping import write_data
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import pluralize
+from bloomish.ir.json_documents import DOCUMENT, JSON
 from bloomish.runtime.input.cell_parsing import holds_json, is_ambiguous, may_be_empty
 from bloomish.runtime.input.postgresql_writer import postgresql_text
 from bloomish.runtime.inspect.query.prepared_query import QueryResult
@@ -146,7 +147,10 @@ def _write_csv(answer: QueryResult, exact: bool, heading: bool = True) -> None:
     """Write lines of CSV.  Unless they must be `exact`, a spreadsheet can open them safely."""
     rows: list[Sequence[Any]] = [answer.columns] * heading
     if exact:
-        writers = [*map(_exact_writer, answer.declared)] or [_exact_cell] * len(answer.columns)
+        writers = [*map(_exact_writer, answer.declared)] or [
+            _exact_writer(ir.Column("", JSON)) if type_ == DOCUMENT else _exact_cell
+            for type_ in answer.types or [None] * len(answer.columns)
+        ]
         for row in answer.rows:
             cells = [write(cell) for write, cell in zip(writers, row, strict=True)]
             if all(cell is None for cell in cells):

@@ -3,7 +3,7 @@
 A node becomes an object of its fields, with its class under "is".  Fields with their default values
 are left out.  Values of the language keep their kind: a tuple is {"tuple": [...]}, a set
 {"set": [...]} in the order of values, bytes {"bytes": hex}, an infinite float {"float": "inf"}, a
-date {"$date": "2030-01-31"}; 1 is an int and 1.0 a float.
+date {"$date": "2030-01-31"}, a value of type Json {"json": value}; 1 is an int and 1.0 a float.
 
 The `StopAfter` of a rule is written into the `order` of its atom, as "first" and "start".  Stores
 have that form, and the text of a stored program must not change, because it names the version.
@@ -18,6 +18,7 @@ from functools import lru_cache
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir import json_documents
 from bloomish.ir.early_termination import stopping_atom_index
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.memoization import once_per_program
@@ -117,7 +118,8 @@ def encode_value(value: object) -> Any:
     if isinstance(value, frozenset):
         return {"set": [encode_value(item) for item in sorted(value, key=order_key)]}
     if isinstance(value, bytes):
-        return {"bytes": value.hex()}
+        decoded = json_documents.decode(value)
+        return {"bytes": value.hex()} if decoded is value else {"json": decoded}
     if isinstance(value, float) and math.isinf(value):
         return {"float": "inf" if value > 0 else "-inf"}
     return to_tagged(value) or value
@@ -139,6 +141,8 @@ def decode_value(data: Any) -> object:
         if kind == "float" and inside in ("inf", "-inf"):
             return float(inside)
         try:
+            if kind == "json":
+                return json_documents.encode(inside)
             if (scalar := from_tagged(data)) is not None:
                 return scalar
         except ValueError as fault:

@@ -34,7 +34,7 @@ class Span:
 # ---------------------------------------------------------------------- types
 
 PlainName = str
-"""int, float, str, bytes, bool, Address, Any, Optional, List, or a name in `scalars.TABLE`."""
+"""int, float, str, bytes, bool, Address, Any, Json, Optional, List, or one of `scalars.TABLE`."""
 
 
 @frozen

@@ -12,6 +12,7 @@ from typing import assert_never
 
 from bloomish import ir
 from bloomish.ir.column_updates import body_without_lookup, updated_row_key
+from bloomish.ir.json_documents import DOCUMENT, JSON, TO_JSON, TO_JSON_OBJECT, decode
 from bloomish.ir.order import bare, order_key
 from bloomish.ir.scalars import scalar_of
 
@@ -48,7 +49,7 @@ class TextWriter:
         return self.word(name)
 
     def python(self, name: str) -> str:
-        """Return the text that refers to one of `scalars.NAMES`."""
+        """Return the text that refers to `Json`, or to one of `scalars.NAMES`."""
         return name
 
     def value(self, value: object, hashed: bool = False) -> str:
@@ -89,6 +90,14 @@ class TextWriter:
                 return self._call_text("when", self._comma_list_text((test, then, otherwise)))
             case ir.Call(function, args):
                 return f"{self.function(function)}({self._comma_list_text(args)})", _PRIMARY
+            case ir.Method(".[]", receiver, (key,)):
+                return f"{self._term_text(receiver, _PRIMARY)}[{self.expr(key)}]", _PRIMARY
+            case ir.Method(name, ir.TupleExpr((value,))) if name == TO_JSON:
+                return self._call_text(DOCUMENT.name, self.expr(value))
+            case ir.Method(name, ir.TupleExpr(pairs)) if name == TO_JSON_OBJECT:
+                members = (pair.items for pair in pairs if isinstance(pair, ir.TupleExpr))
+                inside = ", ".join(f"{self.expr(key)}: {self.expr(item)}" for key, item in members)
+                return self._call_text(DOCUMENT.name, "{" + inside + "}")
             case ir.Method(name, receiver) if name[0] == ".":  # see `notation/field_access.py`
                 return f"{self._term_text(receiver, _PRIMARY)}{name}", _PRIMARY
             case ir.Method(name, receiver, args):
@@ -251,7 +260,19 @@ def _constant_text(value: object, hashed: bool = False, python: Callable[[str], 
     if scalar := scalar_of(value):
         source = scalar.source(value)
         return re.sub(r"^\w+|\bUTC\b", lambda name: python(name[0]), source), _PRIMARY
+    if (decoded := decode(value)) is not value:
+        return f"{python(DOCUMENT.name)}({_json_source(decoded)})", _PRIMARY
     return repr(value), _PRIMARY
+
+
+def _json_source(value: object) -> str:
+    """Return a JSON value as Python."""
+    if isinstance(value, dict):
+        members = (f"{_string_literal(key)}: {_json_source(item)}" for key, item in value.items())
+        return "{" + ", ".join(members) + "}"
+    if isinstance(value, list):
+        return f"[{', '.join(map(_json_source, value))}]"
+    return value_text(value)
 
 
 def value_text(value: object) -> str:
@@ -308,6 +329,8 @@ def plain_type_text(type_: ir.Plain, annotation: Callable[[ir.Type], str]) -> st
     if type_.of is None:
         return type_.name
     inside = annotation(type_.of)
+    if type_ == JSON:
+        return inside
     if type_.name == "Optional":
         return f"{inside} | None"
     return f"list[{inside}]" if type_.python else f"tuple[{inside}, ...]"

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from bloomish import ir
 from bloomish.ir.errors import Message
+from bloomish.ir.json_documents import has_json
 from bloomish.ir.text import value_text
 
 Columns = Sequence[ir.Column]
@@ -113,8 +114,10 @@ def converts_ints(type_: ir.Type) -> bool:
 def is_widening(old: ir.Type, new: ir.Type) -> bool:
     """Return whether a new type has all values of an old one."""
     match old, new:
-        case _ if new in (old, ir.Plain("Any")):
+        case _ if new == old:
             return True
+        case _, ir.Plain("Any"):
+            return not has_json(old)  # clients would get the bytes of its documents
         case ir.Plain("Any"), ir.Plain("List", python=""):
             return True  # earlier releases read `tuple[T, ...]` as `Any`
         case ir.TupleOf(before), ir.TupleOf(after):

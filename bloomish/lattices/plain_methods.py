@@ -1,4 +1,4 @@
-"""The methods of plain values: texts, tuples, numbers and times.  They behave as in Python."""
+"""The methods of plain values: texts, tuples, numbers, times and JSON."""
 
 from __future__ import annotations
 
@@ -8,8 +8,10 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from bloomish import ir
+from bloomish.ir.json_documents import DOCUMENT, JSON, TO_JSON, TO_JSON_OBJECT
 from bloomish.ir.order import order_key
 from bloomish.ir.scalars import BY_NAME, EPOCH, EXACT, SECOND
+from bloomish.lattices import json_methods
 from bloomish.lattices.composed_types import FLOAT, INT, item_of, leaf_types
 
 _ANY = ir.Plain("Any")
@@ -76,6 +78,32 @@ OF_TEXT = {
 }
 
 
+def _optional(type_: ir.Type) -> ir.Plain:
+    return ir.Plain("Optional", type_)
+
+
+def _optional_list(item: ir.Type) -> ir.Plain:
+    return _optional(ir.Plain("List", item))
+
+
+_OF_JSON = {
+    "as_bool": PlainMethod(json_methods.as_bool, (), _optional(_BOOL)),
+    "as_float": PlainMethod(json_methods.as_float, (), _optional(FLOAT)),
+    "as_int": PlainMethod(json_methods.as_int, (), _optional(INT)),
+    "as_list": PlainMethod(json_methods.as_list, (), _optional_list(JSON)),
+    "as_number": PlainMethod(json_methods.as_number, (), _ANY),
+    "as_str": PlainMethod(json_methods.as_str, (), _optional(_STR)),
+    "get": PlainMethod(json_methods.get, (_ANY,), JSON),
+    "items": PlainMethod(json_methods.items, (), _optional_list(ir.TupleOf((_STR, JSON)))),
+    "keys": PlainMethod(json_methods.keys, (), _optional_list(_STR)),
+}
+JSON_BUILDERS = {
+    TO_JSON: PlainMethod(json_methods.to_json, (), JSON, total=False),
+    TO_JSON_OBJECT: PlainMethod(json_methods.to_json_object, (), JSON, total=False),
+}
+"""The methods of tuples that programs write as `Json(...)`."""
+
+
 def _quantize(value: Decimal, like: Decimal, rounding: str = ROUND_HALF_EVEN) -> Decimal:
     return value.quantize(EXACT.normalize(like), rounding, EXACT)
 
@@ -122,7 +150,9 @@ def plain_methods(type_: ir.Type) -> dict[str, PlainMethod]:
     if isinstance(type_, ir.TupleOf) or type_ == _ANY or item_of(type_):
         pairs = ir.Plain("List", ir.TupleOf((INT, _common_item_type(type_))))
         enumerated = PlainMethod(_enumerated, (), pairs, total=type_ != _ANY)
-        return {"contains": CONTAINS, ENUMERATED: enumerated}
+        return {"contains": CONTAINS, ENUMERATED: enumerated, **JSON_BUILDERS}
+    if type_ == DOCUMENT:
+        return _OF_JSON
     if not isinstance(type_, ir.Plain):
         return {}
     results = BY_NAME[type_.name].methods if type_.name in BY_NAME else {}

@@ -14,6 +14,7 @@ from functools import partial
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir.json_documents import DOCUMENT, decode
 from bloomish.ir.sets import set_of
 from bloomish.lattices.composed_types import ARITY, expand
 
@@ -90,6 +91,8 @@ def named_tuple_of(type_: ir.Type) -> type[Any] | None:
 
 
 def _plain_type_converter(type_: ir.Plain, near: Mapping[str, Any]) -> Naming | None:
+    if type_ == DOCUMENT:
+        return decode
     if type_.members:
         members = tuple(zip(type_.members, type_.choices, strict=True))
         cls = _class_of(type_.python, members, near, StrEnum if type_.name == "str" else IntEnum)

@@ -14,6 +14,7 @@ from functools import partial
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir.json_documents import DOCUMENT, encode
 from bloomish.ir.order import bare, order_key
 from bloomish.ir.scalars import TABLE, Scalar, scalar_of
 from bloomish.ir.sets import set_of
@@ -270,6 +271,13 @@ def _conform_scalar(scalar: Scalar, value: object) -> Any:
         raise _type_error(value, ir.Plain(scalar.name), str(fault)) from None
 
 
+def _conform_json(value: object) -> Any:
+    try:
+        return encode(value)
+    except ValueError as fault:
+        raise ValueTypeError(f"a {type(value).__name__} is not of type Json: {fault}") from None
+
+
 def are_simple(values: Sequence[Any]) -> bool:
     """Return whether all values are ints of 64 bits, or all are ASCII texts.  This is fast."""
     kinds = {*map(type, values)}
@@ -313,7 +321,7 @@ def _conform_any(value: object, depth: int = 0) -> Any:
         value,
         ir.Plain("Any"),
         "it may be text, bytes, a number, a bool, None, or a tuple or set of these\n"
-        "  help: store anything else as JSON text",
+        "  help: for a dict, declare the column as `Json`",
     )
 
 
@@ -330,6 +338,7 @@ _PLAIN: dict[str, Conform] = {
     "float": _conform_float,
     "str": _str,
     "bytes": _conform_bytes,
+    DOCUMENT.name: _conform_json,
     "bool": _conform_bool,
     "Address": _text_conformer("Address"),
     "Any": _conform_any,

@@ -12,11 +12,12 @@ from typing import Any, Generic, TypeVar
 
 from bloomish import ir
 from bloomish.ir.errors import ProgramError
+from bloomish.ir.json_documents import JSON, has_json
 from bloomish.ir.order import bare
 from bloomish.ir.scalars import TABLE
 from bloomish.ir.text import type_text
 from bloomish.lattices import records
-from bloomish.lattices.composed_types import is_optional, leaf_types
+from bloomish.lattices.composed_types import expand_fully, is_optional, leaf_types
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.notation.source_locations import fail
 
@@ -87,6 +88,8 @@ def column_type(written: Any) -> ir.Type:
     """
     if isinstance(written, (ir.Plain, ir.TupleOf, ir.Lattice)):
         return written
+    if isinstance(written, type) and vars(written).get("__ir_type__") == JSON:
+        return JSON
     try:
         plain = _PLAIN.get(written)
     except TypeError:  # unhashable, so it is not a plain type
@@ -118,6 +121,9 @@ def column_type(written: Any) -> ir.Type:
     if lattice is not None:
         type_ = lattice() if callable(lattice) else lattice
         if isinstance(type_, ir.Lattice):
+            if _has_set_of_json(type_):
+                what = f"{type_text(type_)} is not a column type: no set holds a dict"
+                fail("COL07", what, "use one row for each value, with a column of type `Json`")
             return type_
     if isinstance(written, Key):
         fail(
@@ -133,7 +139,7 @@ def column_type(written: Any) -> ir.Type:
         name = getattr(written, "__name__", repr(written))
         fix = {
             "list": "name the type of its items: `list[str]`",
-            "dict": "use a lattice, `MapUnion(str, Max(int))`, or a table with a Key",
+            "dict": "use `Json`, a lattice such as `MapUnion(str, Max(int))`, or a keyed table",
         }.get(name, "use a lattice, `SetUnion(str)`, or one row for each element")
         fail("COL07", f"{name} is not a column type", fix)
     if typing.get_origin(written) in (typing.Union, types.UnionType):
@@ -147,7 +153,7 @@ def column_type(written: Any) -> ir.Type:
         "COL07",
         f"{shown} is not a column type",
         f"use int, float, str, bytes, bool, {', '.join(scalar.name for scalar in TABLE)}, Address, "
-        "Any, an Enum, a record, a tuple or list of these, or a lattice",
+        "Any, Json, an Enum, a record, a tuple or list of these, or a lattice",
     )
 
 
@@ -166,6 +172,13 @@ def _variadic_tuple_type(written: Any) -> ir.Type:
     except ProgramError:
         return _ANY
     return _ANY if item == _ANY else ir.Plain("List", item)
+
+
+def _has_set_of_json(type_: ir.Type) -> bool:
+    if not isinstance(type_, ir.Lattice) or not has_json(type_):
+        return False
+    core = expand_fully(type_)
+    return core.name in ("SetUnion", "Antichain") or any(map(_has_set_of_json, core.args))
 
 
 def _choice_type(values: tuple[Any, ...], shown: str) -> ir.Plain:
@@ -278,12 +291,14 @@ def parse_column(name: str, written: Any) -> ir.Column:
             f"the default of `{name}` is {default[0]!r}, which is no {type_text(type_)}",
             f"write a value of this type, as in `{name}=Default(int, 0)`",
         )
-    if default and _value_fits_type(default[0], _ANY):
+    if default and has_json(type_) and _value_fits_type(default[0], type_):
+        default = (Values().lift(default[0], type_),)
+    elif default and _value_fits_type(default[0], _ANY):
         default = (Values().lift(default[0], _ANY),)  # an Enum's value, a dataclass as a tuple
     return ir.Column(name, type_, key, default, was)
 
 
-def _value_fits_type(value: object, type_: ir.Plain) -> bool:
+def _value_fits_type(value: object, type_: ir.Type) -> bool:
     try:
         Values().conform(type_)(value)
     except ValueTypeError:

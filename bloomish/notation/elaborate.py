@@ -30,7 +30,7 @@ from bloomish.notation.class_body_records import (
 from bloomish.notation.collections import Collection
 from bloomish.notation.columns import lattice_classes
 from bloomish.notation.embedding import Embedding
-from bloomish.notation.field_access import has_named_fields, resolve_field_names
+from bloomish.notation.field_access import needs_types, resolve_field_names
 from bloomish.notation.functions import Function
 from bloomish.notation.or_zero import expand_or_zero
 from bloomish.notation.partial_heads import with_row_lookup
@@ -259,14 +259,15 @@ class _Elaborator:
         rule = without_patterns(rule, self.collections, records)
         rule = replace(rule, sets=stated.sets, status=stated.status)
         rule = with_row_lookup(rule, stated.head.columns)
-        if not has_named_fields(rule):
+        functions = tuple(decl for decl, _ in self.functions.values())
+        if not needs_types(rule, self.collections, functions):
             return rule
         declarations = ir.Program(
             "",
             tuple(self.collections.values()),
             (),
             lattices=tuple(decl for decl, _ in self.lattices.values()),
-            functions=tuple(decl for decl, _ in self.functions.values()),
+            functions=functions,
         )
         return resolve_field_names(rule, declarations, records)
 

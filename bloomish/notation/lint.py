@@ -13,6 +13,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.checks.crossed_columns import crossed_columns
+from bloomish.checks.dicts_in_any import dicts_in_any
 from bloomish.checks.duplicate_list_items import merged_items
 from bloomish.checks.lost_duplicates import merged_rows
 from bloomish.checks.missing_conditions import missing_conditions
@@ -58,6 +59,7 @@ def lint_rules(
     own_spans = {rule.span for rule in scope_of(cls).statements.rules}
     own = [rule for rule in new if rule.span in own_spans]
     found += crossed_columns(stated, own)
+    found += dicts_in_any(stated, own)
     if program.service is not None:
         found += unread_calls(stated, program.service, own)
         found += missing_conditions(stated, own)

@@ -101,8 +101,8 @@ class NameAllocator(TextWriter):
         return f"{name}({', '.join(map(self.type, type_.args))})" if type_.args else name
 
     def python(self, name: str) -> str:
-        """Import `UTC` or a class of Python's library, and return its name in this file."""
-        return self.imported(module_of(name), name)
+        """Import `Json`, `UTC` or a class of Python's library, and return its name in this file."""
+        return self.word(name) if name == "Json" else self.imported(module_of(name), name)
 
     def _plain_type_text(self, type_: ir.Plain) -> str:
         if type_.members:
@@ -114,7 +114,7 @@ class NameAllocator(TextWriter):
             return self.imported("typing", "Literal") + text.removeprefix("Literal")
         if text in BY_NAME:
             return self.python(text)
-        return self.word(text) if text in ("Address", "Any") else text
+        return self.word(text) if type_.name in ("Address", "Any", "Json") else text
 
     def _record_class_name(self, type_: ir.TupleOf) -> str:
         fields = zip(type_.fields, map(self._annotation, type_.items), strict=True)

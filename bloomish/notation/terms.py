@@ -42,6 +42,18 @@ def may_name_a_variable(word: Callable[..., Any]) -> Any:
     return word
 
 
+INDEX = ".[]"
+"""The method that stands for `x[key]` until the type of `x` is known."""
+
+
+def index_error(text: str) -> tuple[str, str]:
+    """Return what is wrong with `text[...]` for a value that is no Json, and the cure."""
+    return (
+        f"`{text}[...]`: only a value of type Json can be indexed in a rule, and not by a slice",
+        f"a MapUnion has `{text}.at(key)`; an item of a tuple is `field({text}, 0, int)`",
+    )
+
+
 class Term(Operand, _AnyValue):
     """An expression over a rule's variables."""
 
@@ -210,12 +222,13 @@ class Term(Operand, _AnyValue):
     def __contains__(self, item: object) -> bool:
         syntax_errors.reject_python_in(repr(self))
 
-    def __getitem__(self, item: Any) -> NoReturn:
-        fail(
-            "PYT12",
-            f"`{self!r}[...]`: values cannot be indexed in a rule",
-            f"a MapUnion has `{self!r}.at(key)`; an item of a tuple is `field({self!r}, 0, int)`",
-        )
+    def __getitem__(self, item: Any) -> Term:
+        if isinstance(item, slice):
+            fail("PYT12", *index_error(repr(self)))
+        receiver = require_value(self, "`[...]`")
+        key = require_value(item, "`[...]`")
+        # Only a value of type Json has parts, which `field_access.py` checks.
+        return Expression(ir.Method(INDEX, receiver._expr, (key._expr,)), self._uses | key._uses)
 
     def __call__(self, *args: Any, **kwargs: Any) -> NoReturn:
         if isinstance(self._expr, ir.Here):

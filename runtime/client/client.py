@@ -189,6 +189,7 @@ class RemoteNode(SharedState):
             plain is not None
             and not named
             and timeout == USUAL
+            and dict not in map(type, values)  # a dict may need a warning
             and (future := plain.ask(question, values, repeatable, read_only)) is not None
         ):
             if plain.is_due:

@@ -13,10 +13,12 @@ from typing import Any, cast
 
 from bloomish import ir
 from bloomish.ir.json import decode_value
+from bloomish.ir.json_documents import has_json
 from bloomish.ir.service import ANSWER, SERVING
 from bloomish.lattices.composed_types import expand_fully, is_optional
 from bloomish.lattices.records import class_converter, named_tuple_of
 from bloomish.lattices.values import Conform, Values
+from bloomish.runtime.client.json_arguments import with_encoded_json
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.framing import REQUEST
 
@@ -52,7 +54,10 @@ class CollectionInfo:
     @cached_property
     def may_hold_dicts(self) -> tuple[bool, ...]:
         """For each column, whether it may hold dicts.  The tuple is empty if no column may."""
-        found = tuple(_contains_lattice(column.type, "MapUnion") for column in self.columns)
+        found = tuple(
+            has_json(column.type) or _contains_lattice(column.type, "MapUnion")
+            for column in self.columns
+        )
         return found if any(found) else ()
 
     @cached_property
@@ -73,14 +78,14 @@ class CollectionInfo:
         return self.forms[0] if self.forms else cast(Conform, tuple)
 
     def sendable(self, rows: Sequence[Sequence[object]]) -> Sequence[Sequence[object]]:
-        """Return the rows with dicts as lists of pairs, because maps travel as pairs."""
+        """Return the rows with maps as lists of pairs, and with JSON values encoded."""
         may_hold_dicts = self.may_hold_dicts
         if not may_hold_dicts:
             return rows
         return [
             [
-                _dicts_as_pairs(value) if convert else value
-                for convert, value in zip(may_hold_dicts, row, strict=True)
+                _dicts_as_pairs(with_encoded_json(value, column.type)) if convert else value
+                for column, convert, value in zip(self.columns, may_hold_dicts, row, strict=True)
             ]
             if len(row) == len(may_hold_dicts)
             else row

@@ -22,7 +22,7 @@ from bloomish.runtime.client.service.call_encoding import cursor_option
 from bloomish.runtime.client.shadowed_names import alias_shadowed_types
 from bloomish.runtime.network.framing import REQUEST
 
-PLAIN = {"Address": "str", "Any": "Any"}
+PLAIN = {"Address": "str", "Any": "Any", "Json": "Any"}
 """Types of columns that have another name in Python."""
 _TAKEN = (
     *("Any", "NamedTuple", "RemoteNode", "Watch", "AsyncIterator", "Iterator", "TypedDict"),

@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import json
+import logging
 import re
 import unicodedata
 from collections.abc import Callable
 from datetime import timedelta
 from decimal import Decimal
-from functools import lru_cache, partial
+from functools import cache, lru_cache, partial
 from itertools import repeat
 from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import Message
+from bloomish.ir.json_documents import DOCUMENT, encode
 from bloomish.ir.scalars import BY_NAME, from_tagged
 from bloomish.ir.sets import set_of
 from bloomish.lattices.composed_types import is_optional
@@ -28,6 +30,7 @@ NULLS = ("", "\\N")
 """The cells that stand for None."""
 _HEX = re.compile(r'\\x((?:[0-9a-f]{2})*)|\{"bytes": ?"((?:[0-9a-f]{2})*)"\}')
 _NULLS_OF_NUMBERS = ("null", "na", "n/a", "#n/a")
+_WITHOUT_NULL_WORDS = ("str", "Address", "bytes", "Any", "Json")
 _NOT_JSON = {"str", "Address", "bytes", "int", "float", "bool", "Bool", *BY_NAME}
 _DATE = re.compile(r"(\d{4}|\d\d?)([-./]) ?(\d\d?)\2 ?(\d{4}|\d\d?)((?:[ T].*)?)", re.ASCII)
 _ISO_DAY = re.compile(r"\d{4}-\d\d-\d\d", re.ASCII)
@@ -196,7 +199,7 @@ def cell_parser(
     if inner is None:
         return _parser_for_type(column.type, numbers, times)
     parse = _parser_for_type(inner, numbers, times)
-    is_text = isinstance(inner, ir.Plain) and inner.name in ("str", "Address", "bytes", "Any")
+    is_text = isinstance(inner, ir.Plain) and inner.name in _WITHOUT_NULL_WORDS
     if is_text:
         return lambda cell: None if cell in NULLS and type(cell) is not QuotedCell else parse(cell)
     return lambda cell: None if cell in NULLS or cell.lower() in _NULLS_OF_NUMBERS else parse(cell)
@@ -301,7 +304,7 @@ def _parse_any(cell: str) -> object:
         value = parse_json(cell)
     except ValueError:
         return cell
-    return from_json(value)
+    return _json_to_any(value)
 
 
 def _parse_json_cell(cell: str, type_: ir.Type, times: TimeParser | None) -> object:
@@ -378,6 +381,10 @@ def json_to_typed_value(
 
 
 def _json_to_scalar(value: object, name: str) -> object:
+    if name == "Any":
+        return _json_to_any(value)
+    if name == DOCUMENT.name:
+        return encode(value)
     if name == "float" and isinstance(value, str):
         return INFINITIES.get(value, value)
     if name == "int" and isinstance(value, float):
@@ -392,6 +399,30 @@ def _json_to_scalar(value: object, name: str) -> object:
             except OverflowError:
                 raise ValueError(f"{value} seconds are too long for a timedelta") from None
     return from_json(value)
+
+
+def _json_to_any(value: object) -> object:
+    converted = from_json(value)
+    if _has_lost_an_object(value, converted):
+        _warn_of_object()
+    return converted
+
+
+def _has_lost_an_object(value: object, converted: object) -> bool:
+    """Return whether an object has become pairs, and not the bytes or scalar that it stands for."""
+    if not isinstance(converted, tuple):
+        return False
+    if isinstance(value, list):
+        return any(map(_has_lost_an_object, value, converted))
+    return isinstance(value, dict)
+
+
+@cache  # once in a process
+def _warn_of_object() -> None:
+    logging.getLogger("bloomish.text").warning(
+        "warning: a JSON object in a column of type Any becomes a list of pairs\n"
+        "  help: declare the column as `Json`, which gives any JSON value back unchanged"
+    )
 
 
 def _int_if_whole(value: float) -> object:

@@ -9,6 +9,7 @@ import math
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir.json_documents import DOCUMENT, JSON, decode, is_document
 from bloomish.ir.order import bare, order_key
 from bloomish.ir.scalars import BY_NAME, scalar_of, to_tagged
 from bloomish.lattices.composed_types import ARITY, expand, is_optional
@@ -67,6 +68,9 @@ def json_value(
     With `strict`, an infinite float becomes a text such as "Infinity".  With `tagged`, a value
     whose column type does not describe it gets a tag: `{"$date": "2030-01-31"}`.
     """
+    if type_ in (JSON, DOCUMENT) or (is_document(value) and type_ in (None, _ANY) and not tagged):
+        if not isinstance(decoded := decode(value), bytes):
+            return decoded
     value = bare(value)
     kind, parts = json_shape(type_)
     if kind == "optional":
@@ -106,6 +110,8 @@ def _tagged_json(value: Any) -> Any:
 def json_schema(type_: ir.Type) -> dict[str, Any]:
     """Return the JSON Schema of what `json_value` writes and `json_to_typed_value` reads."""
     kind, parts = json_shape(type_)
+    if type_ == JSON:
+        return {"description": "Any JSON value."}
     inner = [*map(json_schema, parts)]
     if kind == "optional":
         return {"anyOf": [inner[0], {"type": "null"}]}

@@ -325,8 +325,10 @@ def _require_lossless(value: object, type_: ir.Type) -> None:
     inner: Iterable[tuple[object, ir.Type]] = ()
     if kind == "optional":
         inner = [(value, parts[0])]
+    elif name == "Json" and isinstance(value, (list, dict)):
+        inner = zip(value.values() if isinstance(value, dict) else value, repeat(type_))
     elif isinstance(value, _NumberLiteral):
-        if name == "float" or (name == "Any" and not value.lstrip("-").isdecimal()):
+        if name == "float" or (name in ("Any", "Json") and not value.lstrip("-").isdecimal()):
             _parse_float(value)
         elif name in ("int", "Any"):
             _parse_int(value)
@@ -342,7 +344,7 @@ def _require_lossless(value: object, type_: ir.Type) -> None:
             raise ValueError(
                 Message(
                     "a JSON object would become a list of pairs",
-                    "declare `str` to keep its text, or a `NamedTuple` with its fields",
+                    "declare `str` to keep its text, `Json`, or a `NamedTuple` with its fields",
                 )
             )
     for item, part in inner:

@@ -15,7 +15,7 @@ from bloomish.runtime.input.json_values import json_shape
 def postgresql_text(cell: Any, type_: ir.Type | None) -> str | None:
     """Return the text of a JSON value or a Decimal, or None for NULL.
 
-    A list or a set becomes an array.  Tuples, records, maps and values of type `Any` become JSON.
+    A list or a set becomes an array.  Tuples, records, maps, `Any` and `Json` become JSON.
     """
     kind, parts = json_shape(type_)
     name = getattr(type_, "name", "")
@@ -25,7 +25,7 @@ def postgresql_text(cell: Any, type_: ir.Type | None) -> str | None:
         return postgresql_text(cell, parts[0])
     if _is_array(type_):
         return "{" + ",".join(_format_array_item(item, parts[0]) for item in cell) + "}"
-    if kind == "plain" and name != "Any":
+    if kind == "plain" and name not in ("Any", "Json"):
         if isinstance(cell, dict) and [*cell] == ["bytes"]:
             return f"\\x{cell['bytes']}"
         if name == "timedelta":

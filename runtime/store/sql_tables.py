@@ -4,7 +4,8 @@ People should be able to open a node's store with any SQLite tool.  So each coll
 an SQL table, and ints, floats, strings, bytes and bools are columns of their own SQL
 types.  Decimals, times and UUIDs are their usual text, and None is NULL.  Other values are
 JSON text: tuples are arrays, maps are arrays of pairs, sets are `{"set": array}`, bytes are
-`{"bytes": hex}`, and a date is `{"$date": text}`.
+`{"bytes": hex}`, and a date is `{"$date": text}`.  A value of type `Json` is the bytes that
+`ir/json_documents.py` describes.
 
 The digest reveals changed rows, because SQLite does not check the content of its pages.
 A row's digest covers the table's name and the row's values.  A table's digest is the sum
@@ -24,6 +25,7 @@ from struct import unpack
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir.json_documents import with_documents_as_bytes
 from bloomish.ir.order import order_key
 from bloomish.ir.scalars import TABLE, from_tagged, to_tagged
 from bloomish.ir.sets import set_of
@@ -256,6 +258,7 @@ def _plain_column(type_: ir.Type, key: bool) -> SqlColumn | None:
 
 
 def _sql_column(type_: ir.Type, values: Values | None, key: bool) -> SqlColumn:
+    type_ = with_documents_as_bytes(type_)
     if plain := _plain_column(type_, key):
         return plain
     conform = _identity if values is None else values.conform(type_)

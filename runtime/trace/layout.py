@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from bloomish.ir.json_documents import MARK
 from bloomish.ir.scalars import from_tagged
 from bloomish.ir.text import value_text
 from bloomish.runtime.trace.replica_divergence import lasting_differences
@@ -312,7 +313,8 @@ def _format_value(value: object) -> str:
     if isinstance(value, dict) and (scalar := from_tagged(value)) is not None:
         return value_text(scalar)
     if isinstance(value, dict) and value.keys() == {"bytes"}:
-        return str(value)
+        is_json = str(value["bytes"]).startswith(MARK.hex())
+        return value_text(bytes.fromhex(value["bytes"])) if is_json else str(value)
     if (plain := plain_value(value)) is not value:
         return _format_value(plain)
     return json.dumps(value, ensure_ascii=False) if isinstance(value, str) else str(value)

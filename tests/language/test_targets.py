@@ -262,7 +262,7 @@ def test_an_entry_point_passes_on_each_parameter(implementation, monkeypatch) ->
 
 def test_every_public_name_is_there() -> None:
     assert not [name for name in bloomish.__all__ if not hasattr(bloomish, name)]
-    assert bloomish.LANGUAGE - set(bloomish.__all__) == {"unique"}
+    assert bloomish.LANGUAGE - set(bloomish.__all__) == {"Json", "unique"}
 
 
 def test_python_dash_m_is_the_command(folder: Path) -> None:

@@ -2,7 +2,7 @@
 
 python -m tests.services.composed_services 17            prints the service of a seed
 python -m tests.services.composed_services 17 groups     a partitioned service
-python -m tests.services.composed_services 17 columns    a service with unique columns
+python -m tests.services.composed_services 17 columns    a service with Json and a unique column
 
 Each name ends with the seed, so that one replica can run several services.  A rule that does not
 load is left out.
@@ -65,7 +65,7 @@ class Expressions:
     def __init__(self, chance, has_groups):
         self.chance, self.has_groups = chance, has_groups
         self.key = chance.choice(["int", "str", chance.choice(grammar.SPLITTING)])
-        plain = [one for one in CONSTANTS if one != "SetUnion(int)"]
+        plain = [one for one in CONSTANTS if one not in ("SetUnion(int)", "Json")]
         self.types = [
             self.key,
             "int",
@@ -135,6 +135,10 @@ class Writer(Expressions):
         has_groups = kind == "groups"
         super().__init__(random.Random(f"composed/{seed}/{has_groups}"), has_groups)
         self.seed, self.lines, self.relations, self.missed = seed, [], [], []
+        if kind == "columns":
+            self.types[-1:] = ["Json", "Json"]
+            for type_, forms in grammar.WITH_JSON.items():
+                self.forms[type_] = self.forms.get(type_, []) + forms
         groups = 3 if self.key == "int" else 2  # of two groups, one would get all small ints
         self.lines += [f'partition(by="k", groups={groups})'] * has_groups
         self.lines += ["time_limit(seconds=60)"] * self.happens(0.1)

@@ -44,7 +44,7 @@ from typing import Any, Literal
 from uuid import UUID
 
 from bloomish import *
-from bloomish import unique
+from bloomish import Json, unique
 from tests.services.grammar import Colour, Point, Span, mirrored
 
 """
@@ -68,6 +68,10 @@ CONSTANTS = {
     "list[int]": ["()", "(1,)", "(2, 1)", "(0, 3, 0)"],
     "Any": ["1", "2", "3", '"a"', '"b"', "2.5", "(1, 2)"],
     "SetUnion(int)": ["{1}", "{1, 2}", "{0, 3}"],
+    "Json": [
+        f"Json({text})"
+        for text in ('{"a": 1, "b": "a"}', '{"a": True, "b": [1, 1.0]}', "1", "1.0", "[]", "{}")
+    ],
 }
 """Each type has so few values that the arguments of calls meet the rows of tables."""
 SPLITTING = list(CONSTANTS)[:7]
@@ -78,7 +82,8 @@ NARROWER = {
     "float": ["int"],
     "Decimal": ["int"],
     "int | None": ["int"],
-    "Any": list(CONSTANTS),
+    "Any": [name for name in CONSTANTS if name != "Json"],
+    "Json": ["int", "str"],
 }
 """The other types that a head may put into a column."""
 
@@ -108,6 +113,15 @@ FORMS = {
         *("$str$.startswith(<str>)", "one_of($int$, [0, 2])", "$SetUnion(int)$.contains(<int>)"),
     ],
 }
+WITH_JSON = {
+    "Json": ['$Json$["a"]', "$Json$[<str>]", "$Json$[<int>]", 'Json({"a": $int$, "b": [<Json>]})'],
+    "test": [
+        *("$Json$ == <Json>", "$Json$ != <Json>", "$Json$ == None", '$Json$["a"] >= <int>'),
+        *("$Json$.as_int() == <int>", '$Json$["b"] == <str>', "$Json$.keys().contains(<str>)"),
+    ]
+    * 3,
+}
+"""The further forms of a service that has the type `Json`."""
 OF_ORDERED = ["when(<test>, $T$, <T>)", "greatest($T$, <T>)"]
 """The forms of each type with an order."""
 FAILING = ["2 // $int$"]

@@ -22,6 +22,7 @@ from bloomish.analysis.services.compiler import partition_groups as groups_compi
 from bloomish.analysis.services.compiler import protocol_binding
 from bloomish.analysis.services.compiler import service as service_compiler
 from bloomish.ir.externals import Externals
+from bloomish.ir.json_documents import has_json, is_document
 from bloomish.ir.order import order_key
 from bloomish.lattices.values import ValueTypeError
 from bloomish.notation.elaborate import Compiled
@@ -41,6 +42,7 @@ KINDS = {8: "columns", 9: "groups"}
 NAMES = {}
 exec(grammar.HEAD, NAMES)
 VALUES = [eval(text, NAMES) for some in grammar.CONSTANTS.values() for text in some]
+DOCUMENTS = [*filter(is_document, VALUES)]
 _FITTING = {}
 
 
@@ -57,7 +59,8 @@ def some_call(machine, name, chance):
 def _constants(machine, type_):
     if type_ not in _FITTING:
         conform, found = machine.values.conform(type_), []
-        for value in VALUES:
+        others = [value for value in VALUES if not is_document(value)]
+        for value in [*DOCUMENTS, None] if has_json(type_) else others:
             with suppress(ValueTypeError):
                 found.append(conform(value))
         is_any = getattr(type_, "name", "") == "Any"

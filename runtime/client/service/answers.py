@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Generic, NamedTuple, TypeVar
 
+from bloomish.ir.json_documents import decode_all
 from bloomish.ir.service import REFUSED_STATUS
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.client.service.tokens import NEW, Token
@@ -64,7 +65,7 @@ class Refused(RequestFailed):
     ) -> None:
         super().__init__(reason, rows, token)
         self.reason = reason
-        self.rows = list(rows)
+        self.rows = [*map(decode_all, rows)]
         self.token = token
         self.status = status
 

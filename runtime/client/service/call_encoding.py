@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache, partial
 from hashlib import blake2b
@@ -12,15 +13,19 @@ from typing import Any, NamedTuple
 
 from bloomish import ir
 from bloomish.ir import limits
-from bloomish.ir.errors import pluralize
+from bloomish.ir.diagnostics import ProgramWarning
+from bloomish.ir.errors import Message, pluralize
+from bloomish.ir.json_documents import has_json
 from bloomish.ir.operation_signatures import EARLIER, CallVariant, Parameters, SignatureChange
 from bloomish.ir.order import bare, order_key
 from bloomish.ir.service import ANSWER, REPLY, SERVING, page_input, part_name
 from bloomish.ir.type_compatibility import converts_ints
+from bloomish.lattices.composed_types import has_any
 from bloomish.lattices.values import Values, ValueTypeError, truncated_repr
 from bloomish.programs.serving import records
 from bloomish.runtime.client.collection_info import CollectionInfo, omitted_values
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown
+from bloomish.runtime.client.json_arguments import puts_dict_into_any, with_encoded_json
 from bloomish.runtime.client.service.answers import BadCall, Failed, Ok, Page, Refused, SessionLost
 from bloomish.runtime.client.service.page_cursors import PageCursors, PageStart
 from bloomish.runtime.client.service.tokens import NEW, Token
@@ -99,7 +104,10 @@ class Signature:
         """The names of the options that take a cursor and a page size, if there are pages."""
         self._forms = [Values().conform(parameter.type) for parameter in self.parameters]
         data = [type_data(Values(), parameter.type) for parameter in self.parameters]
-        self._natively = _engine.Forms(data, limits.ARGUMENT) if _ENGINE else None
+        # The engine would take any bytes for a JSON value.
+        is_native = _ENGINE and not any(has_json(parameter.type) for parameter in self.parameters)
+        self._has_any = any(has_any(parameter.type) for parameter in self.parameters)
+        self._natively = _engine.Forms(data, limits.ARGUMENT) if is_native else None
         self._returns = collections.get(f"{SERVING}.returns.{name}")
         self._row: Callable[[Any], Any] = self._returns.record if self._returns else tuple
         self._answer = collections.get(part_name(name, ANSWER))
@@ -135,21 +143,33 @@ class Signature:
         if found is None:
             values = tuple(self._complete_arguments(values, named))
             found = (natively and natively.formed(values)) or self._convert_arguments(values)
+        if self._has_any:
+            self._warn_of_dicts(values)
         return (*found, caller) if self.has_caller else found
 
     def _convert_arguments(self, values: Sequence[object]) -> tuple[Any, ...]:
         found: list[Any] = []
         try:
-            for form, value in zip(self._forms, values, strict=True):
-                found.append(
-                    form(value)
-                    if type(value) in _SIMPLE
-                    else _normalize_value(form(_normalize_value(value)))
-                )
+            for parameter, form, value in zip(self.parameters, self._forms, values, strict=True):
+                if type(value) in _SIMPLE:
+                    found.append(form(value))
+                    continue
+                encoded = with_encoded_json(value, parameter.type)
+                found.append(_normalize_value(form(_normalize_value(encoded))))
         except ValueTypeError as misfit:
             name = self._names[len(found)]
             raise BadCall(f"{self.name}: the argument `{name}`: {misfit}") from None
         return tuple(found)
+
+    def _warn_of_dicts(self, values: Sequence[object]) -> None:
+        for parameter, value in zip(self.parameters, values, strict=True):
+            if type(value) not in _SIMPLE and puts_dict_into_any(value, parameter.type):
+                message = Message(
+                    f"{self.name}: a dict in the argument `{parameter.name}` becomes a tuple of "
+                    "pairs, because its type is Any",
+                    "declare the type `Json`, which gives any JSON value back unchanged",
+                )
+                warnings.warn(message, ProgramWarning, stacklevel=1)
 
     def current_parameter_name(self, name: str) -> str:
         """Return the name of a parameter, given that name or its former one."""

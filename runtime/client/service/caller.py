@@ -237,7 +237,7 @@ class ServiceCaller:
                 answer = await self.ask(name, values, dict(named), timeout)
                 if "session" in named:
                     named["session"] = answer.token
-                if answer.rows != rows:
+                if rows is None or _differ(answer.rows, rows):
                     rows = list(answer.rows)
                     yield answer
 
@@ -330,3 +330,14 @@ def _check_options(signature: Signature, key: object, latest: object, timeout: o
         problem = "`latest` is True or False, and only queries take it"
     if problem:
         raise BadCall(f"{signature.name}: {problem}")
+
+
+def _differ(left: object, right: object) -> bool:
+    """Return whether two answers differ.  Unlike `!=`, this tells 1, 1.0 and True apart."""
+    if left != right:
+        return True
+    if isinstance(left, dict) and isinstance(right, dict):
+        return any(_differ(item, right[key]) for key, item in left.items())
+    if isinstance(left, (list, tuple)) and isinstance(right, (list, tuple)):
+        return any(map(_differ, left, right))
+    return isinstance(left, (int, float)) and type(left) is not type(right)

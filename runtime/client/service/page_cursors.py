@@ -18,6 +18,7 @@ from hashlib import blake2b
 from typing import Any, NamedTuple
 
 from bloomish import ir
+from bloomish.ir.json_documents import with_documents_as_bytes
 from bloomish.ir.service import boundary_input, page_input, sort_places, sorted_input
 from bloomish.lattices.values import DEPTH, Values, truncated_repr
 from bloomish.programs.serving.functions import compared_places, page_prefix_in_order
@@ -142,7 +143,7 @@ class PageCursors:
             inner = type_.of if type_.name == "Optional" else type_
             if isinstance(inner, ir.Plain) and inner.name in ("str", "Address"):
                 return value
-        return self._plain(Values().conform(type_)(value), DEPTH)
+        return self._plain(Values().conform(with_documents_as_bytes(type_))(value), DEPTH)
 
     def _page_start_at(self, values: list[Any], is_inclusive: bool) -> PageStart:
         boundary = Boundary(tuple(values), is_inclusive).for_rows_of(len(self._places))

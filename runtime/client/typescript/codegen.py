@@ -24,6 +24,7 @@ _PLAIN = {
     "float": "number",
     "bool": "boolean",
     "bytes": "Uint8Array",
+    "Json": "JsonValue",
     **dict.fromkeys(("str", "Address", "UUID"), "string"),
     "Decimal": "Decimal",
     "date": "IsoDate",
@@ -235,6 +236,8 @@ def _value_shape(type_: ir.Type) -> Any:
         }
     if not isinstance(type_, ir.Plain) or type_.name not in _PLAIN:
         return "any"
+    if type_.name == "Json":
+        return "json"
     return type_.name if type_.name in ("int", "float") and not _has_literals(type_) else "plain"
 
 

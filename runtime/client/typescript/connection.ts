@@ -10,6 +10,10 @@ export type IsoDuration = string;
 export type AnyValue =
   | null | boolean | number | bigint | string | Uint8Array
   | readonly AnyValue[] | { readonly [name: string]: AnyValue };
+/** A value of a column of the type Json. An integer is a bigint only if no number could hold it. */
+export type JsonValue =
+  | null | boolean | number | bigint | string
+  | readonly JsonValue[] | { readonly [name: string]: JsonValue };
 
 export interface ClientOptions {
   /** Where the API is, such as "https://shop.example/api". */
@@ -182,12 +186,12 @@ function problemIn(status: number, text: string): ProblemBody {
 
 /** What the JSON of a type looks like. Any value may also be null. */
 type ValueShape =
-  | "plain" | "int" | "float" | "any"
+  | "plain" | "int" | "float" | "any" | "json"
   | { list: ValueShape } | { map: ValueShape } | { tuple: ValueShape[] }
   | { record: [string, ValueShape][] };
 
 function shapeOfPart(shape: ValueShape, key: string | number): ValueShape {
-  if (typeof shape === "string") return "any";
+  if (typeof shape === "string") return shape === "json" ? shape : "any";
   if ("list" in shape) return shape.list;
   if ("map" in shape) return shape.map;
   if ("tuple" in shape) return shape.tuple[Number(key)] ?? "any";
@@ -196,11 +200,14 @@ function shapeOfPart(shape: ValueShape, key: string | number): ValueShape {
 
 const TEXT_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
-/** Parse JSON. An int that JSON.parse would round becomes {"$int": digits}. */
+/** A key that no object of a user has. */
+const LONG_INT = `$int${Math.random()}`;
+
+/** Parse JSON. An int that JSON.parse would round becomes {[LONG_INT]: digits}. */
 function parsed(text: string): unknown {
   if (!/\d{16}/.test(text)) return JSON.parse(text);
   const isLong = (token: string) => /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
-  return JSON.parse(text.replace(TEXT_OR_NUMBER, (one) => (isLong(one) ? `{"$int":"${one}"}` : one)));
+  return JSON.parse(text.replace(TEXT_OR_NUMBER, (one) => (isLong(one) ? `{"${LONG_INT}":"${one}"}` : one)));
 }
 
 function decoded(json: unknown, shape: ValueShape): unknown {
@@ -209,9 +216,9 @@ function decoded(json: unknown, shape: ValueShape): unknown {
     return shape === "int" ? BigInt(json as number) : shape === "float" ? Number(json) : json;
   }
   if (Array.isArray(json)) return json.map((item, place) => decoded(item, shapeOfPart(shape, place)));
-  const { $int, bytes } = json as { $int?: unknown; bytes?: unknown };
-  if (typeof shape === "string" && typeof $int === "string") return BigInt($int);
-  if (typeof shape === "string" && typeof bytes === "string") {
+  const { [LONG_INT]: digits, bytes } = json as { [key: string]: unknown };
+  if (typeof digits === "string") return BigInt(digits);
+  if (typeof shape === "string" && shape !== "json" && typeof bytes === "string") {
     return Uint8Array.from(bytes.match(/../g) ?? [], (pair) => parseInt(pair, 16));
   }
   const pairs = Object.entries(json);
@@ -237,6 +244,7 @@ function encodedNumber(value: number, shape: ValueShape): string {
   if (Number.isSafeInteger(value) && shape !== "float") return String(value);
   if (shape === "int") throw new RangeError(`${value} is no exact int; pass a bigint for a large one`);
   if (Number.isFinite(value)) return value.toExponential();
+  if (shape === "json") throw new RangeError(`JSON has no ${value}`);
   return shape === "float" ? `"${value}"` : `{"$float":"${value}"}`;
 }
 

@@ -15,6 +15,7 @@ PLAIN = {
     "str": "str",
     "Address": "str",
     "bytes": "bytes",
+    "Json": "bytes",
     "bool": "bool",
     "Any": "any",
 }

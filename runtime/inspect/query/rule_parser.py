@@ -24,10 +24,10 @@ from bloomish.ir.errors import BloomishError, ProgramError, pluralize
 from bloomish.ir.scalars import BY_NAME, NAMES
 from bloomish.ir.schema import Schema
 from bloomish.ir.walk import walk
-from bloomish.notation import aggregates, builtins, helper_functions, or_zero, terms
+from bloomish.notation import aggregates, builtins, helper_functions, json_type, or_zero, terms
 from bloomish.notation.class_body_records import StatedRule
 from bloomish.notation.collections import Collection
-from bloomish.notation.field_access import has_named_fields, resolve_field_names
+from bloomish.notation.field_access import needs_types, resolve_field_names
 from bloomish.notation.literals import Atom, Operand, as_body
 from bloomish.notation.scope import Scope
 from bloomish.notation.tuple_patterns import without_patterns
@@ -44,6 +44,7 @@ WORDS: Mapping[str, Any] = {"abs": abs, "round": round} | {
         (builtins, "div each field notin now size"),
         (helper_functions, "formatted greatest joined least one_of"),
         (terms, "either not_ when"),
+        (json_type, "Json"),
         (or_zero, "or_zero"),
     )
     for name in names.split()
@@ -151,10 +152,11 @@ def _column_name(arg: ir.HeadArg) -> str:
 def _desugar_rule(program: ir.Program, rule: ir.Rule) -> ir.Rule:
     """Return a rule without patterns and without names of fields."""
     check_rule_size(rule)
-    rule = without_patterns(
-        rule, {collection.name: collection for collection in program.collections}, {}
-    )
-    return resolve_field_names(rule, program, {}) if has_named_fields(rule) else rule
+    collections = {collection.name: collection for collection in program.collections}
+    rule = without_patterns(rule, collections, {})
+    if needs_types(rule, collections, program.functions):
+        return resolve_field_names(rule, program, {})
+    return rule
 
 
 def _infer_head_types(
@@ -251,6 +253,8 @@ class _RuleParser:
                 return self._members[enum, name]
             case ast.Attribute(of, name):
                 return terms.MethodRef(terms.require_value(self.value(of), f"`.{name}`"), name)
+            case ast.Subscript(of, key):
+                return terms.require_value(self.value(of), "`[...]`")[self.value(key)]
             case ast.Call():
                 return self._parse_call(node)
         raise BloomishError(f"`{ast.unparse(node)}` cannot be part of a query", cure=_HELP)

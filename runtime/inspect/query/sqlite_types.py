@@ -54,11 +54,16 @@ class ExpressionType(NamedTuple):
         return sql_type(self.type)
 
 
+class DecodedText(str):
+    """A text that was read from JSON, and so must not be read as JSON again."""
+
+
 def _from_json(data: bytes) -> Any:
     try:
-        return json.loads(data)
+        value = json.loads(data)
     except ValueError:  # UNION puts any value into such a column
         return data.decode(errors="replace")
+    return DecodedText(value) if isinstance(value, str) else value
 
 
 sqlite3.register_converter("bloomish_json", _from_json)
@@ -124,7 +129,7 @@ def display_value(type_: ir.Type, cell: Any) -> Any:
     """Convert a computed 0 or 1 to a bool, or JSON text to its value, if `type_` says so."""
     if sql_type(type_) == "bool" and type(cell) is int and cell in (0, 1):
         return bool(cell)
-    return _from_json(cell.encode()) if not sql_type(type_) and isinstance(cell, str) else cell
+    return _from_json(cell.encode()) if not sql_type(type_) and type(cell) is str else cell
 
 
 @lru_cache(1 << 16)

@@ -7,12 +7,14 @@ from collections.abc import Sequence
 from typing import Any
 
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.json_documents import encode, with_documents_as_bytes
 from bloomish.ir.scalars import NAMES
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
 from bloomish.runtime.input.cell_parsing import json_to_typed_value
 
 _CALLABLE: dict[str, Any] = {**NAMES, "frozenset": frozenset, "set": frozenset, "float": float}
+_CALLABLE["Json"] = encode
 
 
 def parse_constant(node: ast.expr) -> Any:
@@ -50,7 +52,10 @@ def decode_trace_row(schema: CollectionSchema, row: Sequence[object], node: str)
     cells = (node, *row) if len(row) == len(schema.types) - 1 else row
     try:
         return schema.row(
-            [json_to_typed_value(*pair) for pair in zip(cells, schema.types, strict=True)]
+            [
+                json_to_typed_value(cell, with_documents_as_bytes(type_))
+                for cell, type_ in zip(cells, schema.types, strict=True)
+            ]
         )
     except ValueError:
         raise BloomishError(

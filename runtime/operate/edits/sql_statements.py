@@ -240,7 +240,7 @@ def _convert_cells(
                 value = parse_value(
                     name, value
                 )  # as in a comparison, a time without a zone is in UTC
-            elif isinstance(value, str) and holds_json(column) and name != "Any":
+            elif type(value) is str and holds_json(column) and name != "Any":
                 value = cell_parser(column, NumberParser())(value)
             elif not isinstance(value, (bytes, Decimal)):
                 value = json_to_typed_value(value, column.type)

@@ -10,6 +10,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import ProgramError
+from bloomish.ir.json_documents import EXAMPLES
 from bloomish.ir.scalars import TABLE
 from bloomish.ir.text import value_text
 from bloomish.ir.walk import atoms_of
@@ -40,6 +41,7 @@ PLAIN: Pools = {
     "str": ("", "a", "b", "ab", "é"),
     "Address": ("", "a-0", "a-1", "b-0"),
     "bytes": (b"", b"a", b"\xff"),
+    "Json": EXAMPLES,
     **{scalar.name: tuple(map(scalar.example, range(1, 4))) for scalar in TABLE},
 }
 

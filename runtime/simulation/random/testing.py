@@ -19,16 +19,19 @@ from __future__ import annotations
 
 import math
 import traceback
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from copy import copy
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
+from bloomish import ir
 from bloomish.deprecated import former_name
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.json_documents import decode_all, has_json
 from bloomish.notation.cluster import Cluster
 from bloomish.notation.elaborate import compiled
 from bloomish.notation.program import ProgramMeta
+from bloomish.runtime.client.json_arguments import with_encoded_json
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.inspect.why.backward_matching import SourceRules
 from bloomish.runtime.inspect.why.explain import RowExplainer
@@ -103,7 +106,20 @@ class SimulatedRun:
 
     def insert(self, node: str, collection: str, *rows: Row) -> None:
         """Insert rows into a node now, as a client would."""
+        if types := self._types_with_json(node, collection):
+            rows = tuple(with_encoded_json(row, ir.TupleOf(types)) for row in rows)
         self.world.insert(node, collection, rows)
+
+    def _types_with_json(self, node: str, collection: str) -> tuple[ir.Type, ...]:
+        """Return the types of a collection's columns if one of them has `Json`; otherwise ()."""
+        for declared in self.world.cluster.member(node).program.collections:
+            if declared.name == collection:
+                types = tuple(column.type for column in declared.columns)
+                return types if any(map(has_json, types)) else ()
+        return ()
+
+    def _decoded(self, node: str, collection: str, rows: Iterable[Row]) -> list[Row]:
+        return [*map(decode_all, rows)] if self._types_with_json(node, collection) else [*rows]
 
     def call(
         self, node: str, name: str, /, *values: object, session: str | None = None, **named: Any
@@ -165,11 +181,11 @@ class SimulatedRun:
 
     def rows(self, node: str, collection: str) -> list[Row]:
         """Return the rows that a collection holds."""
-        return self.world.rows(node, collection)
+        return self._decoded(node, collection, self.world.rows(node, collection))
 
     def outputs(self, node: str, output: str) -> list[Row]:
         """Return all rows that an output has handed over so far."""
-        return list(self.world.outputs(node, output))
+        return self._decoded(node, output, self.world.outputs(node, output))
 
     shown = former_name("shown", "outputs")
 

@@ -6,6 +6,7 @@ import random
 from collections.abc import Callable, Collection, Mapping, Sequence
 
 from bloomish import ir
+from bloomish.ir.json_documents import DOCUMENT, EXAMPLES, encode
 from bloomish.ir.scalars import BY_NAME, TABLE
 from bloomish.lattices.composed_types import expand
 
@@ -38,10 +39,12 @@ def generate_value(kind: ir.Type, plain: PlainValues, carriers: Mapping[str, ir.
         return generate_value(inner, plain, carriers)
 
     if isinstance(kind, ir.Plain):
-        if not (kind.choices or kind.of):
+        if not (kind.choices or kind.of or kind == DOCUMENT):
             return plain(kind.name)
         turn = plain(TURN)
         assert isinstance(turn, int)
+        if kind == DOCUMENT:
+            return _generate_document(turn, plain)
         if kind.of is None:
             return kind.choices[turn % len(kind.choices)]
         if kind.name == "Optional":
@@ -62,6 +65,13 @@ def generate_value(kind: ir.Type, plain: PlainValues, carriers: Mapping[str, ir.
     if lattice.name in ("MapUnion", "Antichain"):
         return frozenset((values,))
     return values
+
+
+def _generate_document(turn: int, plain: PlainValues) -> object:
+    """Return an example, or an object whose key may be a constant that the rules read."""
+    if turn % 4 == 3:
+        return EXAMPLES[turn // 4 % len(EXAMPLES)]
+    return encode({plain("str"): plain(("str", "int", "bool")[turn % 4])})
 
 
 def sample_texts(noun: str) -> Sequence[str]:
