@@ -72,7 +72,7 @@ impl StoredMatches {
             _ => group.left.extend_from_slice(found),
         }
         if 2 * group.left.len() > group.came.len() {
-            group.to_rows(found.len())?;
+            group.flatten_rows(found.len())?;
         }
         Some(())
     }
@@ -92,7 +92,7 @@ impl Group {
     }
 
     /// Return the matches, each of `width` words. Return `None` if they are not known.
-    pub fn to_rows(&mut self, width: usize) -> Option<&[Word]> {
+    pub fn flatten_rows(&mut self, width: usize) -> Option<&[Word]> {
         if !self.left.is_empty() {
             let [came, left] = [&self.came, &self.left].map(|words| {
                 let mut matches: Vec<&[Word]> = words.chunks_exact(width).collect();

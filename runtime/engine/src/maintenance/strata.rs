@@ -955,7 +955,7 @@ impl Fixpoint<'_, '_> {
         let width = self.plan.rules[rule].args.len();
         if let Some(matches) = self.complete_stored_matches(rule) {
             let listed =
-                matches.groups.get_mut(group).map_or(Some(&[][..]), |one| one.to_rows(width));
+                matches.groups.get_mut(group).map_or(Some(&[][..]), |one| one.flatten_rows(width));
             if let Some(found) = listed.map(<[Word]>::to_vec) {
                 self.work.visited[rule] += found.len() / width;
                 return Ok(found);
