@@ -36,6 +36,7 @@ def folders_with_modules() -> set[str]:
     return found
 
 
+@pytest.mark.filterwarnings("ignore:`RustExtension.py_limited_api` is deprecated")
 def test_every_folder_with_modules_is_packaged(monkeypatch: pytest.MonkeyPatch) -> None:
     given = {}
     monkeypatch.chdir(ROOT)

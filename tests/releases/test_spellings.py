@@ -35,6 +35,7 @@ def deprecated(new):
         ("runtime.sim.testing", "simulate", "simulate"),
     ],
 )
+@pytest.mark.filterwarnings("ignore:`bloomish.runtime.cluster` is deprecated")
 def test_an_old_import_warns_at_its_own_line(module, old, new, monkeypatch):
     if module != "runtime.cluster":
         monkeypatch.delitem(sys.modules, f"bloomish.{module}", raising=False)

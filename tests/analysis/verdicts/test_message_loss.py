@@ -643,7 +643,7 @@ def test_whatever_gets_lost_a_channel_between_two_roles_delivers(roles: tuple[st
 
 def test_the_report_names_the_line_and_both_fixes() -> None:
     said = " ".join(check(Told.Scores).why().split())
-    assert "test_deliveries.py:" in said
+    assert "test_message_loss.py:" in said
     assert "scored(node, player, score) <~ result(player, score) & nodes(node)" in said
     assert "read best instead of result, and declare `score=Max(int)` in scored" in said
     assert "2. delivery: declare scored with `durable=True`" in said

@@ -70,7 +70,7 @@ def assert_flat(cost):
 # -- the order of literals
 
 
-@pytest.mark.parametrize("order", permutations(range(3)))
+@pytest.mark.parametrize("order", [*permutations(range(3))])
 @pytest.mark.parametrize(
     "body",
     [
@@ -112,7 +112,7 @@ def test_the_plan_follows_the_data_when_another_bucket_becomes_the_small_one(tmp
     assert work(node, ask=[(1, 1), (2, 2)]) < 20
 
 
-@pytest.mark.parametrize("body", permutations(["b(x, y)", "b(y, z)", "b(x, z)"]))
+@pytest.mark.parametrize("body", [*permutations(["b(x, y)", "b(y, z)", "b(x, z)"])])
 def test_a_popular_node_does_not_make_triangles_quadratic(tmp_path, body):
     node, many = evaluator(tmp_path, f"out(x, z) <= {' & '.join(body)}"), 1000
     node.tick()
