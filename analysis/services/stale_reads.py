@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Set
 
 from bloomish import ir
 from bloomish.checks.caller_identity import CALLER
-from bloomish.ir.diagnostics import Diagnostic
+from bloomish.ir.diagnostics import Diagnostic, is_ignored
 from bloomish.ir.service import ANSWER, REFUSE, Written, part_name
 from bloomish.ir.walk import atoms_of, conjuncts, variables_of
 
@@ -45,9 +45,18 @@ def stale_reads(service: Written, operation: str) -> dict[str, float]:
 def revocation_warnings(service: Written, early: Set[str]) -> Iterator[Diagnostic]:
     """Yield a warning for each table of permissions that a query may read at any age.
 
-    `early` has the operations that are not ordered now.
+    `early` has the operations that are not ordered now.  A table from which no rule deletes gets
+    the warning, too: an operator can delete its rows, and a new row may be a ban.
     """
-    for table, names in unbounded_permissions(service).items():
+    for table, names in unbounded_permissions(service, skip_ignored=True).items():
+        is_overwritten = any(
+            rule.head == table and rule.op in ("<-", "<+-") for rule in service.program.rules
+        )
+        reason = (
+            ""
+            if is_overwritten
+            else f". No rule deletes from {table}, but `bloomish exec` or a migration can change it"
+        )
         writers = ", ".join(
             name
             for name in service.operations
@@ -58,7 +67,7 @@ def revocation_warnings(service: Written, early: Set[str]) -> Iterator[Diagnosti
             service.collections[table].span,
             f"the refusals of {', '.join(names)} depend on caller() and on the table {table}, "
             "which is not stale. A replica that is cut off answers a revoked user without any "
-            "bound",
+            f"bound{reason}",
             f"declare `{table} = table(...).stale(seconds=10)`. A replica that is "
             "cut off then stops answering these queries after 10 s"
             + f", and all calls of {writers} are then ordered"
@@ -66,13 +75,17 @@ def revocation_warnings(service: Written, early: Set[str]) -> Iterator[Diagnosti
         )
 
 
-def unbounded_permissions(service: Written) -> dict[str, list[str]]:
-    """Return the tables that grant access to queries and are not stale, each with its queries."""
+def unbounded_permissions(service: Written, skip_ignored: bool = False) -> dict[str, list[str]]:
+    """Return the tables that grant access to queries and are not stale, each with its queries.
+
+    With `skip_ignored`, a `refuse` rule does not count if its comment answers the warning.
+    """
     queries: dict[str, list[str]] = {}
     for name, operation in service.operations.items():
         # With partitions, each query goes through a log.
         if operation.kind == "query" and operation.has_caller and not service.service.partition:
-            for table in sorted(_permission_tables(service, name) - {*dict(service.service.stale)}):
+            tables = _permission_tables(service, name, skip_ignored)
+            for table in sorted(tables - {*dict(service.service.stale)}):
                 queries.setdefault(table, []).append(name)
     return queries
 
@@ -83,7 +96,7 @@ def writes_table(service: Written, operation: str, table: str) -> bool:
     return any(write and write[0] == table for write in written)
 
 
-def _permission_tables(service: Written, query: str) -> set[str]:
+def _permission_tables(service: Written, query: str, skip_ignored: bool) -> set[str]:
     """Return the tables that grant access to a query: those in which it looks up its caller.
 
     Only its `refuse` rules count, with the scratches that they read.  A table that only gives the
@@ -91,6 +104,8 @@ def _permission_tables(service: Written, query: str) -> set[str]:
     """
     own = service.rules_of(query)
     refusals = [rule for rule in own if rule.head == part_name(query, REFUSE)]
+    if skip_ignored:
+        refusals = [rule for rule in refusals if not is_ignored("unbounded-revocation", rule.span)]
     read = collections_read(own, refusals)
     rules = [
         *refusals,

@@ -23,6 +23,8 @@ def unused_in_service(service: Written) -> Iterator[Diagnostic]:
         rules = [rule for rule in service.rules_of(operation.name) if rule.origin != "caller"]
         if lack := _lack(service, operation, rules, derived):
             yield Diagnostic("no-rules", declared.span, *lack)
+        elif operation.kind == "timer":
+            yield from _stays_due(service, operation.name)
         elif operation.kind in ("operation", "query"):  # a timer's columns tell due rows apart
             partition = service.service.partition
             parameters = declared.columns[: len(declared.columns) - operation.has_caller]
@@ -70,6 +72,28 @@ def _lack(
             f"say what it does: `rows(...) <+ {call}`; if it only tests, declare it as a `query`",
         )
     return None
+
+
+def _stays_due(service: Written, timer: str) -> Iterator[Diagnostic]:
+    """Yield a warning if a timer writes no table on which its due rows depend.
+
+    A task may do so, because the service does not run the same row of a task again.
+    """
+    due = part_name(timer, DUE)
+    read = service.base_tables(due)
+    writes = filter(None, map(service.write_of, service.rules_of(timer)))
+    if read.isdisjoint(table for table, _ in writes):
+        cure = f"record the work in a table, and add `& notin(...)` of that table to `{due}`"
+        if read:
+            tables = " or ".join(f"`{table}`" for table in sorted(read))
+            cure = f"let the timer delete or change the row of {tables}; or {cure}"
+        yield Diagnostic(
+            "stays-due",
+            service.collections[timer].span,
+            f"the timer `{timer}` changes nothing that `{due}` reads, so a row stays due after "
+            "its call, and the timer is called for it again and again",
+            cure,
+        )
 
 
 def unused_inputs(program: ir.Program, own: Iterable[str]) -> Iterator[Diagnostic]:

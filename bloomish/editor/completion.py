@@ -28,6 +28,7 @@ _TOKEN = re.compile(
 _CLASS = re.compile(r"^[ \t]*class[ \t]+(\w+)", re.MULTILINE)
 _ASSIGNED_CALL = re.compile(r"^[ \t]+(\w+)[ \t]*=[ \t]*(?=[\w.(]+\()", re.MULTILINE)
 _ARGUMENT_START = re.compile(r"[(,](?:\s|#.*\n)*\w*\Z")
+_KEY = re.compile(r"\bKey\(")
 _CALLS = ("operation", "query", "timer", "task")
 _COLLECTIONS = "table scratch channel input output const invariant eventually counter".split()
 _MOST_LINES = 60
@@ -52,7 +53,7 @@ def missing_columns(text: str, cursor: int, loaded: Schema) -> Columns:
         return {}
     declared = _declared_schema(text)
     class_name = ["", *_CLASS.findall(before)][-1]
-    name = call.callee.removesuffix(".set")
+    name = call.callee
     prefix, _, rest = name.partition(".")
     if prefix in declared or prefix in loaded:
         class_name = prefix
@@ -125,6 +126,9 @@ def _declared_collections(name: str, value: ast.expr | None) -> dict[str, Column
         return {}
     columns = chain[kind]
     collections = {name: columns}
+    values = {column: type_ for column, type_ in columns.items() if not _KEY.search(type_)}
+    if kind == "table" and values != columns:
+        collections[f"{name}.set"] = values
     if kind in _CALLS:
         collections[f"{name}.refuse"] = {"reason": "str"}
     if "returns" in chain:

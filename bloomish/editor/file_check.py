@@ -95,6 +95,11 @@ def _collections(program: ir.Program) -> dict[str, Columns]:
         collection.name: {column.name: type_text(column.type) for column in collection.columns}
         for collection in program.collections
     }
+    for table in program.collections:
+        if table.kind == "table" and any(column.key for column in table.columns):
+            collections[f"{table.name}.set"] = {
+                column.name: type_text(column.type) for column in table.columns if not column.key
+            }
     if program.service is not None:
         for operation in program.service.operations:
             if operation.has_caller:

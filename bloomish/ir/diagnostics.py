@@ -13,6 +13,14 @@ from bloomish.ir.errors import Message, location_text
 
 IGNORE_COMMENT = re.compile(r"#\s*bloomish:\s*ignore\[([^\]]*)\]")
 """The comment that says that a statement is meant as it is.  It lists codes, with commas."""
+CODES = (
+    *("import-time-call", "dropped-condition", "unread-call", "unread-parameter", "no-rules"),
+    *("method", "crossed-columns", "missing-condition", "identity-test", "dict-in-any"),
+    *("merged-rows", "merged-items", "insert-as-update", "stays-due", "unknown-code"),
+    *("skipped-ties", "unstable-task-key", "unbounded-revocation", "impure-function"),
+    *("unfilled-roster", "lost-at-failover", "evaluation-order"),
+)
+"""The codes of all warnings."""
 
 
 class ProgramWarning(UserWarning):
@@ -52,7 +60,12 @@ def is_ignored(code: str, span: Span) -> bool:
     while 0 < first <= len(lines) and lines[first - 1].lstrip().startswith("#"):
         first -= 1
     text = "".join(lines[first : span.line + span.text.count("\n")])
-    return code in ",".join(IGNORE_COMMENT.findall(text)).replace(",", " ").split()
+    return code in ignored_codes(text)
+
+
+def ignored_codes(text: str) -> list[str]:
+    """Return the codes that the comments in a text name."""
+    return ",".join(IGNORE_COMMENT.findall(text)).replace(",", " ").split()
 
 
 def not_ignored(diagnostics: Iterable[Diagnostic]) -> tuple[Diagnostic, ...]:

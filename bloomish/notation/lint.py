@@ -12,11 +12,13 @@ from types import FrameType
 from typing import Any
 
 from bloomish import ir
+from bloomish.checks.conflicting_inserts import conflicting_inserts
 from bloomish.checks.crossed_columns import crossed_columns
 from bloomish.checks.dicts_in_any import dicts_in_any
 from bloomish.checks.duplicate_list_items import merged_items
 from bloomish.checks.lost_duplicates import merged_rows
 from bloomish.checks.missing_conditions import missing_conditions
+from bloomish.checks.unknown_codes import unknown_codes
 from bloomish.checks.unread_calls import unread_calls
 from bloomish.checks.unused_declarations import unused_in_service, unused_inputs
 from bloomish.ir.diagnostics import Diagnostic, emit, not_ignored
@@ -70,7 +72,7 @@ def lint_declarations(cls: type[Any]) -> None:
     """Warn, once, of the rules that a class lacks.  Call this before the class is used."""
     scope = scope_of(cls)
     if scope.declaration_warnings is None:
-        scope.declaration_warnings = not_ignored(_unused_declarations(cls))
+        scope.declaration_warnings = not_ignored(_whole_class_warnings(cls))
         emit(scope.declaration_warnings)
 
 
@@ -78,7 +80,7 @@ def warnings_of(cls: type[Any]) -> tuple[Diagnostic, ...]:
     """Return all warnings about a class that is used as it is, in the order of their lines."""
     lacking = scope_of(cls).declaration_warnings
     if lacking is None:
-        lacking = not_ignored(_unused_declarations(cls))
+        lacking = not_ignored(_whole_class_warnings(cls))
     distinct = dict.fromkeys((*_statement_warnings(cls), *lacking))
     return tuple(sorted(distinct, key=lambda warning: (warning.span.file, warning.span.line)))
 
@@ -108,15 +110,16 @@ def _statement_warnings(cls: type[Any]) -> Iterator[Diagnostic]:
                         yield from _statement_warnings(embedded)
 
 
-def _unused_declarations(cls: type[Any]) -> Iterable[Diagnostic]:
+def _whole_class_warnings(cls: type[Any]) -> Iterable[Diagnostic]:
     # The inputs of claims show whole rows of the nodes, of which a claim needs only some columns.
     is_claims = hasattr(cls, "_bloomish_claims")
     if is_claims or cls.__module__.startswith(OURS):
         return ()
     program = compiled(cls).program
     if program.service is not None:
-        return unused_in_service(Written(program))
-    declared = scope_of(cls).statements.declared
-    return unused_inputs(
-        program, (own.name for own in declared if isinstance(own, DeclaredCollection))
-    )
+        found = [*unused_in_service(Written(program))]
+    else:
+        declared = scope_of(cls).statements.declared
+        own_names = (own.name for own in declared if isinstance(own, DeclaredCollection))
+        found = [*unused_inputs(program, own_names)]
+    return [*found, *conflicting_inserts(program), *unknown_codes(program)]

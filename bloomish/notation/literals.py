@@ -315,7 +315,7 @@ def as_body(value: Any) -> Body:
         fail(
             "PYT04",
             f"`{value!r}` is not a condition: Python computed it before the rule was built",
-            "write a comparison in parentheses, `(x == y)`; `is` and `in` cannot be part of a rule",
+            syntax_errors.computed_condition_fix(),
         )
     if isinstance(value, (int, float, str, bytes, type(None))):
         syntax_errors.reject_missing_parentheses(

@@ -106,7 +106,13 @@ def check_set(
             f"`set` cannot change `{table.name}`, whose columns are lattices",
             f"merge into them with `{signature_text(table)} <+ ...`, or replace the row with `<+-`",
         )
-    example = f"write `{table.name}({', '.join(names[:size])}).set({rest[-1].name}=...)`"
+    row = f"{table.name}({', '.join(names[:size])})"
+    if changes := ", ".join(f"{name}=..." for name in values if name in names[size:]):
+        example = f"write `{row}.set({changes})`"
+    elif values:
+        example = "to change a key, delete the row with `<-`, and insert a new one with `<+`"
+    else:
+        example = f"name the columns to change: `{row}.set(...)`"
     has_key = not any(isinstance(arg, (ir.Wild, ir.Aggregate)) for arg in key[:size])
     if not has_key or any(arg != ir.Wild() for arg in key[size:]):
         fail("COL13", f"`set` follows the key of `{table.name}`, and no other column", example)

@@ -212,6 +212,21 @@ def reject_python_in(values: str) -> NoReturn:
     fail("PYT03", "Python's `in` cannot be part of a rule", f"write `{fix}`")
 
 
+def computed_condition_fix() -> str:
+    """Return the fix for a condition that Python has computed, such as `x is None`."""
+    statement = statement_at(user_frame())
+    nodes = list(ast.walk(statement)) if statement else []
+    python_tests = [node.test for node in nodes if isinstance(node, (ast.If, ast.IfExp))]
+    for node in nodes:
+        match node:
+            case ast.Compare(left, [ast.Is() | ast.IsNot() as op], [right]):
+                if node not in python_tests:
+                    symbol = "==" if isinstance(op, ast.Is) else "!="
+                    condition = f"({ast.unparse(left)} {symbol} {ast.unparse(right)})"
+                    return f"write `{condition}`; `is` cannot be part of a rule"
+    return "write a comparison in parentheses, `(x == y)`; `is` and `in` cannot be part of a rule"
+
+
 def reject_python_join() -> None:
     """Refuse `", ".join(x)`, if that is why Python iterates over a term."""
     match enclosing_node(user_frame(), (ast.Call,)):

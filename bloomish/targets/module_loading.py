@@ -126,7 +126,20 @@ def _raise_syntax_error(error: SyntaxError) -> NoReturn:
             "for the absence of a row write `notin(link(x, y))`, for the opposite of a condition "
             "`not_(x < y)`"
         )
+    elif _is_broken_at_ampersand(error):
+        fix = "a body of several lines needs parentheses around it: `head <= (first & ...)`"
     raise ProgramError(span, f"this is not valid Python: {error.msg}", fix, code="PYT16") from None
+
+
+def _is_broken_at_ampersand(error: SyntaxError) -> bool:
+    """Return whether Python stopped at a line break before or after `&`."""
+    line = error.text or ""
+    position = max((error.offset or 1) - 1, 0)
+    before = line[:position].strip()
+    after = line[position:].strip()
+    begins_line = not before and after.startswith("&")
+    ends_line = before.endswith("&") and (not after or after.startswith("#"))
+    return begins_line or ends_line
 
 
 _HINTS = (

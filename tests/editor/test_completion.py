@@ -6,6 +6,7 @@ import pytest
 
 from bloomish import compile
 from bloomish.editor.completion import missing_columns
+from bloomish.editor.file_check import _collections
 from bloomish.programs.services import hotel, scheduler, shop, tracker
 
 DECLARATIONS = """
@@ -45,7 +46,9 @@ def completed(typed):
         ('notes("a, (b", at=(x == 1), |', ["text"]),
         ("notes(\n        user,  # who, (\n        |", ["text", "at"]),
         ("a(x) <= (\n        b(x) & notin(notes(|", ["user", "text", "at"]),
-        ("notes(user).set(|", ["user", "text", "at"]),
+        ("notes(user).set(|", ["text", "at"]),
+        ("notes(user).set(at=1, |", ["text"]),
+        ("Other.notes(title).set(|", []),
         ("write(|", ["user", "text"]),
         ("write.refuse(|", ["reason"]),
         ("mine(|", ["user"]),
@@ -85,3 +88,15 @@ def test_the_text_gives_the_same_columns_as_the_loader(module, name):
             assert columns == [column.name for column in collection.columns]
             compared += 1
     assert compared > 10
+
+
+def test_set_offers_no_key_of_a_table_from_another_file():
+    program = compile(tracker.Tracker).program
+    loaded = {"Tracker": _collections(program)}
+    keyed = [table for table in program.collections if table.columns and table.columns[0].key]
+    tables = [table for table in keyed if table.kind == "table"]
+    assert tables
+    for table in tables:
+        typed = f"    Tracker.{table.name}(k).set("
+        values = [column.name for column in table.columns if not column.key]
+        assert list(missing_columns(typed, len(typed), loaded)) == values

@@ -11,7 +11,7 @@ import pytest
 from bloomish import ProgramError, ProgramWarning, check
 from bloomish.analysis.target_loading import load_for_analysis
 from bloomish.cli.main import run
-from bloomish.ir.diagnostics import Diagnostic
+from bloomish.ir.diagnostics import CODES, Diagnostic
 from tests.language import slips
 from tests.pages import ROOT
 
@@ -82,7 +82,19 @@ def stamp(value):
     return f"stamps(user, {value}) <+ write(user, _)"
 
 
+LAST = "last = table(user=Key(str), text=str); "
+UPDATE = LAST + "last(user, text) <+ write(user, text) & last(user, _)"
+TIMER = "end = timer(user=str); end.due(a) <= notes(a, _)"
+
 IN_BOTH = [
+    (UPDATE, "insert-as-update", "write `<+-`"),
+    (
+        f"{UPDATE}; last(user, text) <+ write(user, text) & notin(last(user, _))",
+        "insert-as-update",
+        "each change of `text`",
+    ),
+    ("# bloomish: ignore[no-rule]", "unknown-code", "write `no-rules`"),
+    ("n_ = 1  # bloomish: ignore[method, B015]", "unknown-code", "`B015`"),
     (stamp("str(uuid.uuid4())"), "import-time-call", "`uuid.uuid4()` reads random numbers"),
     (stamp("datetime.now(UTC)"), "import-time-call", "write `now()`"),
     (stamp("dt.date.today()"), "import-time-call", "write `now()`"),
@@ -107,6 +119,8 @@ IN_BOTH = [
     ("if user is None: pass", "identity-test", "`& (user == None)`"),
 ]
 IN_A_SERVICE = [
+    (f"{UPDATE}; last(a) <- follow(a, _)", "insert-as-update", "`last(user).set(text=...) <+"),
+    (f"{TIMER}; stamps(a, 0) <+ end(a)", "stays-due", "change the row of `notes`"),
     (stamp("str(uuid.uuid4())"), "import-time-call", "`& write.id(x)`"),
     (stamp("new_token()"), "import-time-call", "`& write.secret(x)`"),
     ("caller() != 'root'", "dropped-condition", "with `&`"),
@@ -129,6 +143,7 @@ IN_A_SERVICE = [
     ("bad = invariant(user=str); bad(a) <= notes(a, b)", "missing-condition", "every row"),
 ]
 IN_A_PROGRAM = [
+    (f"{UPDATE}; drop = input(user=str); last(a) <- drop(a)", "insert-as-update", "`<+-`"),
     (stamp("str(uuid.uuid4())"), "import-time-call", "`random()`"),
     ("remove = input(text=str)", "no-rules", "the input `remove`"),
     ("get = input(user=str); shown(b) <= get(user) & notes(a, b)", "unread-parameter", "`user`"),
@@ -173,7 +188,17 @@ def test_a_mistake_gets_one_warning_that_a_comment_answers(app, start, lines, co
         (SERVICE, "follows(other, user) <+ follow(user, other)"),
         (SERVICE, "mine.answer(user) <= mine(user) & follows(user, other) & follows(other, user)"),
         (SERVICE, "may = query(user=str); may.refuse('no') <= may(a) & notin(notes(a, _))"),
-        (SERVICE, "end = timer(user=str); end.due(a) <= notes(a, _); stamps('a', 0) <+ end(_)"),
+        (SERVICE, f"{TIMER}; notes(a, b) <- end(_) & notes(a, b)"),
+        (SERVICE, f"{TIMER} & notin(stamps(a, _)); stamps(a, 0) <+ end(a)"),
+        (SERVICE, "def send(key: str, user: str) -> int: return 0; mail = task(send, user=str); "
+                  "mail.due(a) <= notes(a, _); stamps(a, n) <+ mail(a, n)"),
+        (SERVICE, f"{UPDATE}; last(user) <- write(user, _)"),
+        (SERVICE, UPDATE.replace("<+", "<+-")),
+        (SERVICE, LAST + "last(other, text) <+ follow(user, other) & last(user, text)"),
+        (SERVICE, "top = table(user=Key(str), n=Max(int)); top(a, 1) <+ write(a, _) & top(a, _)"),
+        (SERVICE, "HINT = '# bloomish: ignore[code]'"),
+        (PROGRAM, f"{UPDATE}; last(user) <- write(user, _)"),
+        (PROGRAM, UPDATE.replace("table", "scratch")),
         (PROGRAM, stamp("random()")),
         (PROGRAM, "ping(sender, to) <~ ping(to, sender)"),
         (PROGRAM, "feed = input(text=str, size=int); shown(text) <= feed(text, _)"),
@@ -203,6 +228,20 @@ def test_a_subclass_may_add_the_rules_and_inherits_the_warnings(app):
     heir = "class Heir(App):\n    App.notes(user, text) <- App.remove(user, text)\n"
     file = app(SERVICE, "remove = operation(user=str, text=str); (n > 0)", heir)
     assert [warning.code for warning in warnings_of(file)] == ["dropped-condition"]
+
+
+def test_a_subclass_may_delete_the_row_that_an_insert_replaces(app):
+    heir = "class Heir(App):\n    App.last(user) <- App.write(user, _)\n"
+    assert not warnings_of(app(SERVICE, UPDATE, heir))
+
+
+def test_a_timer_may_end_its_due_row_through_a_cascade(app):
+    lines = (
+        "users = table(user=str); posts = table(user=str, text=str); "
+        "by_user = reference(posts, 'user', to=users, cascade=True); "
+        "end = timer(user=str); end.due(a) <= posts(a, _); users(a) <- end(a)"
+    )
+    assert not warnings_of(app(SERVICE, lines))
 
 
 def test_a_cluster_has_the_warnings_of_all_roles_and_modules(app):
@@ -303,7 +342,8 @@ def test_the_manual_lists_every_code():
     sources = [*(ROOT / "bloomish").rglob("*.py"), *(ROOT / "analysis").rglob("*.py")]
     calls = (re.findall(r'Diagnostic\(\s*"([a-z-]+)"', file.read_text()) for file in sources)
     page = (ROOT / "docs" / "reference" / "warnings.md").read_text()
-    assert set(itertools.chain(*calls)) == set(re.findall(r"(?m)^\| `([a-z-]+)` \|", page))
+    assert set(itertools.chain(*calls)) == set(CODES)
+    assert set(CODES) == set(re.findall(r"(?m)^\| `([a-z-]+)` \|", page))
 
 
 @pytest.mark.parametrize("kind", slips.KINDS)

@@ -225,6 +225,18 @@ def test_only_a_table_that_grants_access_should_be_stale_and_the_price_is_named(
     assert "the table visits" in warning
 
 
+@pytest.mark.filterwarnings("ignore::bloomish.ProgramWarning")
+def test_a_table_that_only_grows_is_told_why_and_a_comment_at_the_rule_answers(tmp_path):
+    (warning,) = revocation_warnings(expenses(tmp_path, "shrinking_expenses"), set())
+    assert "No rule deletes" not in warning
+    lookup = "notin(visible(id_, caller(), _))"
+    growing = "notin(visits(caller(), _))"
+    (warning,) = revocation_warnings(expenses(tmp_path, "growing", lookup, growing), set())
+    assert "No rule deletes from visits, but `bloomish exec` or a migration" in warning
+    answered = f"{growing}  # bloomish: ignore[unbounded-revocation]"
+    assert not [*revocation_warnings(expenses(tmp_path, "answered", lookup, answered), set())]
+
+
 def test_a_reason_names_a_stamp_only_if_the_operation_reads_it(tmp_path):
     stamps = TimestampColumns(Footprints(expenses(tmp_path, "stamped_expenses")))
     reasons = {
