@@ -154,6 +154,8 @@ class ConnectionContext:
     """The identity that the cluster adopted later, because it was founded with the identity ""."""
     kept_plan: str = ""
     """How a new cluster would differ, if the node keeps a plan for the sake of its store."""
+    outdated_receivers: list[str] = field(default_factory=list)
+    """The nodes whose earlier release keeps this replica from offering its new version."""
     departed: set[str] = field(default_factory=set)
     """Nodes that have left the log.  Nobody keeps trying to reach them."""
     greeter: HandshakeHandler | None = None

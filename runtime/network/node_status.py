@@ -300,6 +300,8 @@ class Status(TypedDict):
     identity: NotRequired[str | None]
     adopted: NotRequired[bool]
     kept_plan: NotRequired[str]
+    release: NotRequired[str]  # release 0.8.0 and earlier ones do not say theirs
+    outdated_receivers: NotRequired[list[str]]
     guards: NotRequired[GuardsStatus | None]
 
     # Messages, by peer.

@@ -85,6 +85,10 @@ from bloomish.runtime.node.replica.program_versions import (
     switch_store,
     version_of,
 )
+from bloomish.runtime.node.replica.receiver_updates import (
+    gains_one_voice,
+    offer_when_receivers_are_updated,
+)
 from bloomish.runtime.node.replica.sender_sessions import insert_start_rows
 from bloomish.runtime.node.replica.snapshot_transfer import SnapshotTransfers
 from bloomish.runtime.node.replica.stored_plan import with_stored_plan
@@ -247,7 +251,8 @@ def make_node(
         )
     if (copied := copied_own_tables(program)) and not is_empty:
         context.log.warning("%s\n  help: %s", *lost_rows_warning(copied))
-    for input, offered in ((RUNS, version), (OFFERS, newest)):
+    first_offer = version if gains_one_voice(program, newest.program) else newest
+    for input, offered in ((RUNS, version), (OFFERS, first_offer)):
         for collection in membership_inputs(program, input):
             evaluator.insert(collection, [(offered.name,)])
     replicas = next(names for names in declared.values() if name in names)
@@ -710,6 +715,11 @@ async def _run_node(
             loop.create_task(_adopt_identity(node)),
         ]
         working.append(loop.create_task(compare_periodically(node)))
+        if gains_one_voice(node.program, newest.program):
+            replicas = declared.of(declared.node_of(node.address)).nodes
+            others = [name for name in declared.nodes if name not in replicas]
+            offering = offer_when_receivers_are_updated(node, others, newest.name)
+            working.append(loop.create_task(offering))
         if node.greetings is not None:
             working.append(loop.create_task(node.greetings.handshake_with_remaining_peers()))
         try:

@@ -114,16 +114,17 @@ def is_format_2(path: Path) -> bool:
     return saved_note(path, "format") == "2"
 
 
+def release_numbers(text: str) -> list[int]:
+    """Return the numbers in the name of a release or a format, to compare it with another."""
+    return [int(number) for number in re.findall(r"\d+", text)[:3]]
+
+
 def _refuse_newer_release(path: Path) -> None:
     """Raise StoreError if a later release has opened a store.  Its data may mean something else."""
-
-    def numbers(text: str) -> list[int]:
-        return [int(number) for number in re.findall(r"\d+", text)[:3]]
-
     release = saved_note(path, RELEASE)
     format_ = saved_note(path, "format")
-    is_newer = numbers(release) > numbers(__version__)
-    if is_newer or numbers(format_) > numbers(FORMAT):
+    is_newer = release_numbers(release) > release_numbers(__version__)
+    if is_newer or release_numbers(format_) > release_numbers(FORMAT):
         raise StoreError(
             f"{path} was written by {f'bloomish {release}' if is_newer else 'a newer release'} "
             f"(format {format_}), and this is bloomish {__version__} (format {FORMAT})",

@@ -1,5 +1,8 @@
 """Only the user decides which folders the language server may run files from."""
 
+import errno
+import os
+
 import pytest
 
 from bloomish.cli.main import run
@@ -25,6 +28,18 @@ def test_trust_covers_a_folder_and_those_below_it_until_it_is_withdrawn(tmp_path
     assert "stays trusted" in capsys.readouterr().err
     assert run(["lsp", "--distrust", "shop"]) == 0
     assert not is_trusted(file)
+
+
+@pytest.mark.parametrize("step", ["fsync", "replace"], ids=["full disk", "before the rename"])
+def test_a_failed_write_leaves_the_list_of_trusted_folders_whole(step, tmp_path, monkeypatch):
+    def fail(*arguments):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    assert run(["lsp", "--trust", "shop/inner"]) == 0
+    before = trust_file().read_bytes()
+    monkeypatch.setattr(os, step, fail)
+    assert run(["lsp", "--trust", "shop"]) != 0
+    assert trust_file().read_bytes() == before and not is_trusted(tmp_path / "shop" / "a.py")
 
 
 def test_a_link_out_of_a_trusted_folder_is_not_trusted(tmp_path):

@@ -534,6 +534,7 @@ DISK = "a_node_whose_disk_is_full_says_so_and_goes_on_when_there_is_space"
 COMMITS = "a_node_that_is_killed_at_any_commit_has_its_long_values"
 PIPES = "each_process_is_killed_and_a_second_reader_adds_nothing"
 LOST = "the_calls_of_a_removed_replica_are_reported_until_they_are_forgotten"
+TRUST = "a_failed_write_leaves_the_list_of_trusted_folders_whole"
 DROPPED = "hidden_rows_survive_backups_and_exports_until_they_are_dropped"
 
 
@@ -560,6 +561,7 @@ WRITERS = {
     "ldfi": (OUTPUT, NO_CLUSTER, OUTPUT, OUTPUT),
     "load": (Exempt("it writes only a temporary file"), FOREIGN, LOAD, LOAD),
     "lost-calls": (NO_FILE, FOREIGN, LOST, LOST),
+    "lsp": (Exempt("it writes only its own list of folders"), NO_CLUSTER, TRUST, TRUST),
     "members": (NO_FILE, FOREIGN, f"{MEMBERS} {ORDER}", f"{MEMBERS} {ORDER}"),
     "new": (NEW, NO_CLUSTER, NEW, NEW),
     "node": (WRONG, WRONG, DISK, COMMITS),

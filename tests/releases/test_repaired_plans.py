@@ -102,9 +102,9 @@ def released_nodes(site, environment, *names):
             process.wait()
 
 
-def runs_the_newest_version(replica):
+def has_switched(replica, old_version):
     logs = replica.status()["logs"]  # none while the replica switches
-    return [log["version"] == log["newest"] for log in logs] == [True]
+    return [log["version"] != old_version for log in logs] == [True]
 
 
 @pytest.mark.slow
@@ -116,15 +116,21 @@ def test_a_reply_counts_once_after_the_update(news, released, tmp_path):
         with released_nodes(site, released, *names) as nodes:
             nodes["client-0"].insert("want", [(1, 0)])
             until(lambda: nodes["client-0"].contents("bills"))
-        site.start(*names)
+        with released_nodes(site, released, "client-0") as nodes:
+            site.start(*names[:3])
+            until(lambda: "because client-0 cannot read" in site.run("status")[1])
+            nodes["client-0"].insert("want", [(0, 0)])
+            until(lambda: 0 in dict(nodes["client-0"].contents("bills")))
+            old_version = site.nodes["registry-0"].status()["logs"][0]["version"]
+        site.start("client-0")
         for name in names[:2]:
-            until(partial(runs_the_newest_version, site.nodes[name]))
+            until(partial(has_switched, site.nodes[name], old_version))
         site.nodes["client-0"].insert("want", [(1, 1), (2, 0)])
         site.nodes["client-0"].decided()
         site.nodes["client-0"].insert("want", [(3, 0)])
         until(lambda: 3 in dict(site.rows("bills", "client-0")))
         assert sorted(key for key, _ in site.rows("bills", "client-0") if key > 1) == [2, 3]
-        until(lambda: site.rows("counted", "watcher-0") == [(0, 4 if news else 0)])
+        until(lambda: site.rows("counted", "watcher-0") == [(0, 5 if news else 0)])
         assert "keeps the coordination" not in site.run("status")[1]
 
 

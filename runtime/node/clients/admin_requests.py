@@ -40,6 +40,7 @@ from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
 from bloomish.runtime.node.step.store_maintenance import StoreMaintenance
 from bloomish.runtime.node.step.tick_loop import TickLoop
 from bloomish.runtime.store.errors import StoreError
+from bloomish.version import __version__
 
 
 class AdminRequests:
@@ -182,6 +183,9 @@ class AdminRequests:
             status["dropped_rows"] = dropped
         if context.kept_plan:
             status["kept_plan"] = context.kept_plan
+        status["release"] = __version__
+        if context.outdated_receivers:
+            status["outdated_receivers"] = context.outdated_receivers
         if context.adopted:
             status["adopted"] = True
         if voice := output_dedup_status(self._program, core.evaluator):

@@ -37,6 +37,7 @@ Upgrades:
 - `code_digests.py`: digests of the Python functions of a version.
 - `legacy_digests.py`: the digests that release 0.1.0 stored.
 - `version_withdrawal.py`: takes back the offer of a version.
+- `receiver_updates.py`: delays an offer until the receivers of new messages can read them.
 - `migration_dry_run.py`: tries the migrations of an offered version.
 - `stored_code.py`: stores the source of a version's functions, for a rollback.
 - `stored_plan.py`: keeps the coordination that the store was written with.

@@ -1,0 +1,61 @@
+"""Lets a replica offer a version only when the receivers of its messages can read that version.
+
+A new release may give one voice to a channel.  A receiver with an earlier release cannot read those
+messages.  So the replica goes on with its old rules while such a node answers.  A node that is down
+holds nothing up, because it may have left for good.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from bloomish import ir
+from bloomish.ir.walk import walk
+from bloomish.programs.log.interface import OFFERS
+from bloomish.runtime.node.replica.log_lookup import membership_inputs
+from bloomish.runtime.node.replica.peer_requests import ask_all
+from bloomish.runtime.store.upgrade import release_numbers
+from bloomish.version import __version__
+
+if TYPE_CHECKING:
+    from bloomish.runtime.node.node import Node
+
+ONE_VOICE = "coordination: one voice"
+POLL_SECONDS = 1.0
+
+
+def gains_one_voice(running: ir.Program, newest: ir.Program) -> bool:
+    """Return whether a new version sends some channel with one voice, and the running one not."""
+    return bool(_voiced_channels(newest) - _voiced_channels(running))
+
+
+def _voiced_channels(program: ir.Program) -> set[object]:
+    """Return the labels of the channels on which a program sends with one voice."""
+    rules = [rule for rule in program.rules if rule.origin == ONE_VOICE]
+    sending = [rule for rule in rules if rule.head.endswith((".say", ".reply"))]
+    constants = [
+        part.value for rule in sending for part in walk(rule) if isinstance(part, ir.Const)
+    ]
+    return {value for value in constants if isinstance(value, str)}
+
+
+async def offer_when_receivers_are_updated(
+    node: Node, receivers: Sequence[str], version: str
+) -> None:
+    """Offer a version to the log, as soon as no receiver answers with an earlier release."""
+    context = node.transport.context
+    while True:
+        statuses = await ask_all(context, receivers, lambda receiver: receiver.status())
+        context.outdated_receivers = [
+            name
+            for name, status in statuses.items()
+            if release_numbers(status.get("release", "")) < release_numbers(__version__)
+        ]
+        if not context.outdated_receivers:
+            break
+        await asyncio.sleep(POLL_SECONDS)
+    for collection in membership_inputs(node.program, OFFERS):
+        node.evaluator.insert(collection, [(version,)])
+    node.loop.wake()
