@@ -18,6 +18,8 @@ Warnings:
 - `duplicate_list_items.py`, `lost_duplicates.py`: totals that lose equal values.
 - `mixed_outputs.py`: outputs that have both events and state.
 - `crossed_columns.py`: two columns that hold variables with each other's names.
+- `faulty_updates.py`: an update that resets a column, or takes its value from every row.
+- `duplicate_rules.py`: a rule that stands twice in a class.
 - `missing_conditions.py`: a refusal or an invariant that holds for every row.
 - `unread_calls.py`: a rule that seems to use a parameter, but does not read its call.
 - `unused_declarations.py`: declarations without rules, and parameters that no rule reads.

@@ -17,6 +17,7 @@ CODES = (
     *("import-time-call", "dropped-condition", "unread-call", "unread-parameter", "no-rules"),
     *("method", "crossed-columns", "missing-condition", "identity-test", "dict-in-any"),
     *("merged-rows", "merged-items", "insert-as-update", "stays-due", "unknown-code"),
+    *("reset-column", "open-key", "duplicate-rule"),
     *("skipped-ties", "unstable-task-key", "unbounded-revocation", "impure-function"),
     *("unfilled-roster", "lost-at-failover", "evaluation-order"),
 )

@@ -63,6 +63,8 @@ class StatedRule:
     """The rule as data, without its name.  Subclasses use it again."""
     sets: tuple[str, ...] = ()
     status: int = 0
+    omitted: tuple[str, ...] = ()
+    """The columns that the head leaves out."""
 
 
 @dataclass(slots=True)

@@ -149,11 +149,27 @@ class _FieldNameChecker(RuleChecker):
                     return ir.Call(name, tuple(converted(*pair, type_of) for pair in pairs))
         return expr
 
+    def subscript_text(self, expr: ir.Expr, variables: Mapping[str, ir.Type]) -> str:
+        """Return `x["a"]["b"]` for `x.a.b`, or "" unless the attributes are members of JSON."""
+        if not isinstance(expr, ir.Method) or expr.name[0] != ".":
+            return ""
+        name = expr.name[1:]
+        if not name.isidentifier():
+            return ""
+        if inner := self.subscript_text(expr.receiver, variables):
+            return f'{inner}["{name}"]'
+        type_ = plain_type(self.type_of(expr.receiver, variables))
+        is_member = type_ == DOCUMENT and name not in plain_methods(type_)
+        return f'{expr_text(expr.receiver)}["{name}"]' if is_member else ""
+
     def resolve_attribute(self, expr: ir.Method, variables: Mapping[str, ir.Type]) -> ir.Expr:
         """Return what `x.name` means: a field, a part of a date, an Enum's value; raise Clash."""
         name = expr.name[1:]
         of = expr.receiver
         text = expr_text(expr)
+        if subscripts := self.subscript_text(expr, variables):
+            what = f"`{text}`: the members of a JSON object are no attributes"
+            raise TypeMismatch("TYP17", what, f"write `{subscripts}`")
         written = self.type_of(of, variables)
         type_ = plain_type(written)
         if isinstance(type_, ir.TupleOf) and type_.record:
@@ -174,9 +190,6 @@ class _FieldNameChecker(RuleChecker):
             scalar = BY_NAME.get(type_.name)
             if scalar and name in scalar.methods and not callable(getattr(scalar.cls, name)):
                 return ir.Method(name, of)
-        if type_ == DOCUMENT and name not in plain_methods(type_):
-            what = f"`{text}`: the members of a JSON object are no attributes"
-            raise TypeMismatch("TYP17", what, f'write `{expr_text(of)}["{name}"]`')
         if isinstance(written, ir.Lattice) or name in plain_methods(type_):
             raise TypeMismatch("FUN01", f"`{text}` is not called", f"write `{text}(...)`")
         raise TypeMismatch(

@@ -16,6 +16,8 @@ from bloomish.checks.conflicting_inserts import conflicting_inserts
 from bloomish.checks.crossed_columns import crossed_columns
 from bloomish.checks.dicts_in_any import dicts_in_any
 from bloomish.checks.duplicate_list_items import merged_items
+from bloomish.checks.duplicate_rules import duplicate_rules
+from bloomish.checks.faulty_updates import open_keys, reset_columns
 from bloomish.checks.lost_duplicates import merged_rows
 from bloomish.checks.missing_conditions import missing_conditions
 from bloomish.checks.unknown_codes import unknown_codes
@@ -62,6 +64,8 @@ def lint_rules(
     own = [rule for rule in new if rule.span in own_spans]
     found += crossed_columns(stated, own)
     found += dicts_in_any(stated, own)
+    found += duplicate_rules(own)
+    found += _faulty_updates(cls, stated)
     if program.service is not None:
         found += unread_calls(stated, program.service, own)
         found += missing_conditions(stated, own)
@@ -91,6 +95,16 @@ def warnings_by_program(classes: Iterable[type[Any]]) -> dict[str, tuple[Diagnos
     for cls in dict.fromkeys(classes):
         by_program[cls.__name__] = (*by_program.get(cls.__name__, ()), *warnings_of(cls))
     return by_program
+
+
+def _faulty_updates(cls: type[Any], program: ir.Program) -> Iterator[Diagnostic]:
+    """Yield the warnings about the updates that a class states itself."""
+    collections = {collection.name: collection for collection in program.collections}
+    for statement in scope_of(cls).statements.rules:
+        rule = statement.rule
+        if rule is not None and (table := collections.get(rule.head)):
+            yield from reset_columns(rule, table, statement.omitted)
+            yield from open_keys(rule, table)
 
 
 def _record(cls: type[Any], found: Iterable[Diagnostic]) -> None:

@@ -411,6 +411,7 @@ def record_rule(head: Atom, op: str, body_value: Any) -> RecordedRule:
             span,
             sets=head._sets,
             status=head._status,
+            omitted=head._omitted,
         )
     )
     return RecordedRule()

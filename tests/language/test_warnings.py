@@ -85,8 +85,23 @@ def stamp(value):
 LAST = "last = table(user=Key(str), text=str); "
 UPDATE = LAST + "last(user, text) <+ write(user, text) & last(user, _)"
 TIMER = "end = timer(user=str); end.due(a) <= notes(a, _)"
+USERS = "users = table(user=Key(str), text=str, n=Default(int, 0)); "
+COUNT = USERS + "users(user).set(n=n + 1) <+ write(user, _)"
 
 IN_BOTH = [
+    (
+        USERS + "users(user=user, text=text) <+- write(user, text) & users(user=user)",
+        "reset-column",
+        "`users(user).set(text=...) <+ ...`",
+    ),
+    (
+        USERS + "users(user, text) <+- write(user, _) & users(user, text, _)",
+        "reset-column",
+        "help: give `n` a value",
+    ),
+    (f"{COUNT} & users(n=n)", "open-key", "takes `n` from every row"),
+    (USERS + "users(a, b, n) <+- write(a, b) & users(other, _, n)", "open-key", "`user=...`"),
+    (f"{stamp(1)}; {stamp(1)}", "duplicate-rule", "the same as the rule in line"),
     (UPDATE, "insert-as-update", "write `<+-`"),
     (
         f"{UPDATE}; last(user, text) <+ write(user, text) & notin(last(user, _))",
@@ -119,6 +134,11 @@ IN_BOTH = [
     ("if user is None: pass", "identity-test", "`& (user == None)`"),
 ]
 IN_A_SERVICE = [
+    (
+        USERS + "users(caller(), text) <+- write(_, text) & users(user=caller())",
+        "reset-column",
+        "leaves out `n`",
+    ),
     (f"{UPDATE}; last(a) <- follow(a, _)", "insert-as-update", "`last(user).set(text=...) <+"),
     (f"{TIMER}; stamps(a, 0) <+ end(a)", "stays-due", "change the row of `notes`"),
     (stamp("str(uuid.uuid4())"), "import-time-call", "`& write.id(x)`"),
@@ -197,6 +217,19 @@ def test_a_mistake_gets_one_warning_that_a_comment_answers(app, start, lines, co
         (SERVICE, LAST + "last(other, text) <+ follow(user, other) & last(user, text)"),
         (SERVICE, "top = table(user=Key(str), n=Max(int)); top(a, 1) <+ write(a, _) & top(a, _)"),
         (SERVICE, "HINT = '# bloomish: ignore[code]'"),
+        (SERVICE, USERS + "users(a, b) <+- write(a, b)"),
+        (SERVICE, USERS + "users(a, b, 0) <+- write(a, b) & users(user=a)"),
+        (SERVICE, USERS + "users(a, b) <+- write(a, b) & users(a, _, 0)"),
+        (SERVICE, USERS + "users(b, text) <+- follow(a, b) & users(a, text, _)"),
+        (SERVICE, f"{COUNT} & users(user=user, n=n)"),
+        (SERVICE, f"{COUNT} & users(text='template', n=n)"),
+        (SERVICE, USERS + "users(a).set(n=n + 1) <+ write(_, _) & users(user=a, n=n)"),
+        (SERVICE, USERS + "users(a).set(n=n) <+ write(a, b) & users(text=b, n=n)"),
+        (PROGRAM, USERS + "users(a, b, max_(n)) <+- write(a, b) & users(n=n)"),
+        (PROGRAM, USERS + "users('all', b, n + 1) <+- write(_, b) & users(n=n)"),
+        (PROGRAM, f"for _i in (1, 2): {stamp(1)}"),
+        (PROGRAM, f"_i = 1; {stamp('_i')}; _i = 2; {stamp('_i')}"),
+        (PROGRAM, f"{stamp('random()')}; {stamp('random()')}"),
         (PROGRAM, f"{UPDATE}; last(user) <- write(user, _)"),
         (PROGRAM, UPDATE.replace("table", "scratch")),
         (PROGRAM, stamp("random()")),

@@ -126,6 +126,8 @@ def test_a_printed_and_a_stored_program_have_the_same_rules(tmp_path, capsys):
         ("int", 'd["n"].as_int()', "may be None"),
         ("bool", "d < d", "does not work on Json"),
         ("Json", "d.theme", r'write `d\["theme"\]`'),
+        ("Json", "d.fence.cm", r'write `d\["fence"\]\["cm"\]`'),
+        ("Json", 'd["a"].b.c.as_int()', r'write `d\["a"\]\["b"\]\["c"\]`'),
         ("Json", "k[0]", "only a value of type Json"),
         ("Json", "d[1:]", "slice"),
         ("SetUnion(Json)", "{d}", "no set holds a dict"),
