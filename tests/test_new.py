@@ -155,9 +155,9 @@ def test_nothing_is_overwritten(tmp_path):
     ],
 )
 def test_a_warning_fails_the_tests_of_the_project(right, wrong, words, tmp_path):
-    folder = tmp_path / "box_office"
+    folder = tmp_path / "ticket_desk"
     assert run(["new", str(folder)]) == 0
-    service = folder / "box_office.py"
+    service = folder / "ticket_desk.py"
     service.write_text(service.read_text().replace(right, wrong))
     command = [sys.executable, "-m", "pytest", "-q", "-x"]
     done = subprocess.run(command, cwd=folder, capture_output=True, text=True)
