@@ -354,3 +354,25 @@ def test_the_guide_gives_the_rows_of_a_batch_while_each_process_is_killed(
         assert "does not fit this cluster" in second.run(*sink, status=1)
         second.run(*sink, "--from", f"minute={lacking}", "--until-quiet")
     assert table() == busiest(records)
+
+
+def test_json_values_reach_a_table_and_a_topic_unchanged(broker, postgresql, tmp_path):
+    from tests.runtime.operate.edits.sites import site_of
+    from tests.values.documents import VALUES, exact
+    from tests.values.test_json_on_nodes import PIPELINE, ROWS, lines_of
+
+    broker.topic("documents")
+    topic = f"kafka://{broker.address}/documents"
+    for folder, sink in ((tmp_path / "table", postgresql.url), (tmp_path / "topic", topic)):
+        folder.mkdir()
+        (folder / "events.jsonl").write_text(lines_of(VALUES))
+        source = ("source", f"event={folder}/events.jsonl", "--lateness", 0, "--end")
+        with site_of(folder, PIPELINE, "job-0", settings="coordinate = true") as site:
+            for command in (source, ("sink", f"copy={sink}", "--until-quiet")):
+                status, text = site.run(*command)
+                assert status == 0, text
+    stored = postgresql.rows('SELECT n, doc::text FROM "copy" ORDER BY n')
+    assert exact([(n, json.loads(text or "null")) for n, text in stored]) == ROWS
+    records = [json.loads(text) for text in read_all(topic, {}, len(VALUES))]
+    records.sort(key=lambda record: record["n"])
+    assert exact([(record["n"], record["doc"]) for record in records]) == ROWS
