@@ -28,6 +28,7 @@ from bloomish.runtime.network.framing import MessageKind, pack, rows_in_frame
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.step import core, frame_sender, tick_loop
 from bloomish.runtime.store.errors import StoreError
+from bloomish.version import __version__
 from tests.runtime.network.test_peers import Standing
 from tests.runtime.node.clients.test_requests import Caller, started, ticks
 from tests.runtime.node.step.test_disk_first import arrive, on_disk
@@ -105,6 +106,7 @@ async def test_no_receiver_keeps_rows_from_the_others_and_all_is_counted() -> No
         "undecided_seconds": 0.0, "certificate_days": None, "service": None,
         "checksums": {}, "checksum_seconds": 0.0, "differences": {}, "outvoted": False,
         "repairs": [], "backup": None, "guards": None, "unanswered_inserts": 0,
+        "release": __version__,
     }  # fmt: skip
     node.loop.wake()
     assert node.administration.status()["pending"]
