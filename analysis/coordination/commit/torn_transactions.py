@@ -75,10 +75,7 @@ def _parts_sent_apart(ways: MessagePaths, line: Set[str]) -> Iterator[TornTransa
         for first, second in permutations(parts, 2):
             is_missing = second.arrival not in _sent_with(first)
             if is_missing and first.arrival not in _sent_with(second):
-                is_later = (len(second.path_from_input), bool(second.table)) >= (
-                    len(first.path_from_input),
-                    False,
-                )
+                is_later = len(second.path_from_input) >= len(first.path_from_input)
                 if is_later and not are_mutually_exclusive(first.tests, second.tests):
                     yield _sent_apart(first, second)
                     return
