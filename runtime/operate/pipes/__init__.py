@@ -9,7 +9,10 @@
 | `dropped_row_notices.py` | tells both of the rows that the nodes drop meanwhile |
 | `node_connections.py` | the connections of both, which outlive any node |
 | `endpoint_lookup.py` | from a path or a URL to a source or a sink |
-| `file_pipes.py`, `database_sinks.py`, `kafka.py` | the sources and sinks that come with bloomish |
+| `file_source.py`, `kafka_source.py` | the sources that come with bloomish |
+| `file_sink.py`, `kafka_sink.py`, `database_sinks.py` | the sinks that come with bloomish |
+| `kafka_topic.py` | the settings and connections that both ends of a topic share |
+| `file_pipes.py`, `kafka.py` | each offers a source together with its sink |
 
 The node's side is in `runtime/node/pipes`.
 """

@@ -22,7 +22,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.input.json_values import json_shape, json_value
-from bloomish.runtime.operate.pipes.file_pipes import has_name
+from bloomish.runtime.operate.pipes.file_sink import has_name
 from bloomish.runtime.operate.pipes.interface import Cursor, Incomplete, Results, Sink, Unreachable
 
 CURSORS = (

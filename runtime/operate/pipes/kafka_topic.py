@@ -1,0 +1,144 @@
+"""What the URL of a Kafka topic says, and how a source or a sink connects to the topic.
+
+librdkafka connects in the background, and tries again for ever.  It reports a refused password or
+certificate only to a callback, and the request just times out.  So the last such report is kept.
+"""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+from urllib.parse import parse_qsl, urlsplit
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, TopicCollection
+from confluent_kafka.admin import AdminClient
+
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.operate.pipes.interface import Unreachable
+
+PATIENCE = 30.0
+"""Seconds that a request may take."""
+HANDSHAKE_GRACE = 3.0
+"""A broker that goes down may fail a handshake, too.  It then refuses connections this soon."""
+UNKNOWN_TOPIC = (KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_TOPIC)
+FENCED = (KafkaError._FENCED, KafkaError.PRODUCER_FENCED)
+HANDSHAKE = (KafkaError._AUTHENTICATION, KafkaError._SSL)
+REFUSED = (
+    *HANDSHAKE,
+    KafkaError._INVALID_ARG,
+    KafkaError.MSG_SIZE_TOO_LARGE,
+    KafkaError.INVALID_RECORD,
+    KafkaError.TOPIC_EXCEPTION,
+    KafkaError.TOPIC_AUTHORIZATION_FAILED,
+    KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+)
+"""The errors that another attempt would only repeat."""
+CONSUMER_SETTINGS = {
+    "enable.auto.commit": "false",
+    "enable.partition.eof": "true",
+    "isolation.level": "read_committed",
+}
+"""The settings that a URL cannot change."""
+log = logging.getLogger("bloomish.kafka")
+
+
+class TopicConfig:
+    """What `kafka://HOST:PORT[,HOST:PORT]/TOPIC[?NAME=VALUE&...]` says."""
+
+    def __init__(self, url: str) -> None:
+        parts = urlsplit(url)
+        self.name = parts.path.strip("/")
+        self.settings = dict[str, Any](parse_qsl(parts.query))
+        if not (parts.netloc and self.name) or "@" in parts.netloc:
+            raise BloomishError(
+                "this is no URL of a topic", cure="write it like kafka://127.0.0.1:9092/clicks"
+            )
+        if file := self.settings.pop("settings", ""):
+            self.settings = dict(_read_settings(file)) | self.settings
+        self.partitions: str = self.settings.pop("partitions", "")
+        if self.settings.get("bootstrap.servers", parts.netloc) != parts.netloc:
+            log.warning("warning: bootstrap.servers is ignored, because the URL names the brokers")
+        self.settings |= {"bootstrap.servers": parts.netloc, "enable.metrics.push": False}
+        self.settings.setdefault("log_level", 2)  # errors come as events, too
+        self.settings.setdefault("socket.keepalive.enable", True)
+        self._connection_error: Any = None
+        self._failed_at = 0.0
+
+    def admin(self) -> Any:
+        """Return a client for requests.  Wait for each of them with `result`."""
+        self._connection_error = None
+        return AdminClient(self.settings | {"error_cb": self._note_connection_error})
+
+    def _note_connection_error(self, error: Any) -> None:
+        if error.code() == KafkaError._ALL_BROKERS_DOWN:  # this follows the error with the reason
+            return
+        if self._connection_error is None or self._connection_error.code() != error.code():
+            self._failed_at = time.monotonic()
+        self._connection_error = error
+
+    def result(self, admin: Any, future: Any) -> Any:
+        """Wait for a request of `admin`.  If no connection comes about, raise the reason."""
+        while not future.done():
+            admin.poll(0.01)
+            error = self._connection_error
+            if error is not None and error.code() in HANDSHAKE:
+                if time.monotonic() - self._failed_at > HANDSHAKE_GRACE:
+                    raise KafkaException(error)
+        admin.poll(0)
+        error = self._connection_error
+        self._connection_error = None
+        fault = future.exception()
+        if error is not None and isinstance(fault, KafkaException):
+            if fault.args[0].code() == KafkaError._TIMED_OUT and error.code() not in HANDSHAKE:
+                raise KafkaException(error)
+        return future.result()
+
+    def consumer(self, **more: Any) -> Any:
+        """Return a consumer that reads only committed records, and leaves no trace in Kafka."""
+        defaults = {
+            "auto.offset.reset": "error",
+            "group.id": "bloomish",
+            "fetch.queue.backoff.ms": 20,
+            "check.crcs": True,
+        }
+        return Consumer(defaults | self.settings | CONSUMER_SETTINGS | more)
+
+    @contextmanager
+    def translate_errors(self) -> Iterator[None]:
+        """Turn the errors of Kafka into `Unreachable`, or into another `BloomishError`."""
+        try:
+            yield
+        except KafkaException as fault:
+            error = fault.args[0]
+            where = f"Kafka at {self.settings['bootstrap.servers']}"
+            if error.code() in FENCED:
+                raise BloomishError(
+                    f"a newer sink writes to the topic {self.name}, so this one stops"
+                ) from None
+            if error.code() in REFUSED:
+                raise BloomishError(
+                    f"{where} refuses: {error.str()}", cure="change the topic or the settings"
+                ) from None
+            if error.code() in UNKNOWN_TOPIC:
+                raise Unreachable(f"{where} has no topic {self.name}", cure="create it") from None
+            raise Unreachable(f"{where}: {error.str()}") from None
+
+    def ask(self, admin: Any) -> Any:
+        """Return a future for the id and the partitions of the topic."""
+        asked = admin.describe_topics(TopicCollection([self.name]), request_timeout=PATIENCE)
+        return asked[self.name]
+
+
+def _read_settings(file: str) -> Iterator[tuple[str, str]]:
+    for number, line in enumerate(Path(file).read_text().splitlines(), 1):
+        name, equals, value = map(str.strip, line.partition("="))
+        if not name or name.startswith("#"):
+            continue
+        if equals:
+            yield name, value
+        else:
+            log.warning("warning: %s:%s is ignored, because it is not NAME=VALUE", file, number)
