@@ -20,27 +20,12 @@ from dataclasses import dataclass, replace
 
 from bloomish.analysis.checking import Checkable, as_deployment
 from bloomish.analysis.compiled_services import target_for_cluster, with_compiled_services
-from bloomish.analysis.coordination.commit.torn_transactions import torn_transactions, uncommitted
-from bloomish.analysis.coordination.commit.vote_warnings import (
-    diverging_copy_warnings,
-    guesses_about_votes,
-)
-from bloomish.analysis.coordination.final_output_lookups import impatient_lookups
 from bloomish.analysis.coordination.intent_guesses import (
-    copies_without_rows,
-    intent_guesses,
-    intent_violations,
-    plan_warnings,
     rivals_by_role,
-    same_tick_warnings,
-    split_decisions,
-    unvoiced,
 )
 from bloomish.analysis.coordination.log.log_insertion import with_unproved_tables
-from bloomish.analysis.coordination.mechanisms import FORCED, plan_coordination
 from bloomish.analysis.coordination.plan import (
     CoordinationPlan,
-    InsertionRefusal,
     LogKind,
     Unproved,
 )
@@ -50,9 +35,9 @@ from bloomish.analysis.coordination.plan_attempt import (
     PlanRequest,
     analyse_deployment,
 )
+from bloomish.analysis.coordination.planner import check_plan, listed_mechanisms, plan_coordination
 from bloomish.analysis.coordination.program_editing import with_inserted_by
 from bloomish.analysis.coordination.replica_group_advice import with_groups
-from bloomish.analysis.coordination.stream_mechanisms import with_warnings
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.result import Report, Verdict
 from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
@@ -122,10 +107,11 @@ def coordinate(
 
 def make_request(mechanism: str, log: LogKind, shards: int) -> PlanRequest:
     """Return the request for some options.  Raise BloomishError for an unknown mechanism."""
-    if mechanism and mechanism not in FORCED:
-        known = ", ".join(sorted(FORCED))
+    options = sorted(listed.option for listed in listed_mechanisms() if listed.option)
+    if mechanism and mechanism not in options:
+        known = ", ".join(options)
         raise BloomishError(f"no mechanism is called {mechanism!r}; there are {known}")
-    return PlanRequest(FORCED.get(mechanism), log, shards)
+    return PlanRequest(mechanism, log, shards)
 
 
 def coordinate_deployment(deployed: CompiledCluster, request: PlanRequest) -> Coordinated:
@@ -152,45 +138,19 @@ def coordinate_deployment(deployed: CompiledCluster, request: PlanRequest) -> Co
 
 def _finished(start: AnalysedDeployment, best: PlanAttempt) -> Coordinated:
     """Return the result of the planner, with its guesses, warnings and refusals."""
-    request = best.request
-    option = next((key for key, name in FORCED.items() if name == request.mechanism), "")
     best.result = replace(best.result, report=best.result.whole)
     after = best.result.report
     gaps = (verdict for verdict in after.verdicts if verdict.collection in after.only_unproved)
-    transactions = best.transactions
-    insertions = best.insertions
-    guessed = () if option else tuple(intent_guesses(transactions, insertions))
-    torn = [*dict.fromkeys(torn_transactions(transactions, insertions))]
-    refusals = [
-        *best.all_refusals(),
-        *dict.fromkeys(intent_violations(transactions, insertions, option)),
-    ]
-    if not refusals:
-        torn += dict.fromkeys(uncommitted(transactions, insertions))
-    refusals += (
-        InsertionRefusal("", transaction.rule.name, transaction.rule.span, transaction.why)
-        for transaction in torn
-        if transaction.is_stated
-    )
-    broken_by = [
-        *(transaction.why for transaction in torn if not transaction.is_stated),
-        *unvoiced(best.echoing),
-        *copies_without_rows(best.channel_guarantees, insertions),
-        *best.channel_guarantees.unmet_guarantee_warnings(insertions),
-        *diverging_copy_warnings(best.channel_guarantees, insertions),
-        *split_decisions(best.channel_guarantees, insertions),
-        *impatient_lookups(best),
-        *same_tick_warnings(best.interfering_points, option),
-    ]
+    findings = check_plan(best)
     plan = CoordinationPlan(
         start.report.name,
-        tuple(with_groups(insertion, start.inference.system) for insertion in with_warnings(best)),
-        tuple(refusals),
+        tuple(with_groups(insertion, start.inference.system) for insertion in best.insertions),
+        tuple(dict.fromkeys(findings.refusals)),
         tuple(best.proposals),
         tuple(Unproved(verdict.collection, verdict.proof) for verdict in gaps),
-        guesses=(*guessed, *guesses_about_votes(transactions, insertions)),
-        breaks_a_guarantee=bool(broken_by),
-        warnings=tuple(dict.fromkeys((*broken_by, *plan_warnings(transactions, insertions)))),
+        guesses=tuple(findings.guesses),
+        breaks_a_guarantee=bool(findings.broken_guarantees),
+        warnings=tuple(dict.fromkeys((*findings.broken_guarantees, *findings.warnings))),
     )
     deployed = with_unproved_tables(best.result.deployed, best.result.inference.system, after)
     return Coordinated(plan, with_inserted_by(start.deployed, deployed), start.report, after)

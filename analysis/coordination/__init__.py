@@ -15,15 +15,15 @@ What a deployment needs:
 
 The planner:
 
-- `mechanisms.py`: lists the mechanisms, and inserts each one that is wanted.
+- `planner.py`: the list of passes, and the loop that runs each one that is wanted.
+- `mechanisms/`: the type of each mechanism, which prices, explains and checks itself.
 - `mechanism_selection.py`: which points of order want which mechanism.
-- `mechanism_costs.py`: what each mechanism costs, and what stops while nodes are down.
 - `plan_attempt.py`: a plan while it is made.
 - `plan.py`: the finished plan, as data.
 - `intent_guesses.py`: what a plan has guessed about the author's intent.
 - `replica_group_advice.py`: which nodes an insertion waits for, and which should be `replicated`.
 
-The mechanisms:
+What inserts the mechanisms:
 
 - `channel_rewrites.py`: a better type for a channel, which costs nothing.
 - `reliable_delivery.py`: durable and FIFO channels.

@@ -14,7 +14,7 @@ channel then needs.  All answers are about the program as it was before any log 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import chain, combinations, product
@@ -274,30 +274,24 @@ class ChannelGuarantees:
         """
         logs = logged_arrivals_by_role(insertions)
         ways = self.replication_analysis(logs).ways
-        queues = (
-            insertion
-            for insertion in insertions
-            if insertion.mechanism == "local order" and not insertion.has_log
-        )
+        queues = (insertion for insertion in insertions if insertion.has_queue)
         queued = {(insertion.role, entry) for insertion in queues for entry in insertion.entries}
-        replacing = ("atomic commit", "seal", "one voice")
         taken = {
             entry
             for insertion in insertions
-            if insertion.mechanism in replacing
+            if insertion.carries_entries
             for entry in insertion.entries
         }
-        orders = ("local order", "consensus", "atomic commit")
         decided = {
             entry
             for insertion in insertions
-            if insertion.mechanism in orders
+            if insertion.serializes_entries
             for entry in insertion.entries
         }
         voiced = {
             entry
             for insertion in insertions
-            if insertion.mechanism == "one voice"
+            if insertion.deduplicates_entries
             for entry in insertion.entries
         }
         lossy = {(point.role, point.rule) for point in losses}
@@ -417,32 +411,27 @@ class ChannelGuarantees:
 
     # ------------------------------------------------------------------ what is not guaranteed
 
-    def unmet_guarantee_warnings(self, insertions: Sequence[Insertion]) -> Iterator[str]:
-        """Yield a warning for each guarantee that the inserted mechanisms cannot give."""
-        logs = logged_arrivals_by_role(insertions)
+    def replica_output_warnings(self, logs: Logs, voiced: Collection[str]) -> Iterator[str]:
+        """Warn of what replicas send twice or out of order.  `voiced` channels are deduplicated."""
         ways = self.replication_analysis(logs).ways
-        voiced = {
-            entry
-            for insertion in insertions
-            if insertion.mechanism == "one voice"
-            for entry in insertion.entries
-        }
         for role in logs:
             if self.system.sizes[role] <= 1:
                 continue
             yield from self._duplicate_warnings(ways, role, voiced)
             yield from self._reordering_warnings(ways, role, voiced)
-        by_entry: Mapping[str, str] = {
-            entry: insertion.mechanism for insertion in insertions for entry in insertion.entries
-        }
+
+    def overtaking_warnings(
+        self, logs: Logs, ordered: Collection[str], committed: Collection[str]
+    ) -> Iterator[str]:
+        """Warn of rows that may overtake each other, although their channels are `ordered`."""
+        ways = self.replication_analysis(logs).ways
         for visit in ways.visits:
-            if by_entry.get(visit.arrival) in ("local order", "consensus", "delivery"):
+            if visit.arrival in ordered:
                 if relay := _role_where_paths_cross(ways, visit):
                     yield (
                         f"rows of {visit.arrival} come by different nodes of {relay}, so they may "
                         f"overtake each other: let the key of the row choose the node of {relay}"
                     )
-        committed = {entry for entry, name in by_entry.items() if name == "atomic commit"}
         yield from _two_routes(ways, committed)
 
     def _duplicate_warnings(

@@ -12,13 +12,32 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.coordination import mechanism_costs
+from bloomish.analysis.coordination.mechanisms.rewrite import Rewrite
 from bloomish.analysis.coordination.plan import Insertion
+from bloomish.analysis.coordination.plan_attempt import PlanAttempt, analyse_deployment
 from bloomish.analysis.fixes.candidates import candidate_fixes
 from bloomish.analysis.fixes.edits import apply_edits
 from bloomish.analysis.fixes.fix_verification import settles_point
 from bloomish.analysis.result import Fix, Report
 from bloomish.notation.cluster import CompiledCluster
+
+
+def wants_rewrites(attempt: PlanAttempt) -> bool:
+    return bool(attempt.open_points) and not (attempt.insertions or attempt.request.option)
+
+
+def with_rewrites(attempt: PlanAttempt) -> PlanAttempt:
+    """Change the types of channels.  All other mechanisms then plan for the changed program."""
+    now = attempt.result
+    rewrites = []
+    while found := apply_one_rewrite(now.deployed, now.inference.system, now.report):
+        deployed, rewrite = found
+        now = analyse_deployment(deployed, attempt.request.proved)
+        rewrites.append(rewrite)
+    if not rewrites:
+        return attempt
+    rewritten = replace(PlanAttempt.begin(now, attempt.request), insertions=rewrites)
+    return rewritten.as_successor_of(attempt)
 
 
 def apply_one_rewrite(
@@ -34,15 +53,12 @@ def apply_one_rewrite(
             deployment = apply_edits(before.deployment, fix.edits)
             assert isinstance(deployment, ir.Deployment)
             edited = tuple(dict.fromkeys(edit.name for edit in fix.edits))
-            insertion = Insertion(
-                "rewrite",
-                point.role,
-                (point.id,),
-                (point.rule,),
-                edited,
-                (),
-                fix.text,
-                mechanism_costs.rewrite_cost(),
+            insertion = Rewrite(
+                role=point.role,
+                points=(point.id,),
+                rules=(point.rule,),
+                entries=edited,
+                change=fix.text,
             )
             return replace(before, deployment=deployment), insertion
     return None

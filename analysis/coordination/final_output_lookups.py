@@ -9,7 +9,7 @@ of time, in which each order waits for all earlier prices.  Other rows have noth
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
 from bloomish.analysis.coordination.plan_attempt import PlanAttempt
@@ -44,17 +44,15 @@ def final_lookups(flow: StreamGraph) -> Iterator[Lookup]:
                 yield Lookup(unit, events[0], tables[0], output)
 
 
-def impatient_lookups(attempt: PlanAttempt) -> Iterator[str]:
+def impatient_lookups(attempt: PlanAttempt, in_time: Collection[str]) -> Iterator[str]:
     """Yield a warning for each final output whose rows depend on when a lookup is made.
 
     Outside a stream, a queue or a log makes the order that counts, so its lookups miss nothing.
+    The roles `in_time` take their rows in event-time order.
     """
     flow = StreamGraph(attempt.start.deployed.deployment)
     stream = flow.downstream(column.of for column in watermarked_columns(flow))
     words = {verdict.collection: verdict.word for verdict in attempt.result.whole.verdicts}
-    in_time = {
-        insertion.role for insertion in attempt.insertions if insertion.mechanism == "time order"
-    }
     for lookup in final_lookups(flow):
         word = words.get(flow.ids[lookup.output])
         is_timed = lookup.event in stream
@@ -75,7 +73,7 @@ def _cure(attempt: PlanAttempt, lookup: Lookup, is_timed: bool) -> str:
     """Return how the rows of a lookup can get the order of time."""
     if not is_timed:
         return f"give the rows of {lookup.event.name} and of that table a time with a watermark"
-    if attempt.request.mechanism:
+    if attempt.request.option:
         return "leave out `--with`"
     role = lookup.unit.role
     waiting = with_watermarks(attempt.start.deployed, ordered=[role])

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence, Set
 
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.channel_guarantees import (
@@ -23,21 +23,15 @@ TOGETHER = "two-phase commit: they take effect at all nodes or at none, and wait
 APART = "no commit: one may take effect although another is refused"
 
 
-def intent_guesses(
-    transactions: TransactionAnalysis, insertions: Sequence[Insertion]
+def guesses_about_tables(
+    guarantees: ChannelGuarantees, orders: Sequence[Insertion]
 ) -> Iterator[Guess]:
-    """Yield the questions whose other answer would change the plan."""
-    guarantees = transactions.channel_guarantees
-    system = transactions.system
-    logs = logged_arrivals_by_role(insertions)
-    for role in dict.fromkeys(insertion.role for insertion in insertions if insertion.layout):
+    """Yield the tables for which the other answer would change one of these logs or queues."""
+    system = guarantees.system
+    logs = logged_arrivals_by_role(orders)
+    for role in dict.fromkeys(order.role for order in orders):
         copies = guarantees.replication_analysis(logs, role)
-        entries = [
-            entry
-            for insertion in insertions
-            if insertion.role == role and insertion.layout
-            for entry in insertion.entries
-        ]
+        entries = [entry for order in orders if order.role == role for entry in order.entries]
         tables = copies.touched_tables(role, entries)
         tables = [table for table in tables if table.spread or table.rivalry]
         tables = [table for table in tables if not (table.stated or table.can_follow)]
@@ -50,14 +44,17 @@ def intent_guesses(
             yield _guess_about_tables(system, role, found, "copies", why)
         if found := [table for table in tables if table not in logged]:
             yield _guess_about_tables(system, role, found, "varies", found[0].reason)
-    has_commit = any(insertion.mechanism == "atomic commit" for insertion in insertions)
+
+
+def guesses_about_messages(transactions: TransactionAnalysis, has_commit: bool) -> Iterator[Guess]:
+    """Yield the messages for which the other answer would add or remove a transaction."""
     groups = (group for group in transactions.groups if group.guessed)
     about = (
-        _guess_about_messages(system, group)
+        _guess_about_messages(transactions.system, group)
         for group in groups
         if has_commit or not group.is_transaction
     )
-    yield from {guess.taken.line: guess for guess in about if insertions}.values()
+    yield from {guess.taken.line: guess for guess in about}.values()
 
 
 def _guess_about_tables(
@@ -102,14 +99,10 @@ def _guess_about_messages(system: AnalysisGraph, group: TransactionCandidate) ->
     return Guess(role, program.name, question, group.guessed, *answers, between)
 
 
-def intent_violations(
-    transactions: TransactionAnalysis, insertions: Sequence[Insertion], forced: str
+def varying_table_refusals(
+    guarantees: ChannelGuarantees, insertions: Sequence[Insertion]
 ) -> Iterator[InsertionRefusal]:
-    """Yield a refusal for each way in which a plan goes against the intent.
-
-    `forced` is the value of `--with`.
-    """
-    guarantees = transactions.channel_guarantees
+    """Yield a refusal for each rule in which a table that varies decides what copies hold."""
     logs = logged_arrivals_by_role(insertions)
     for role in logs:
         for table, unit in guarantees.replication_analysis(
@@ -122,13 +115,16 @@ def intent_violations(
                 'along, or state "copies" for both tables'
             )
             yield InsertionRefusal("", rule.name, rule.span, why)
-    ordered = {entry for insertion in insertions if insertion.layout for entry in insertion.entries}
-    if not forced:
-        return
+
+
+def split_transaction_refusals(
+    transactions: TransactionAnalysis, ordered: Set[str], forced: str
+) -> Iterator[InsertionRefusal]:
+    """Yield a refusal for each transaction whose parts are only `ordered`, because of `--with`."""
     for group in transactions.groups:
         if group.is_transaction and not ordered.isdisjoint(group.collections):
             sender = next(part.sender for part in group.parts if part.sender)
-            apart = _guess_about_messages(guarantees.system, group).other.line
+            apart = _guess_about_messages(transactions.system, group).other.line
             why = (
                 f"{' and '.join(group.collections)} form a transaction, and with `--with {forced}` "
                 "one part may take effect without the others: leave out `--with`"
@@ -187,32 +183,25 @@ def split_decisions(
                     )
 
 
-def plan_warnings(
-    transactions: TransactionAnalysis, insertions: Sequence[Insertion]
+def voting_copy_warnings(
+    transactions: TransactionAnalysis, entries: Collection[str]
 ) -> Iterator[str]:
-    """Yield what the author may not expect of a plan."""
+    """Yield a warning for each role whose copies all vote in the commit of these entries."""
     guarantees = transactions.channel_guarantees
-    for commit in insertions:
-        if commit.mechanism != "atomic commit":
-            continue
-        for role in sorted(transactions.transaction_channels.roles):
-            listed = (
-                visit.arrival
-                for visit in guarantees.message_paths.visits_at(role, commit.entries)
-                if visit.at.contains_kind("each")
+    for role in sorted(transactions.transaction_channels.roles):
+        listed = (
+            visit.arrival
+            for visit in guarantees.message_paths.visits_at(role, entries)
+            if visit.at.contains_kind("each")
+        )
+        tables = guarantees.replication_analysis({}).touched_tables(role, {*entries} - {*listed})
+        if names := ", ".join(table.id for table in tables if table.has_copies and table.spread):
+            yield (
+                f"each copy of {names} votes in the commit, so one node that is down stops all "
+                "transactions on its rows: each copy makes the commit less available. Send "
+                "each row to one of n shards instead, and write "
+                f"`{replicated_role_text(guarantees.system.roles[role], 'n')}`"
             )
-            tables = guarantees.replication_analysis({}).touched_tables(
-                role, {*commit.entries} - {*listed}
-            )
-            if names := ", ".join(
-                table.id for table in tables if table.has_copies and table.spread
-            ):
-                yield (
-                    f"each copy of {names} votes in the commit, so one node that is down stops all "
-                    "transactions on its rows: each copy makes the commit less available. Send "
-                    "each row to one of n shards instead, and write "
-                    f"`{replicated_role_text(guarantees.system.roles[role], 'n')}`"
-                )
 
 
 def copies_without_rows(

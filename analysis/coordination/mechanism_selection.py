@@ -19,18 +19,29 @@ The mechanism depends on what the rule asks:
 
 from __future__ import annotations
 
-from collections.abc import Sequence, Set
+from collections.abc import Collection, Mapping, Sequence, Set
+from dataclasses import replace
 
 from bloomish.analysis.coordination.channel_guarantees import logged_arrivals_by_role
 from bloomish.analysis.coordination.commit.commit_insertion import insert_transactions
 from bloomish.analysis.coordination.commit.replicated_submitters import with_one_submitter
 from bloomish.analysis.coordination.commit.torn_transactions import uncommitted
-from bloomish.analysis.coordination.log.insertion_order import insert_orders
-from bloomish.analysis.coordination.log.log_insertion import LogOptions, group_points_by_role
+from bloomish.analysis.coordination.log.draft_editing import (
+    add_log,
+    add_order,
+    add_send_deduplication,
+)
+from bloomish.analysis.coordination.log.log_insertion import group_points_by_role
+from bloomish.analysis.coordination.log.order_draft import LogOptions, OrderDraft, OrderedDeployment
 from bloomish.analysis.coordination.log_placement import is_protocol_owned, minimum_cut
+from bloomish.analysis.coordination.mechanisms.atomic_commit import AtomicCommit
+from bloomish.analysis.coordination.mechanisms.order import Consensus, Queue
+from bloomish.analysis.coordination.mechanisms.seal import Seal
+from bloomish.analysis.coordination.message_paths.path_tracing import Logs
 from bloomish.analysis.coordination.plan import InsertionResult
 from bloomish.analysis.coordination.plan_attempt import LOSSES, PlanAttempt, role_and_rule_of
 from bloomish.analysis.coordination.reliable_delivery import insert_deliveries
+from bloomish.analysis.coordination.replicated_sends import ReplicatedSend
 from bloomish.analysis.coordination.same_tick_joins import (
     chance_join_message,
     messages_separated_by_log,
@@ -75,8 +86,8 @@ def with_deliveries(attempt: PlanAttempt) -> PlanAttempt:
 def points_needing_seals(attempt: PlanAttempt) -> list[Point]:
     """Return the points that get a seal."""
     points = [point for point in attempt.open_points if point.kind not in LOSSES]
-    if attempt.request.mechanism:
-        return points if attempt.request.mechanism == "seal" else []
+    if attempt.request.option:
+        return points if Seal.is_forced(attempt) else []
     inference = attempt.result.inference
     report = attempt.result.report
     sealed = [
@@ -125,7 +136,7 @@ def with_seals(attempt: PlanAttempt) -> PlanAttempt:
         if not _is_better(wider := _insert_seals_in_turn(attempt, coarse), sealed):
             break
         sealed = wider
-    if not attempt.request.mechanism and (
+    if not attempt.request.option and (
         held := _sealed_roles_needing_order(sealed) - attempt.unsealed
     ):
         attempt.unsealed |= held
@@ -141,7 +152,7 @@ def _insert_seals_in_turn(start: PlanAttempt, coarse: Set[str]) -> PlanAttempt:
         attempt.accept_if_helpful(
             insert_seals(now.deployed, now.inference, now.report, points, coarse), points
         )
-        if not attempt.request.mechanism:
+        if not attempt.request.option:
             for point in points:
                 if role_and_rule_of(point) in attempt.given_up and not _is_final_view(
                     now.inference, point
@@ -166,12 +177,7 @@ def _is_better(wider: PlanAttempt, narrower: PlanAttempt) -> bool:
     """
 
     def ending(attempt: PlanAttempt) -> int:
-        seals = (
-            insertion
-            for insertion in attempt.insertions
-            if insertion.mechanism == "seal" and insertion.entries
-        )
-        return sum(not seal.gate for seal in seals)
+        return sum(seal.ends_all_input for seal in attempt.insertions_of(Seal))
 
     is_final = any(point.kind == PointKind.FINAL_OUTPUT.value for point in narrower.unguarded)
     settles_more = len(wider.unguarded) < len(narrower.unguarded)
@@ -181,7 +187,7 @@ def _is_better(wider: PlanAttempt, narrower: PlanAttempt) -> bool:
 def _sealed_roles_needing_order(attempt: PlanAttempt) -> set[str]:
     """Return the sealed roles at which a rule needs an order of the sealed rows."""
     inference = attempt.result.inference
-    roles = {insertion.role for insertion in attempt.insertions if insertion.mechanism == "seal"}
+    roles = {seal.role for seal in attempt.insertions_of(Seal)}
     points = [
         point for point in attempt.open_points if point.role in roles and point.kind not in LOSSES
     ]
@@ -224,8 +230,9 @@ def _is_replaced_by_later_total(inference: Inference, point: Point) -> bool:
 
 def points_needing_order(attempt: PlanAttempt) -> list[Point]:
     """Return the points that get a queue or a log.  `ChannelGuarantees` says which."""
-    if forced := attempt.request.mechanism:
-        return attempt.open_points if forced in ("local order", "consensus") else []
+    if attempt.request.option:
+        is_forced = Consensus.is_forced(attempt) or Queue.is_forced(attempt)
+        return attempt.open_points if is_forced else []
     points = [
         *attempt.open_points,
         *(
@@ -237,27 +244,133 @@ def points_needing_order(attempt: PlanAttempt) -> list[Point]:
     return [point for point in points if not attempt.transactions.is_needed_by(point)]
 
 
-def with_orders(attempt: PlanAttempt) -> PlanAttempt:
-    now = attempt.result
-    request = attempt.request
-    if not request.mechanism:
+def with_order_draft(attempt: PlanAttempt) -> PlanAttempt:
+    """Refuse the points that no order can settle, and open a draft for the others."""
+    if not attempt.request.option:
         for point in points_needing_order(attempt):
             if why := _why_no_order(attempt, point):
                 attempt.refuse(point, why)
     if points := points_needing_order(attempt):
-        logs = logged_arrivals_by_role(attempt.insertions)
-        options = LogOptions(
-            attempt.channel_guarantees,
-            logs,
-            request.log,
-            request.shards,
-            request.proved,
-            request.mechanism,
-        )
-        parts = attempt.transactions.transaction_channels.channels
-        attempt.accept_if_helpful(
-            insert_orders(now.deployed, now.inference, points, options, parts), points
-        )
+        attempt.draft = _new_draft(attempt, points)
+    return attempt
+
+
+def _new_draft(attempt: PlanAttempt, points: Sequence[Point]) -> OrderDraft:
+    now = attempt.result
+    guarantees = attempt.channel_guarantees
+    options = LogOptions(
+        guarantees,
+        logged_arrivals_by_role(attempt.insertions),
+        kind=attempt.request.log,
+        shards=attempt.request.shards,
+        proved=attempt.request.proved,
+        only_logs=Consensus.is_forced(attempt),
+        only_queues=Queue.is_forced(attempt),
+    )
+    roles = group_points_by_role(now.inference, points)
+    entries = {
+        role: minimum_cut(now.inference, role, goals).entries for role, (_, goals) in roles.items()
+    }
+    logs = _planned_logs(options, entries)
+    parts = attempt.transactions.transaction_channels.channels
+    # Several logs have no common order, and so cannot number their messages.
+    may_deduplicate = not options.is_forced and options.shards == 1
+    return OrderDraft(
+        points=points,
+        options=options,
+        parts=parts,
+        done=OrderedDeployment(InsertionResult(now.deployed), now.deployed),
+        unordered=now.deployed,
+        inference=now.inference,
+        waiting_roles={role: own_points for role, (own_points, _) in roles.items()},
+        planned_logs=logs,
+        waiting_sends=[*guarantees.replicated_sends(logs, parts)] if may_deduplicate else [],
+    )
+
+
+def _planned_logs(options: LogOptions, entries: Mapping[str, Sequence[str]]) -> Logs:
+    """Return the roles that need a log for their entries, with what goes through it.
+
+    The role nearest to the inputs is decided first, because its log may spare a later role one.
+    """
+    guarantees = options.channel_guarantees
+    logs: dict[str, Collection[str]] = {}
+    while wanting := [
+        role for role in entries if role not in logs and options.wants_log(role, entries[role])
+    ]:
+        role = min(wanting, key=lambda name: guarantees.message_depth(name, entries[name]))
+        logs[role] = options.copies(role).logged(role).union(entries[role])
+        options = replace(options, logs={**options.logs, **logs})
+    return logs
+
+
+def _draft_of(attempt: PlanAttempt) -> OrderDraft:
+    assert attempt.draft
+    return attempt.draft
+
+
+def sends_needing_deduplication(attempt: PlanAttempt) -> list[ReplicatedSend]:
+    return _draft_of(attempt).waiting_sends
+
+
+def with_next_deduplication(attempt: PlanAttempt) -> PlanAttempt:
+    draft = _draft_of(attempt)
+    add_send_deduplication(draft, draft.waiting_sends.pop(0))
+    return attempt
+
+
+def roles_needing_log(attempt: PlanAttempt) -> list[str]:
+    draft = _draft_of(attempt)
+    return [role for role in draft.planned_logs if role in draft.waiting_roles]
+
+
+def with_next_log(attempt: PlanAttempt) -> PlanAttempt:
+    """Give one role its log.  The rules that use tables which vary get an order of their own."""
+    draft = _draft_of(attempt)
+    role = roles_needing_log(attempt)[0]
+    points = draft.waiting_roles.pop(role)
+    beside = set() if draft.options.is_forced else _rules_outside_log(draft.options, role)
+    logged = [point for point in points if point.role != role or point.rule not in beside]
+    add_log(draft, role, logged or points, beside)
+    if logged and (others := [point for point in points if point not in logged]):
+        add_order(draft, role, others, {point.rule for point in logged})
+    return attempt
+
+
+def _rules_outside_log(options: LogOptions, role: str) -> set[str]:
+    """Return the rules that stay out of a role's log, because they use tables that vary."""
+    copies = options.copies(role)
+    logged = copies.logged(role)
+    says = copies.stated.declared_kind
+    visits = [visit for visit in copies.ways.visits if visit.role == role]
+    behind = {rule for visit in visits if visit.arrival in logged for rule in visit.rules}
+    varying = (
+        visit for visit in visits if any(says(touch.table) == "varies" for touch in visit.touches)
+    )
+    return {rule for visit in varying for rule in visit.rules} - behind
+
+
+def roles_needing_queue(attempt: PlanAttempt) -> list[str]:
+    draft = _draft_of(attempt)
+    return [role for role in draft.waiting_roles if role not in draft.planned_logs]
+
+
+def with_next_queue(attempt: PlanAttempt) -> PlanAttempt:
+    draft = _draft_of(attempt)
+    role = roles_needing_queue(attempt)[0]
+    add_order(draft, role, draft.waiting_roles.pop(role))
+    return attempt
+
+
+def is_draft_complete(attempt: PlanAttempt) -> bool:
+    return not _draft_of(attempt).waiting_roles
+
+
+def with_draft_judged(attempt: PlanAttempt) -> PlanAttempt:
+    """Close the draft, and keep its orders if the prover finds that they help."""
+    draft = _draft_of(attempt)
+    attempt.draft = None
+    attempt.accept_if_helpful(draft.result(), draft.points)
     return attempt
 
 
@@ -281,8 +394,8 @@ def _why_no_order(attempt: PlanAttempt, point: Point) -> str:
 
 
 def points_needing_commit(attempt: PlanAttempt) -> list[Point]:
-    if forced := attempt.request.mechanism:
-        return attempt.open_points if forced == "atomic commit" else []
+    if attempt.request.option:
+        return attempt.open_points if AtomicCommit.is_forced(attempt) else []
     return [point for point in attempt.open_points if attempt.transactions.is_needed_by(point)]
 
 
@@ -294,9 +407,9 @@ def with_commits(attempt: PlanAttempt) -> PlanAttempt:
 
 def for_stated_commits(attempt: PlanAttempt) -> bool:
     """Return whether a stated transaction needs a commit, although no rule depends on an order."""
-    if attempt.request.mechanism not in (None, "atomic commit") or attempt.unguarded:
+    if attempt.request.option not in ("", AtomicCommit.option) or attempt.unguarded:
         return False
-    return any(uncommitted(attempt.transactions, attempt.insertions))
+    return any(uncommitted(attempt.transactions, attempt.entries_of(AtomicCommit)))
 
 
 def with_stated_commits(attempt: PlanAttempt) -> PlanAttempt:

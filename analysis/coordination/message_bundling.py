@@ -10,11 +10,14 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
-from bloomish.analysis.coordination import mechanism_costs
 from bloomish.analysis.coordination.log.command_effects import REPLY, REPLY_SENDER
 from bloomish.analysis.coordination.log.command_submission import LogEntrySource, send_as_view_rule
 from bloomish.analysis.coordination.log_placement import PACKER
-from bloomish.analysis.coordination.plan import Insertion, InsertionResult, Price
+from bloomish.analysis.coordination.mechanisms.output_deduplication import (
+    OutputDeduplication,
+    SendDeduplication,
+)
+from bloomish.analysis.coordination.plan import InsertionResult
 from bloomish.analysis.coordination.program_editing import (
     added_rule_names,
     embed_module,
@@ -35,6 +38,7 @@ from bloomish.analysis.coordination.template_instantiation import (
 from bloomish.analysis.coordination.templates import bundles as templates
 from bloomish.analysis.coordination.templates import log as log_templates
 from bloomish.checks.ephemeral_collections import is_ephemeral
+from bloomish.ir.origins import OUTPUT_DEDUPLICATION
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
@@ -46,7 +50,6 @@ RECEIVER = f"{VOICE}:Ear"
 REPLY_RECEIVER = f"{VOICE}:ReplyReceiver"
 GATE = "bloomish.programs.log.gate"
 SIEVE = "bloomish.programs.log.sieve"
-ONE_VOICE = "coordination: one voice"
 WHOLE = "coordination: whole messages"
 BACKLOG = "bloomish.programs.log.backlog"
 TO_A_COORDINATOR = f"{SIEVE}:StampingForEach", f"{SIEVE}:SievingEar"
@@ -75,18 +78,21 @@ def insert_output_dedup(
     path = unused_module_path(before, f"voice_{speaker}")
     unasked = [channel for channel in reasons if channel not in replies]
     asked = [channel for channel in reasons if channel in replies]
-    deployed = embed_module(before, speaker, path, REPLY_SENDER if asked else SENDER, {}, ONE_VOICE)
-    deployed = _redirect_sends(deployed, system, speaker, unasked, path, ONE_VOICE)
-    deployed = _redirect_sends(deployed, system, speaker, asked, path, ONE_VOICE, entrance=REPLY)
+    deployed = embed_module(
+        before, speaker, path, REPLY_SENDER if asked else SENDER, {}, OUTPUT_DEDUPLICATION
+    )
+    deployed = _redirect_sends(deployed, system, speaker, unasked, path, OUTPUT_DEDUPLICATION)
+    deployed = _redirect_sends(
+        deployed, system, speaker, asked, path, OUTPUT_DEDUPLICATION, entrance=REPLY
+    )
     for role in _reading_roles(system, reasons):
         receiver = RECEIVER if role in _reading_roles(system, unasked) else REPLY_RECEIVER
-        deployed = embed_module(deployed, role, path, receiver, {"speaker": speaker}, ONE_VOICE)
+        deployed = embed_module(
+            deployed, role, path, receiver, {"speaker": speaker}, OUTPUT_DEDUPLICATION
+        )
         deployed = _with_self_delivery(deployed, system, role, reasons, path)
-    size = system.sizes[speaker]
-    what = f"what the {size} replicas send arrives once, in the order of their log"
-    return output_dedup_insertion(
-        before, deployed, speaker, reasons, what, mechanism_costs.output_dedup_cost(size)
-    )
+    form = OutputDeduplication(role=speaker, replicas=system.sizes[speaker])
+    return output_dedup_insertion(before, deployed, form, reasons)
 
 
 def deduplicate_replicated_send(
@@ -100,11 +106,12 @@ def deduplicate_replicated_send(
     if speech.is_reply and not speech.is_to_a_log:
         taking = f"{BACKLOG}:StampedReplyReceiver"
     speakers = {} if speech.is_from_all_replicas else {"speaker": speaker}
-    deployed = embed_module(before, speaker, path, sending, {"listener": listener}, ONE_VOICE)
-    deployed = embed_module(deployed, listener, path, taking, speakers, ONE_VOICE)
+    deployed = embed_module(
+        before, speaker, path, sending, {"listener": listener}, OUTPUT_DEDUPLICATION
+    )
+    deployed = embed_module(deployed, listener, path, taking, speakers, OUTPUT_DEDUPLICATION)
     units = {system.units_of_rule(speaker, rule)[0]: why for rule, why in speech.reasons.items()}
     channels = {unit.head: why for unit, why in units.items()}
-    size = system.sizes[speaker]
     carried = {}
     if speech.is_to_a_log:
         deployed = _route_into_log(deployed, system, listener, units, path)
@@ -112,20 +119,17 @@ def deduplicate_replicated_send(
         carried[_carrier_channel_label(deployed, listener, f"{path}.copy")] = tuple(channels)
     else:
         deployed = _redirect_sends(
-            deployed, system, speaker, channels, path, ONE_VOICE, speech.reasons
+            deployed, system, speaker, channels, path, OUTPUT_DEDUPLICATION, speech.reasons
         )
         deployed = _with_self_delivery(deployed, system, listener, channels, path)
-    to = f"the log of {listener}" if speech.is_to_a_log else listener
-    what = f"what the {size} replicas send to {to} counts once, and keeps its order"
-    if not speech.is_from_all_replicas:
-        what = f"what some of the {size} replicas send to {to} counts once"
-    if speech.is_to_a_log:
-        price = mechanism_costs.output_dedup_cost(size, listener)
-    else:
-        price = mechanism_costs.slot_dedup_cost(size, is_limited=True)
-    return replace(
-        output_dedup_insertion(before, deployed, speaker, channels, what, price), carried=carried
+    form = SendDeduplication(
+        role=speaker,
+        replicas=system.sizes[speaker],
+        receiver=listener,
+        is_from_all_replicas=speech.is_from_all_replicas,
+        is_to_a_log=speech.is_to_a_log,
     )
+    return replace(output_dedup_insertion(before, deployed, form, channels), carried=carried)
 
 
 def with_slot_numbers(deployed: CompiledCluster, role: str, log: str) -> CompiledCluster:
@@ -137,22 +141,24 @@ def with_slot_numbers(deployed: CompiledCluster, role: str, log: str) -> Compile
             slots = instantiate_template(
                 templates.Slots, module.path, {"deliver": f"{log}.deliver"}
             )
-            deployed = insert_rules(deployed, role, (), slots.rules, ONE_VOICE)
+            deployed = insert_rules(deployed, role, (), slots.rules, OUTPUT_DEDUPLICATION)
     return deployed
 
 
 def output_dedup_insertion(
     before: CompiledCluster,
     after: CompiledCluster,
-    speaker: str,
+    form: OutputDeduplication,
     reasons: Mapping[str, str],
-    what: str,
-    price: Price,
 ) -> InsertionResult:
     """Return the insertion that has made `after` of `before`.  `reasons` has its channels."""
-    rules = tuple(dict.fromkeys(added_rule_names(before, after)))
-    insertion = Insertion("one voice", speaker, (), (), tuple(reasons), (), what, price, rules)
-    return InsertionResult(after, (replace(insertion, reasons=tuple(reasons.values())),))
+    insertion = replace(
+        form,
+        entries=tuple(reasons),
+        reasons=tuple(reasons.values()),
+        inserted=tuple(dict.fromkeys(added_rule_names(before, after))),
+    )
+    return InsertionResult(after, (insertion,))
 
 
 def _with_self_delivery(
@@ -166,7 +172,7 @@ def _with_self_delivery(
     for channel in _channels_read_by(system, role, channels):
         names = {"entry": channel.name}
         deployed = _with_template_rules(
-            deployed, role, templates.Heard, path, channel, names, ONE_VOICE
+            deployed, role, templates.Heard, path, channel, names, OUTPUT_DEDUPLICATION
         )
     return with_fifo(deployed, {row_label(system.nodes[id].collection) for id in channels})
 
@@ -211,7 +217,7 @@ def _route_into_log(
             parts.append((listener, templates.Beside))
         for role, template in parts:
             deployed = _with_template_rules(
-                deployed, role, template, path, channel, names, ONE_VOICE, texts
+                deployed, role, template, path, channel, names, OUTPUT_DEDUPLICATION, texts
             )
         deployed = replace_rules(deployed, unit.role, {unit.rule.name: [moved]})
     return _without_idle_rules(deployed, unit.role, {f"{path}.say", f"{path}.say_whole"})

@@ -2,26 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from abc import ABC, abstractmethod
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any, ClassVar
 from typing import Literal as OneOf
 
 from bloomish import ir
 from bloomish.notation.cluster import CompiledCluster
 
-Mechanism = OneOf[
-    "rewrite",
-    "delivery",
-    "watermark",
-    "rounds",
-    "rest",
-    "time order",
-    "seal",
-    "local order",
-    "consensus",
-    "one voice",
-    "atomic commit",
-]
+if TYPE_CHECKING:
+    from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
+
 LogKind = OneOf["paxos", "sequencer", "contract"]
 """How several nodes keep a log.
 
@@ -46,64 +38,114 @@ class Price:
     """What stops working while some nodes are down."""
 
 
-@dataclass(frozen=True, slots=True)
-class Insertion:
-    """One mechanism at one role."""
+Detail = tuple[str, str]
+"""A label, and the text that a plan prints after it."""
+ATTRIBUTE_DEFAULTS: Mapping[str, object] = {
+    **dict.fromkeys(("together", "apart", "agreed", "unordered", "bundled", "timers"), ()),
+    **dict.fromkeys(("reclaimed", "growing", "checked_keys", "windows"), ()),
+    **dict.fromkeys(("layout", "why_layout", "why_whole", "only_sender"), ""),
+    **dict.fromkeys(("whole", "waits"), False),
+    "shards": 1,
+}
+"""Attributes that only some mechanisms define, but that users may read on every insertion."""
 
-    mechanism: Mechanism
+
+@dataclass(frozen=True, kw_only=True)
+class Insertion(ABC):
+    """One mechanism at one role.  Each mechanism is a subclass: see `mechanisms/`."""
+
+    mechanism: ClassVar[str]
+    """The name of the mechanism in a plan."""
+    priced_per: ClassVar[str] = "operation"
+    """What `Price.messages` is counted for."""
+    default_reason: ClassVar[str] = "depends on the order in which rows arrive"
+    """Why one of `rules` needs the mechanism, if `check` has not flagged that rule."""
+
+    # What the mechanism does for the rows of `entries`.  `ChannelGuarantees` adds the rest.
+    has_log: ClassVar[bool] = False
+    """Senders submit the rows to a log."""
+    has_queue: ClassVar[bool] = False
+    """The rows enter a queue, so their channels must be FIFO."""
+    carries_entries: ClassVar[bool] = False
+    """The mechanism delivers the rows reliably, so their channels need nothing more."""
+    serializes_entries: ClassVar[bool] = False
+    """The rows take effect one at a time, so what they cause must not be lost."""
+    deduplicates_entries: ClassVar[bool] = False
+    """What several replicas send arrives once, in the order of their log."""
+
     role: str
-    points: tuple[str, ...]
+    points: tuple[str, ...] = ()
     """The points of order that this insertion settles, by their ids in the report."""
-    rules: tuple[str, ...]
+    rules: tuple[str, ...] = ()
     """The rules of these points."""
-    entries: tuple[str, ...]
+    entries: tuple[str, ...] = ()
     """The graph names of the collections whose rows go through this insertion."""
-    gate: tuple[str, ...]
+    reasons: tuple[str, ...] = ()
+    """For each entry: why its rows go through the insertion.  It may be empty."""
+    gate: tuple[str, ...] = ()
     """The columns that divide the work: rows with different values never meet."""
-    what: str
-    price: Price
     inserted: tuple[str, ...] = ()
     """The names of the inserted rules."""
-    shards: int = 1
-    together: tuple[str, ...] = ()
-    """Kinds of commands that share a tick with others if they touch different keys."""
-    apart: tuple[str, ...] = ()
-    """The entries whose rows change only some nodes of the role."""
-    whole: bool = False
-    """Whether the log stays unsharded although shards were asked for, because the rules allow
-    none."""
-    reasons: tuple[str, ...] = ()
-    """For each entry of a log: why its rows go through the log."""
-    why_whole: str = ""
-    """If `whole` is set: the rule that keeps the log from being sharded, and the reason."""
-    agreed: tuple[str, ...] = ()
-    """The rules in which `now()` and `random()` get agreed values."""
-    waits: bool = False
-    """Whether a log delivers a command only after a tick in which nothing changed."""
-    layout: str = ""
-    """For a log or a queue, what the role's nodes are: see `copies.RoleLayout`."""
-    why_layout: str = ""
-    only_sender: str = ""
-    """If FIFO channels could replace this log: the single-node role that sends all writes."""
-    reclaimed: tuple[str, ...] = ()
-    """The tables that lose the rows of closed windows."""
-    growing: tuple[str, ...] = ()
-    """The tables and final outputs of a stream that are not in `reclaimed`, and so keep growing."""
-    checked_keys: tuple[str, ...] = ()
-    """The collections whose `Key` has become an invariant."""
     warning: str = ""
-    windows: tuple[str, ...] = ()
-    """Each rule that waits for a watermark, with the value that is its window."""
-    has_log: bool = False
-    """Whether senders submit the rows of `entries` to a log.  A queue is no log."""
-    unordered: tuple[str, ...] = ()
-    """The entries of a log on which a later row of one sender may overtake an earlier one."""
-    bundled: tuple[str, ...] = ()
-    """The FIFO channels whose rows of one tick pass a log or a queue as one command."""
-    timers: tuple[str, ...] = ()
-    """The entries of a log that are timers, and fire once for all replicas."""
+    replica_groups: tuple[str, ...] = ()
+    """Those of the `awaited_roles` whose nodes are `replicated`."""
     to_replicate: tuple[str, ...] = ()
-    """For each role of which one dead node stops some work: its form with `replicated`."""
+    """For each of the other `awaited_roles`: its form with `replicated`."""
+
+    @property
+    @abstractmethod
+    def what(self) -> str:
+        """What is inserted, in one sentence."""
+
+    @abstractmethod
+    def own_price(self) -> Price:
+        """Return the price, as if no role were `replicated`."""
+
+    @property
+    def price(self) -> Price:
+        price = self.own_price()
+        if not self.replica_groups:
+            return price
+        roles = " or ".join(self.replica_groups)
+        up = f"A node of {roles} is up as long as a majority of the group is"
+        return replace(price, stops=f"{price.stops}. {up}")
+
+    @property
+    def roles(self) -> list[str]:
+        """The roles in `role`.  A wait for windows or rounds may have several."""
+        return self.role.split(", ")
+
+    @property
+    def scope(self) -> str:
+        """The `gate`, in words."""
+        return f"per ({', '.join(self.gate)})"
+
+    @property
+    def is_for_races(self) -> bool:
+        """Whether `rules` need the mechanism only if they have a race."""
+        return bool(self.rules)
+
+    def details(self) -> Iterator[Detail]:
+        """Yield what a plan says about this insertion, besides its rules, entries and price."""
+        if self.gate:
+            yield "scope", self.scope
+
+    def awaited_roles(self, system: AnalysisGraph) -> list[str]:
+        """Return the roles of which one dead node stops some work."""
+        return []
+
+    def roles_of(self, rules: Mapping[str, Sequence[RuleNode]]) -> list[str]:
+        """Return the roles that read or produce `entries`, given the rules of each collection."""
+        return [unit.role for entry in self.entries for unit in rules.get(entry, ())]
+
+    def is_obsolete_in(self, system: AnalysisGraph) -> bool:
+        """Return whether a later insertion, such as a log, has taken over this one's job."""
+        return False
+
+    def __getattr__(self, name: str) -> Any:
+        if name in ATTRIBUTE_DEFAULTS:
+            return ATTRIBUTE_DEFAULTS[name]
+        raise AttributeError(f"{type(self).__name__} has no attribute {name!r}")
 
 
 @dataclass(frozen=True, slots=True)

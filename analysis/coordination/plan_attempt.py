@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from typing import TypeVar
 
 from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.coordination.channel_guarantees import (
@@ -11,12 +12,12 @@ from bloomish.analysis.coordination.channel_guarantees import (
     logged_arrivals_by_role,
 )
 from bloomish.analysis.coordination.commit.transaction_detection import TransactionAnalysis
+from bloomish.analysis.coordination.log.order_draft import OrderDraft
 from bloomish.analysis.coordination.plan import (
     Insertion,
     InsertionRefusal,
     InsertionResult,
     LogKind,
-    Mechanism,
     Proposal,
 )
 from bloomish.analysis.coordination.program_editing import without_unused_channels
@@ -27,6 +28,8 @@ from bloomish.analysis.modes import NONDET
 from bloomish.analysis.result import Point, Report
 from bloomish.analysis.verdicts.judge import VerdictJudge
 from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence
+from bloomish.checks.watermarks import declared_watermarks
+from bloomish.ir.inserted_waits import inserted_paths
 from bloomish.notation.cluster import CompiledCluster
 
 IN_A_STREAM = "its rows wait for their window, so no log can order them"
@@ -36,14 +39,15 @@ ECHO = "echo"
 """The kind of a point at which each copy sends the same row."""
 RoleAndRule = tuple[str, str]
 """A role, and the name of one of its rules."""
+InsertionType = TypeVar("InsertionType", bound=Insertion)
 
 
 @dataclass(frozen=True, slots=True)
 class PlanRequest:
     """What the user asks for: the options of `coordinate`."""
 
-    mechanism: Mechanism | None = None
-    """The only mechanism to insert; None: the cheapest that works."""
+    option: str = ""
+    """The value of `--with`: the only mechanism to insert.  If "", the cheapest that works."""
     log: LogKind = "paxos"
     shards: int = 1
     proved: bool = True
@@ -102,8 +106,10 @@ class PlanAttempt:
     given_up: set[RoleAndRule] = field(default_factory=set)
     unsealed: set[str] = field(default_factory=set)
     """The roles at which a seal does not help."""
-    tried: set[Mechanism] = field(default_factory=set)
-    """The mechanisms that get only one turn, and have had it."""
+    tried: set[Hashable] = field(default_factory=set)
+    """The passes of the planner that get only one turn, and have had it."""
+    draft: OrderDraft | None = None
+    """The logs and queues that are being inserted.  They are not yet in `result`."""
 
     @classmethod
     def begin(cls, start: AnalysedDeployment, request: PlanRequest) -> PlanAttempt:
@@ -135,6 +141,24 @@ class PlanAttempt:
         """Return this attempt as the one that goes on with the task of another."""
         tried = self.tried | other.tried
         return replace(self, start=other.start, request=other.request, tried=tried)
+
+    def insertions_of(self, kind: type[InsertionType]) -> list[InsertionType]:
+        return [insertion for insertion in self.insertions if isinstance(insertion, kind)]
+
+    def entries_of(self, kind: type[Insertion]) -> set[str]:
+        """Return the collections whose rows go through an insertion of some type."""
+        return {entry for insertion in self.insertions_of(kind) for entry in insertion.entries}
+
+    @property
+    def may_insert_waits(self) -> bool:
+        """Whether waits may be inserted.  A program that was printed already has its waits."""
+        roles = self.start.deployed.deployment.roles
+        return self.request.may_wait and not any(inserted_paths(role.program) for role in roles)
+
+    @property
+    def has_watermark(self) -> bool:
+        roles = self.start.deployed.deployment.roles
+        return any(declared_watermarks(role.program) for role in roles)
 
     @property
     def channel_guarantees(self) -> ChannelGuarantees:
@@ -197,8 +221,9 @@ class PlanAttempt:
         if not _is_improvement(before, result, points):
             self.given_up.update(map(role_and_rule_of, points))
             return False
+        system = result.inference.system
         self.insertions = [
-            insertion for insertion in self.insertions if not _is_replaced(insertion, result)
+            insertion for insertion in self.insertions if not insertion.is_obsolete_in(system)
         ]
         self.insertions += step.insertions
         self.result = result
@@ -236,16 +261,6 @@ def _echo_point(id: str, unit: RuleNode, why: str) -> Point:
         source="",
         entry=(),
         fixes=(),
-    )
-
-
-def _is_replaced(insertion: Insertion, result: AnalysedDeployment) -> bool:
-    """Return whether a later insertion, such as a log, has taken over a channel."""
-    producers = result.inference.system.producers
-    return insertion.mechanism == "delivery" and not any(
-        unit.role == insertion.role
-        for channel in insertion.entries
-        for unit in producers.get(channel, ())
     )
 
 

@@ -11,19 +11,14 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.coordination import mechanism_costs
 from bloomish.analysis.coordination.channel_guarantees import RequiredGuarantee
 from bloomish.analysis.coordination.log_placement import RowRateEstimator
-from bloomish.analysis.coordination.plan import Insertion, InsertionResult
+from bloomish.analysis.coordination.mechanisms.delivery import Delivery
+from bloomish.analysis.coordination.plan import InsertionResult
 from bloomish.analysis.coordination.plan_attempt import PlanAttempt, analyse_deployment
 from bloomish.analysis.coordination.program_editing import row_label, with_channels, with_fifo
 from bloomish.analysis.result import Point
 from bloomish.notation.cluster import CompiledCluster
-
-WHAT = {
-    "once": "keeps each row until its receiver has committed it",
-    "fifo": "becomes FIFO: each row arrives once, in the order of its sender",
-}
 
 
 def insert_deliveries(
@@ -61,16 +56,13 @@ def missing_guarantees(attempt: PlanAttempt) -> list[RequiredGuarantee]:
 def with_guarantees(attempt: PlanAttempt) -> PlanAttempt:
     """Give the channels what they lack.  A channel that was made durable before is listed once."""
     needs = missing_guarantees(attempt)
-    old = attempt.insertions
     step = _strengthen_channels(attempt.result.deployed, attempt.channel_guarantees.system, needs)
     raised = {need.channel for need in needs}
-    earlier = {
-        insertion.entries[0]: insertion for insertion in old if insertion.mechanism == "delivery"
-    }
+    earlier = {delivery.channel: delivery for delivery in attempt.insertions_of(Delivery)}
     rest = (
         insertion
-        for insertion in old
-        if insertion.mechanism != "delivery" or insertion.entries[0] not in raised
+        for insertion in attempt.insertions
+        if not (isinstance(insertion, Delivery) and insertion.channel in raised)
     )
     added = (
         replace(insertion, points=before.points, rules=before.rules)
@@ -95,8 +87,12 @@ def _strengthen_channels(
             deployed = with_channels(
                 deployed, wire, lambda collection: replace(collection, durable=True)
             )
-        price = mechanism_costs.delivery_cost(rates.rows_per_operation(need.channel))
-        what = f"{need.channel} {WHAT[need.guarantee]}"
-        insertion = Insertion("delivery", need.sender, (), (), (need.channel,), (), what, price)
-        insertions.append(replace(insertion, reasons=(need.why,) if need.why else ()))
+        delivery = Delivery(
+            role=need.sender,
+            entries=(need.channel,),
+            reasons=(need.why,) if need.why else (),
+            is_fifo=need.guarantee == "fifo",
+            rows=rates.rows_per_operation(need.channel),
+        )
+        insertions.append(delivery)
     return InsertionResult(deployed, tuple(insertions))

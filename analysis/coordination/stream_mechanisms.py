@@ -16,10 +16,17 @@ from functools import partial
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.coordination import mechanism_costs
 from bloomish.analysis.coordination.channel_rewrites import apply_one_rewrite
 from bloomish.analysis.coordination.final_output_lookups import final_lookups
-from bloomish.analysis.coordination.plan import Insertion, InsertionRefusal, Proposal
+from bloomish.analysis.coordination.mechanisms.order import Order
+from bloomish.analysis.coordination.mechanisms.waits import (
+    Quiescence,
+    Rounds,
+    TimeOrder,
+    Wait,
+    Watermark,
+)
+from bloomish.analysis.coordination.plan import InsertionRefusal, Proposal
 from bloomish.analysis.coordination.plan_attempt import (
     AnalysedDeployment,
     PlanAttempt,
@@ -44,20 +51,15 @@ from bloomish.analysis.streams.watermarks import (
 )
 from bloomish.analysis.streams.window_analysis import (
     CannotWait,
-    ColumnRef,
     TimeOrderQueue,
-    WindowAnalysis,
     WindowedRule,
 )
 from bloomish.analysis.streams.window_guards import GuardedWaitInserter
 from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
-from bloomish.checks.watermarks import declared_watermarks, is_time_type
-from bloomish.ir.inserted_waits import inserted_paths
-from bloomish.ir.text import expr_text, type_text
+from bloomish.ir.text import expr_text
 from bloomish.notation.cluster import CompiledCluster
 
 Search = Callable[[AnalysedDeployment, PlanRequest], PlanAttempt]
-ORDERS = ("local order", "consensus")
 ROUNDS = (
     "a rule may act on a round before all its rows have come. If the input ends, declare `done = "
     'input(yes=bool)` and `assume("ends", done)`: then each round waits for the one before'
@@ -84,33 +86,19 @@ ENDLESS = (
 )
 
 
-def _may_wait(attempt: PlanAttempt) -> bool:
-    """Return whether waits may be inserted.  A program that was printed already has its waits."""
-    roles = attempt.start.deployed.deployment.roles
-    return attempt.request.may_wait and not any(inserted_paths(role.program) for role in roles)
-
-
 def wants_windows(attempt: PlanAttempt) -> bool:
-    roles = attempt.start.deployed.deployment.roles
-    return _may_wait(attempt) and any(declared_watermarks(role.program) for role in roles)
+    return attempt.may_insert_waits and attempt.has_watermark
 
 
 def _is_a_batch(attempt: PlanAttempt) -> bool:
     """Return whether a program may wait for the end of its input."""
-    return _may_wait(attempt) and not (attempt.request.mechanism or wants_windows(attempt))
+    return attempt.may_insert_waits and not (attempt.request.option or attempt.has_watermark)
 
 
 def wants_rounds(attempt: PlanAttempt) -> bool:
     return _is_a_batch(attempt) and bool(
         attempt.result.whole.status or _count_order_insertions(attempt)
     )
-
-
-def with_warnings(attempt: PlanAttempt) -> list[Insertion]:
-    """Return the insertions, with a warning for each seal that a watermark would improve on."""
-    if not _may_wait(attempt) or wants_windows(attempt):
-        return attempt.insertions
-    return [_with_watermark_hint(insertion, attempt.start) for insertion in attempt.insertions]
 
 
 def with_windows(empty: PlanAttempt, search: Search) -> PlanAttempt:
@@ -138,13 +126,15 @@ def with_windows(empty: PlanAttempt, search: Search) -> PlanAttempt:
         insert = partial(with_watermarks, is_narrow=is_narrow, ordered=ordered)
         for waiting, keys in _programs_with_waits(start, insert):
             unordered.update(waiting.unordered)
-            attempts.append(_best_attempt_after_waits(start, waiting, request, search, keys))
+            attempt = _best_attempt_after_waits(start, waiting, request, search, keys, Watermark)
+            attempt.proposals += _reclaiming_proposals(flow, waiting)
+            attempts.append(attempt)
             if not attempts[-1].result.whole.status:
                 break
         return min(attempts, key=_count_remaining_races)
 
     flagged = {(point.role, point.rule) for point in start.report.unguarded}
-    may_order = not (is_narrow or request.mechanism)
+    may_order = not (is_narrow or request.option)
     racing = _roles_needing_order(flow, stream, flagged) if may_order else []
     lookups = final_lookups(flow) if may_order and request.lookups_wait else ()
     looking_up = (lookup.unit.role for lookup in lookups if lookup.event in stream)
@@ -166,7 +156,7 @@ def with_windows(empty: PlanAttempt, search: Search) -> PlanAttempt:
             unordered = dict.fromkeys(roles, left) | unordered
     ids = {flow.ids[name] for name in stream}
     for place, insertion in enumerate(best.insertions):
-        if insertion.mechanism in ORDERS and not ids.isdisjoint(insertion.entries):
+        if isinstance(insertion, Order) and not ids.isdisjoint(insertion.entries):
             timeless = ", ".join(entry for entry in insertion.entries if entry not in ids)
             why = f"{timeless} has no time" if timeless else unordered.get(insertion.role, "")
             warning = ARRIVAL + (f". They cannot have the order of time: {why}" if why else "")
@@ -213,10 +203,10 @@ def with_rounds_if_better(best: PlanAttempt, search: Search) -> PlanAttempt:
         if not best.result.whole.status and any(name.name == END for name in waiting.ends):
             rules = {wait.stated.rule.name for wait in waiting.waits}
             for place, insertion in enumerate(best.insertions):
-                if insertion.mechanism in ORDERS and not rules.isdisjoint(insertion.rules):
+                if isinstance(insertion, Order) and not rules.isdisjoint(insertion.rules):
                     best.insertions[place] = replace(insertion, warning=ROUNDS)
             break
-        rounds = _best_attempt_after_waits(start, waiting, request, search, keys)
+        rounds = _best_attempt_after_waits(start, waiting, request, search, keys, Rounds)
         if (*_count_remaining_races(rounds), _count_order_insertions(rounds)) < (
             *_count_remaining_races(best),
             _count_order_insertions(best),
@@ -277,7 +267,9 @@ def with_quiescence_if_better(best: PlanAttempt, search: Search) -> PlanAttempt:
         start = replace(start, deployed=deployed)
         attempts = []
         for waiting, keys in _programs_with_waits(start, with_quiescence_waits):
-            attempts.append(_best_attempt_after_waits(start, waiting, request, search, keys))
+            attempts.append(
+                _best_attempt_after_waits(start, waiting, request, search, keys, Quiescence)
+            )
             if not attempts[-1].result.whole.status:
                 break
         rest = min(attempts, key=_count_remaining_races)
@@ -320,7 +312,7 @@ def _with_end_of_stream_inputs(
 
 
 def _count_order_insertions(attempt: PlanAttempt) -> int:
-    return sum(insertion.mechanism in ORDERS for insertion in attempt.insertions)
+    return len(attempt.insertions_of(Order))
 
 
 def _count_remaining_races(attempt: PlanAttempt) -> tuple[int, int]:
@@ -350,6 +342,7 @@ def _best_attempt_after_waits(
     request: PlanRequest,
     search: Search,
     keys: list[CollectionName],
+    mechanism: type[Wait],
 ) -> PlanAttempt:
     """Return the best attempt that starts from the program with the waits of `waiting`."""
     ordered = (unit for queue in waiting.queues for unit in queue.rules)
@@ -358,7 +351,7 @@ def _best_attempt_after_waits(
     refused |= {(unit.role, unit.rule.name): why for unit, why in waiting.hindrances.items()}
     waits = analyse_deployment(waiting.deployed) if waiting.waits or waiting.queues else start
     best = search(waits, replace(request, refused=refused))
-    own = [_wait_insertion(start, waiting, keys)] if waiting.waits else []
+    own = [_wait_insertion(start, waiting, keys, mechanism)] if waiting.waits else []
     best.insertions[:0] = [
         *(_time_order_insertion(start, waiting, queue) for queue in waiting.queues),
         *own,
@@ -366,18 +359,20 @@ def _best_attempt_after_waits(
     for point in best.unguarded:
         if why := refused.get(at := (point.role, point.rule)):
             best.refusals[at] = InsertionRefusal(point.id, point.rule, point.span, why)
-    if waiting.mechanism == "watermark":
-        flow = StreamGraph(start.deployed.deployment)
-        live = (maker for view in waiting.live_views for maker in flow.makers[view])
-        endless = dict.fromkeys(rule for wait in waiting.waits for rule in wait.endless_reads)
-        best.proposals += (Proposal("", unit.rule.name, LIVE) for unit in live)
-        best.proposals += (Proposal("", unit.rule.name, ENDLESS) for unit in endless)
     return best
+
+
+def _reclaiming_proposals(flow: StreamGraph, waiting: DeploymentWithWaits) -> Iterator[Proposal]:
+    """Yield the changes after which the rows of closed windows could be deleted."""
+    live = (maker for view in waiting.live_views for maker in flow.makers[view])
+    yield from (Proposal("", unit.rule.name, LIVE) for unit in live)
+    endless = dict.fromkeys(rule for wait in waiting.waits for rule in wait.endless_reads)
+    yield from (Proposal("", unit.rule.name, ENDLESS) for unit in endless)
 
 
 def _time_order_insertion(
     start: AnalysedDeployment, waiting: DeploymentWithWaits, queue: TimeOrderQueue
-) -> Insertion:
+) -> TimeOrder:
     """Describe a queue in the order of time."""
     flow = StreamGraph(start.deployed.deployment)
     role = queue.role
@@ -400,69 +395,55 @@ def _time_order_insertion(
         lookup.unit.rule.name for lookup in final_lookups(flow) if lookup.unit in queue.rules
     ]
     is_alone = not waiting.waits and queue == waiting.queues[-1]
-    return Insertion(
-        "time order",
-        role,
-        tuple(point.id for point in points),
-        tuple(dict.fromkeys([point.rule for point in points] or lookups)),
-        tuple(flow.ids[name] for name in queue.entries),
-        tuple(dict.fromkeys(entry.columns[keys[entry.name]].name for entry in entries if keys)),
-        f"each row waits for the watermark, and is delivered by its time: {', then '.join(times)}",
-        mechanism_costs.time_order_cost(pairs),
-        tuple(dict.fromkeys(added_rule_names(start.deployed, waiting.deployed)))
-        if is_alone
-        else (),
+    inserted = added_rule_names(start.deployed, waiting.deployed) if is_alone else ()
+    return TimeOrder(
+        role=role,
+        points=tuple(point.id for point in points),
+        rules=tuple(dict.fromkeys([point.rule for point in points] or lookups)),
+        entries=tuple(flow.ids[name] for name in queue.entries),
+        gate=tuple(
+            dict.fromkeys(entry.columns[keys[entry.name]].name for entry in entries if keys)
+        ),
+        inserted=tuple(dict.fromkeys(inserted)),
+        pairs=pairs,
         growing=tuple(flow.ids[name] for name in waiting.growing) if is_alone else (),
+        times=tuple(times),
     )
 
 
 def _wait_insertion(
-    start: AnalysedDeployment, waiting: DeploymentWithWaits, keys: list[CollectionName]
-) -> Insertion:
+    start: AnalysedDeployment,
+    waiting: DeploymentWithWaits,
+    keys: list[CollectionName],
+    mechanism: type[Wait],
+) -> Wait:
     system = start.inference.system
     stated = [(wait.stated.role, wait.stated.rule.name) for wait in waiting.waits]
     points = (point.id for point in start.report.unguarded if (point.role, point.rule) in stated)
-    rules = tuple(dict.fromkeys(rule for _, rule in stated))
-    who = f"{', '.join(rules)} {'waits' if len(rules) == 1 else 'wait'}"
-    ends = " and ".join(f"{role}:{name}" for role, name in waiting.ends)
     flow = StreamGraph(start.deployed.deployment)
 
     def named(names: Iterable[CollectionName]) -> tuple[str, ...]:
         return tuple(flow.ids[name] for name in names)
 
-    windows = map(
-        partial(_window_text, flow), waiting.waits if waiting.mechanism == "watermark" else ()
-    )
     nodes = sum(system.sizes[role] for role in {unit.role for unit in waiting.feeding})
-    if waiting.mechanism == "rest":
-        what = f"{who} until no node has work and no row is on its way"
-        what += f"; first, a client must insert {ends}" if ends else ""
-        price = mechanism_costs.quiescence_cost(nodes)
-    elif waiting.mechanism == "rounds":
-        what = f"{who} until all nodes have finished the round before"
-        what += f"; the first round waits until a client inserts {ends}" if ends else ""
-        price = mechanism_costs.rounds_cost(nodes)
-    else:
-        what = f"{who} until each window is behind {ends} at all nodes"
-        pairs = sum(
-            _count_producer_consumer_pairs(system, flow, channel) for channel in waiting.channels
-        )
-        price = mechanism_costs.watermark_cost(pairs)
-    return Insertion(
-        waiting.mechanism,
-        ", ".join(dict.fromkeys(role for role, _ in stated)),
-        tuple(points),
-        rules,
-        named(waiting.channels),
-        (),
-        what,
-        price,
-        tuple(dict.fromkeys(added_rule_names(start.deployed, waiting.deployed))),
+    insertion = mechanism(
+        role=", ".join(dict.fromkeys(role for role, _ in stated)),
+        points=tuple(points),
+        rules=tuple(dict.fromkeys(rule for _, rule in stated)),
+        entries=named(waiting.channels),
+        inserted=tuple(dict.fromkeys(added_rule_names(start.deployed, waiting.deployed))),
+        pairs=nodes * nodes,
+        ends=tuple(f"{role}:{name}" for role, name in waiting.ends),
         reclaimed=named(waiting.reclaimed),
         growing=named(waiting.growing),
         checked_keys=named(keys),
-        windows=tuple(dict.fromkeys(windows)),
     )
+    if not isinstance(insertion, Watermark):
+        return insertion
+    # A watermark follows the channels, and so does not go from every node to every other.
+    pairs = (_count_producer_consumer_pairs(system, flow, channel) for channel in waiting.channels)
+    windows = dict.fromkeys(_window_text(flow, wait) for wait in waiting.waits)
+    return replace(insertion, pairs=sum(pairs), windows=tuple(windows))
 
 
 def _window_text(flow: StreamGraph, wait: WindowedRule) -> str:
@@ -486,41 +467,3 @@ def _count_producer_consumer_pairs(
         sum(system.sizes[role] for role in {unit.role for unit in side}) for side in sides
     )
     return producers * consumers
-
-
-def _with_watermark_hint(insertion: Insertion, start: AnalysedDeployment) -> Insertion:
-    """Warn if a seal waits for the end of all input, and name a column that could end it sooner."""
-    if insertion.mechanism != "seal" or not insertion.entries or insertion.gate:
-        return insertion
-    warning = "it waits for the end of all input, so it gives no result while a stream goes on"
-    flow = StreamGraph(start.deployed.deployment)
-    inputs = {
-        name: collection for name, collection in flow.declared.items() if collection.kind == "input"
-    }
-    columns = [
-        (ColumnRef(name, i), column)
-        for name, collection in inputs.items()
-        for i, column in enumerate(collection.columns)
-    ]
-    for column in dict.fromkeys(
-        replace(column, key=False) for _, column in columns if is_time_type(column.type)
-    ):
-        marked = [at for at, other in columns if replace(other, key=False) == column]
-        if _has_windows(analyse_windows(flow, marked), insertion):
-            warning += (
-                f". If the rows come roughly in the order of `{column.name}`, declare `watermark = "
-                f'input({column.name}={type_text(column.type)})` and `assume("ends", watermark, '
-                f'below="{column.name}")`: then each window ends on its own'
-            )
-            break
-    return replace(insertion, warning=warning)
-
-
-def _has_windows(survey: WindowAnalysis, seal: Insertion) -> bool:
-    """Return whether the rules of a seal could wait for windows, or some table has windows."""
-    if {wait.stated.rule.name for wait in survey.waits()} >= {*seal.rules}:
-        return True
-    stored = (column for column in survey.timed if survey.flow.kind(column.of) == "table")
-    return any(
-        feeder.rise.shift is None for column in stored for feeder in survey.time_sources(column)
-    )

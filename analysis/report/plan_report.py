@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import textwrap
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any
 
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.convergence.local_inputs import local_input_warnings
 from bloomish.analysis.coordinate import Coordinated
-from bloomish.analysis.coordination.log.command_submission import FOR_SOME
-from bloomish.analysis.coordination.plan import Guess, Insertion
+from bloomish.analysis.coordination.mechanisms.order import Consensus
+from bloomish.analysis.coordination.plan import ATTRIBUTE_DEFAULTS, Guess, Insertion
 from bloomish.analysis.proofs.replica_agreement_steps import SKIPPED
 from bloomish.analysis.report.json import as_json
 from bloomish.analysis.result import Report
@@ -21,20 +22,12 @@ ONLY_UNPROVED = (
     "a short search has found no race, so this is inserted only because a proof is missing. A "
     "race may still exist"
 )
-WAITS_TOO = ": the result is final only when all its rows have come"
-FOLLOWS = ": depends on the order in which rows arrive"
-UNORDERED = (
-    "a sender's later row may overtake its earlier one. To keep their order, declare these "
-    "channels with `fifo=True`"
-)
 UNEQUAL = "replicas with equal logs are not proved to be equal in these"
-PRICED_BY = {
-    "watermark": "mark",
-    "time order": "mark",
-    "rounds": "round",
-    "rest": "wave of reports",
-}
-"""What the messages of a mechanism are counted for, if not for an operation."""
+INSERTION_KEYS = (
+    *("mechanism", "role", "points", "rules", "entries", "reasons", "gate", "what", "inserted"),
+    *("warning", "has_log", "to_replicate", *ATTRIBUTE_DEFAULTS),
+)
+"""The attributes of an insertion that JSON shows as they are."""
 
 
 def render(coordinated: Coordinated) -> str:
@@ -45,16 +38,23 @@ def render(coordinated: Coordinated) -> str:
 def as_data(coordinated: Coordinated) -> dict[str, Any]:
     """Return the plan as data for JSON."""
     return {
-        **as_json(coordinated.plan),
+        **as_json(replace(coordinated.plan, insertions=())),
         "insertions": [
-            as_json(insertion)
-            | {"only_not_proved": _is_only_unproved(insertion, coordinated.before)}
+            _insertion_data(insertion, coordinated.before)
             for insertion in coordinated.plan.insertions
         ],
         "before": {verdict.collection: verdict.word for verdict in coordinated.before.verdicts},
         "after": {verdict.collection: verdict.word for verdict in coordinated.after.verdicts},
         "status": coordinated.status,
         "warnings": _plan_warnings(coordinated),
+    }
+
+
+def _insertion_data(insertion: Insertion, before: Report) -> dict[str, Any]:
+    return {
+        **{key: getattr(insertion, key) for key in INSERTION_KEYS},
+        "price": as_json(insertion.price),
+        "only_not_proved": _is_only_unproved(insertion, before),
     }
 
 
@@ -149,7 +149,7 @@ def _per_node_lines(coordinated: Coordinated) -> Iterator[str]:
     roles = {
         insertion.role
         for insertion in coordinated.plan.insertions
-        if insertion.mechanism == "consensus"
+        if isinstance(insertion, Consensus)
     }
     by_reason: dict[str, list[str]] = {}
     for verdict in coordinated.written_verdicts:
@@ -169,80 +169,38 @@ def _is_only_unproved(insertion: Insertion, before: Report) -> bool:
         if any(point.rule in insertion.rules for point in verdict.points)
     ]
     has_race = any(verdict.counterexample for verdict in affected or before.verdicts)
-    if insertion.mechanism == "time order" and not insertion.points:
-        return False  # a lookup that misses a row is no race, but needs the order all the same
-    return bool(insertion.rules) and before.searched is not None and not has_race
+    return insertion.is_for_races and before.searched is not None and not has_race
 
 
 def _insertion_lines(insertion: Insertion, before: Report) -> Iterator[str]:
     is_unproved = _is_only_unproved(insertion, before)
     if is_unproved:
         yield from _labelled_lines("evidence", ONLY_UNPROVED)
-    if insertion.why_layout:
-        yield from _labelled_lines("nodes", f"{insertion.layout}: {insertion.why_layout}")
+    details = [*insertion.details()]
+    for label, text in details:
+        if label == "nodes":
+            yield from _labelled_lines(label, text)
     own_role_last = sorted(before.points, key=lambda point: point.role == insertion.role)
     reasons = {
         point.rule: f": {point.reason if is_unproved else point.why}" for point in own_role_last
     }
-    other = WAITS_TOO if insertion.mechanism in ("watermark", "rounds", "rest") else ""
+    other = f": {insertion.default_reason}"
     for reason in dict.fromkeys(reasons.get(rule, other) for rule in insertion.rules):
         rules = [rule for rule in insertion.rules if reasons.get(rule, other) == reason]
-        yield from _labelled_lines("rules", ", ".join(rules) + (reason or FOLLOWS))
+        yield from _labelled_lines("rules", ", ".join(rules) + reason)
     yield from (
         _labelled_lines("channels", ", ".join(insertion.entries)) if insertion.entries else ()
     )
     for entry, reason in zip(insertion.entries, insertion.reasons, strict=False):
         yield from _labelled_lines("because", f"{entry}: {reason}")
-    if insertion.bundled:
-        names = ", ".join(insertion.bundled)
-        yield from _labelled_lines(
-            "whole", f"{names}: the rows of one message take effect in one tick"
-        )
-    if insertion.unordered:
-        names = ", ".join(insertion.unordered)
-        yield from _labelled_lines("order", f"{names}: {UNORDERED}")
-    if insertion.gate:
-        shards = f", in {insertion.shards} shards" if insertion.shards > 1 else ""
-        yield from _labelled_lines("scope", f"per ({', '.join(insertion.gate)}){shards}")
-    if insertion.whole:
-        yield from _labelled_lines("shards", f"none: {insertion.why_whole}")
-    if insertion.agreed:
-        names = ", ".join(insertion.agreed)
-        yield from _labelled_lines(
-            "agreed", f"{names}: now() and random() come from the log's commands"
-        )
-    if insertion.timers:
-        names = ", ".join(insertion.timers)
-        yield from _labelled_lines(
-            "timers", f"{names}: one firing for all replicas, while a majority is up"
-        )
-    if insertion.waits:
-        yield from _labelled_lines("waits", "after each command, until a tick changes nothing")
-    if insertion.together:
-        names = ", ".join(
-            dict.fromkeys(entry.removesuffix(FOR_SOME) for entry in insertion.together)
-        )
-        yield from _labelled_lines(
-            "ticks", f"one for all waiting commands with different keys, for {names}"
-        )
-    if insertion.apart:
-        names = ", ".join(insertion.apart)
-        yield from _labelled_lines(
-            "warning",
-            f"{names}: rows for some of the nodes change only these; send them to all nodes if "
-            "all have to hold the same",
-        )
-    yield from _labelled_lines("windows", "; ".join(insertion.windows)) if insertion.windows else ()
-    for name, tables in (("reclaims", insertion.reclaimed), ("grows", insertion.growing)):
-        yield from _labelled_lines(name, ", ".join(tables)) if tables else ()
-    if insertion.checked_keys:
-        names = ", ".join(insertion.checked_keys)
-        yield from _labelled_lines("keys", f"{names}: two rows with one key now break an invariant")
+    for label, text in details:
+        if label not in ("nodes", "cheaper"):
+            yield from _labelled_lines(label, text)
     if insertion.warning:
         yield from _labelled_lines("warning", insertion.warning)
     price = insertion.price
     trips = "1 round trip" if price.round_trips == 1 else f"{price.round_trips:g} round trips"
-    unit = PRICED_BY.get(insertion.mechanism, "operation")
+    unit = insertion.priced_per
     cost = f"{price.messages:g} messages per {unit} ({price.formula}), {trips}"
     yield from _labelled_lines(
         "price", cost if price.messages else "no message; a write to the node's disk"
@@ -251,13 +209,9 @@ def _insertion_lines(insertion: Insertion, before: Report) -> Iterator[str]:
     if insertion.to_replicate:
         roles = ", ".join(insertion.to_replicate)
         yield from _labelled_lines("groups", f"to go on while one machine is down, write `{roles}`")
-    if insertion.only_sender:
-        gain = "lets each node follow its order" if insertion.apart else "keeps the replicas equal"
-        yield from _labelled_lines(
-            "cheaper",
-            f"{insertion.only_sender} sends all writes, so `--with fifo` {gain} without a log. "
-            "Then there is no failover, and no cure for a lost disk",
-        )
+    for label, text in details:
+        if label == "cheaper":
+            yield from _labelled_lines(label, text)
     if insertion.inserted:
         yield from _labelled_lines("inserts", f"{len(insertion.inserted)} rules")
 

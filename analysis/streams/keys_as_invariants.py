@@ -35,7 +35,7 @@ def with_checked_keys(
 
     Return the new deployment, and the names of these collections.
     """
-    if waiting.mechanism == "rest":
+    if waiting.waits_for_quiescence:
         deployed = _without_upserts(deployed, waiting)
     flow = StreamGraph(deployed.deployment)
     ordered = {flow.head(unit) for queue in waiting.queues for unit in queue.rules}

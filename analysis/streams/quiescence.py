@@ -89,7 +89,7 @@ def with_quiescence_waits(deployed: CompiledCluster) -> DeploymentWithWaits:
                 )
     found = finish_insertion(splice, survey, [*stamps.offsets], channels)
     found.ends = ends
-    found.mechanism = "rest"
+    found.waits_for_quiescence = True
     found.growing = ()
     return found
 

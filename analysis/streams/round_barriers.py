@@ -159,7 +159,6 @@ class _RoundInserter:
         channels = sorted(name for name in feeding if not name.role)
         found = finish_insertion(splice, survey, waits, channels)
         found.ends = ends
-        found.mechanism = "rounds"
         return found
 
     def _assign_stamps(self, waits: Sequence[WindowedRule]) -> RoundStamps:

@@ -20,7 +20,6 @@ from datetime import timedelta
 from decimal import Decimal
 
 from bloomish import ir
-from bloomish.analysis.coordination.plan import Mechanism
 from bloomish.analysis.coordination.program_editing import (
     embed_module,
     replace_rules,
@@ -93,7 +92,7 @@ class DeploymentWithWaits:
     queues: Sequence[TimeOrderQueue] = ()
     unordered: Mapping[str, str] = field(default_factory=dict)
     """For each role that has asked for a queue in vain: the reason."""
-    mechanism: Mechanism = "watermark"
+    waits_for_quiescence: bool = False
     live_views: Sequence[CollectionName] = ()
     """The outputs that are not final, and so keep the rows of the stream's tables."""
 

@@ -20,6 +20,7 @@ Reading and changing rules:
 - `embedding.py`, `rename.py`: embed one program in another.
 - `column_updates.py`, `early_termination.py`: rules that set columns, and rules that stop early.
 - `inserted_waits.py`, `sink_collections.py`: the collections that are added for windows and sinks.
+- `origins.py`: the texts that mark the rules of an inserted log, commit or deduplication.
 
 Two versions of a program:
 

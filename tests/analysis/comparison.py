@@ -16,9 +16,7 @@ import sys
 from collections import Counter
 from contextlib import contextmanager
 from pathlib import Path
-from typing import get_args
 
-from bloomish.analysis.coordination.plan import Mechanism
 from bloomish.ir.json import to_json
 from tests.analysis import described
 from tests.analysis.mutants import mutant
@@ -30,7 +28,10 @@ from tests.programs.decisions import GOLDEN, golden
 FLAGGED = "needs coordination"
 WORDS = ("local", "monotone", "eventual", "convergent", "ordered", "snapshot", "protocol", FLAGGED)
 """From the word that promises most to the one that promises nothing."""
-COSTS = get_args(Mechanism)
+COSTS = (
+    *("rewrite", "delivery", "watermark", "rounds", "rest", "time order", "seal"),
+    *("local order", "consensus", "one voice", "atomic commit"),
+)
 LOSSES = ("lost verdict", "lost plan", "dearer plan", "lost key", "lost rule", "error")
 
 

@@ -22,7 +22,6 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.coordination import mechanism_costs
 from bloomish.analysis.coordination.commit.dry_run import DryRun
 from bloomish.analysis.coordination.commit.fan_out import (
     FanOut,
@@ -52,8 +51,8 @@ from bloomish.analysis.coordination.log_placement import (
     minimum_cut,
     timer_only_message,
 )
+from bloomish.analysis.coordination.mechanisms.atomic_commit import AtomicCommit
 from bloomish.analysis.coordination.plan import (
-    Insertion,
     InsertionRefusal,
     InsertionResult,
     LogKind,
@@ -75,10 +74,11 @@ from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.result import Point
 from bloomish.analysis.verdicts.judge import report_from_inference
 from bloomish.checks.ephemeral_collections import is_volatile
+from bloomish.ir import origins
 from bloomish.notation.cluster import CompiledCluster
 
 TRANSACTIONS = "bloomish.programs.transactions"
-ORIGIN = "coordination: atomic commit"
+ORIGIN = origins.ATOMIC_COMMIT
 
 
 def insert_transactions(
@@ -468,7 +468,7 @@ def _describe_insertion(
     deployed: CompiledCluster,
     work: _CommitInserter,
     points: Sequence[Point],
-) -> Insertion:
+) -> AtomicCommit:
     parts = [
         len(fan_out.messages)
         + ((fan_out.role, work.system.id(fan_out.role, fan_out.trigger)) in work.home)
@@ -477,24 +477,15 @@ def _describe_insertion(
     nodes = max(parts, default=1)
     if nodes == 1:  # one rule sends to all participants
         nodes = max(role_of(before, role).size for role in work.participants)
-    channels = ", ".join(
-        dict.fromkeys(work.system.nodes[node].collection.name for _, node in work.entries)
-    )
-    apart = (
-        f", one at a time for each {' or '.join(work.locked_column_names)}"
-        if work.locked_column_names
-        else ""
-    )
-    others = f" with {' and '.join(work.participants[1:])}" if work.participants[1:] else ""
-    return Insertion(
-        "atomic commit",
-        work.keeper,
-        tuple(point.id for point in points),
-        tuple(dict.fromkeys(point.rule for point in points)),
-        tuple(dict.fromkeys(node for _, node in work.entries)),
-        work.locked_column_names,
-        f"two-phase commit{others} for {channels}, coordinated by the first node of {work.keeper}"
-        + apart,
-        mechanism_costs.commit_cost(nodes),
-        tuple(dict.fromkeys(added_rule_names(before, deployed))),
+    names = (work.system.nodes[node].collection.name for _, node in work.entries)
+    return AtomicCommit(
+        role=work.keeper,
+        points=tuple(point.id for point in points),
+        rules=tuple(dict.fromkeys(point.rule for point in points)),
+        entries=tuple(dict.fromkeys(node for _, node in work.entries)),
+        gate=work.locked_column_names,
+        inserted=tuple(dict.fromkeys(added_rule_names(before, deployed))),
+        parts=tuple(dict.fromkeys(names)),
+        other_participants=tuple(work.participants[1:]),
+        nodes=nodes,
     )

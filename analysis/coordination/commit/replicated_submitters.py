@@ -11,15 +11,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.coordination import mechanism_costs
 from bloomish.analysis.coordination.channel_guarantees import (
     ChannelGuarantees,
     logged_arrivals_by_role,
 )
 from bloomish.analysis.coordination.commit.commit_insertion import ORIGIN, TRANSACTIONS
 from bloomish.analysis.coordination.log.downstream_rules import multi_tick_rules
+from bloomish.analysis.coordination.mechanisms.output_deduplication import TransactionDeduplication
 from bloomish.analysis.coordination.message_bundling import (
-    ONE_VOICE,
     TO_A_COORDINATOR,
     output_dedup_insertion,
     with_slot_numbers,
@@ -35,6 +34,7 @@ from bloomish.analysis.coordination.template_instantiation import insert_rules, 
 from bloomish.analysis.coordination.templates import bundles as templates
 from bloomish.analysis.mode_inference import Inference
 from bloomish.checks.snapshot_coverage import log_dependents
+from bloomish.ir.origins import OUTPUT_DEDUPLICATION
 from bloomish.notation.cluster import CompiledCluster
 
 SUBMITTER = f"{TRANSACTIONS}:Submitter"
@@ -80,15 +80,19 @@ def _route_to_coordinator(
         return InsertionResult(before)
     path = unused_module_path(before, f"voice_{speaker}_to_{commit}")
     sending, taking = TO_A_COORDINATOR
-    deployed = embed_module(before, speaker, path, sending, {"listener": keeper}, ONE_VOICE)
+    deployed = embed_module(
+        before, speaker, path, sending, {"listener": keeper}, OUTPUT_DEDUPLICATION
+    )
     deployed = with_slot_numbers(deployed, speaker, logs[0])
-    deployed = embed_module(deployed, keeper, path, taking, {"speaker": speaker}, ONE_VOICE)
+    deployed = embed_module(
+        deployed, keeper, path, taking, {"speaker": speaker}, OUTPUT_DEDUPLICATION
+    )
     if all(module.source != SUBMITTER for module in role_of(deployed, keeper).program.modules):
         deployed = embed_module(deployed, keeper, commit, SUBMITTER, {"keeper": keeper}, ORIGIN)
     names = {name: f"{commit}.{name}" for name in ("submit", "coordinator")}
     for role, template in ((speaker, templates.Proposed), (keeper, templates.Resubmitted)):
         part = instantiate_template(template, path, names)
-        deployed = insert_rules(deployed, role, part.collections, part.rules, ONE_VOICE)
+        deployed = insert_rules(deployed, role, part.collections, part.rules, OUTPUT_DEDUPLICATION)
     caused = system.downstream(
         [system.id(speaker, f"{logs[0]}.deliver")], lambda unit: unit.op != "<~"
     )
@@ -98,13 +102,5 @@ def _route_to_coordinator(
         if any(use.node in caused for use in unit.positives)
     }
     deployed = replace_rules(deployed, speaker, moved)
-    size = system.sizes[speaker]
-    what = f"a transaction that the {size} replicas start counts once"
-    return output_dedup_insertion(
-        before,
-        deployed,
-        speaker,
-        reasons,
-        what,
-        mechanism_costs.slot_dedup_cost(size, is_limited=False),
-    )
+    form = TransactionDeduplication(role=speaker, replicas=system.sizes[speaker])
+    return output_dedup_insertion(before, deployed, form, reasons)

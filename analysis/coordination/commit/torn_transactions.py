@@ -6,7 +6,7 @@ part that is sent later or elsewhere, nor a refusal that no vote shows.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence, Set
+from collections.abc import Iterator, Set
 from dataclasses import dataclass
 from itertools import permutations
 
@@ -19,7 +19,6 @@ from bloomish.analysis.coordination.commit.transaction_detection import (
 from bloomish.analysis.coordination.message_paths.node_visits import TableAccess, Visit
 from bloomish.analysis.coordination.message_paths.path_tracing import MessagePaths
 from bloomish.analysis.coordination.message_paths.symbolic_terms import are_mutually_exclusive
-from bloomish.analysis.coordination.plan import Insertion
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +32,7 @@ class TornTransaction:
 
 
 def torn_transactions(
-    transactions: TransactionAnalysis, insertions: Sequence[Insertion]
+    transactions: TransactionAnalysis, committed: Set[str]
 ) -> Iterator[TornTransaction]:
     """Yield each way in which a part of a transaction may take effect without the others."""
     ways = transactions.channel_guarantees.message_paths
@@ -43,16 +42,16 @@ def torn_transactions(
     for group in transactions.groups:
         if group.is_transaction:
             yield from _relayed_parts(transactions, group)
-        if group.is_transaction and _is_committed(group, insertions):
+        if group.is_transaction and _is_committed(group, committed):
             yield from _hidden_refusals(transactions, group)
 
 
 def uncommitted(
-    transactions: TransactionAnalysis, insertions: Sequence[Insertion]
+    transactions: TransactionAnalysis, committed: Set[str]
 ) -> Iterator[TornTransaction]:
     """Yield the stated transactions that have no commit, although a part may lack its effect."""
     for group in transactions.groups:
-        if group.is_stated and not _is_committed(group, insertions):
+        if group.is_stated and not _is_committed(group, committed):
             if (sender := group.parts[0].sender) and transactions.can_fail(group):
                 why = (
                     f'{" and ".join(group.collections)} are stated to be "together", but no commit '
@@ -61,11 +60,9 @@ def uncommitted(
                 yield TornTransaction(sender.rule, why, is_stated=True)
 
 
-def _is_committed(group: TransactionCandidate, insertions: Sequence[Insertion]) -> bool:
-    """Return whether the parts of a group go through an inserted commit."""
-    channels = {part.arrival for part in group.parts}
-    commits = [insertion for insertion in insertions if insertion.mechanism == "atomic commit"]
-    return any(channels.intersection(commit.entries) for commit in commits)
+def _is_committed(group: TransactionCandidate, committed: Set[str]) -> bool:
+    """Return whether the parts of a group are among the entries of an inserted commit."""
+    return any(part.arrival in committed for part in group.parts)
 
 
 def _parts_sent_apart(ways: MessagePaths, line: Set[str]) -> Iterator[TornTransaction]:

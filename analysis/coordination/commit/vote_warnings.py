@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence, Set
 from typing import NamedTuple
 
 from bloomish import ir
@@ -13,12 +13,10 @@ from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.commit.message_effects import MessageEffects
 from bloomish.analysis.coordination.commit.transaction_detection import TransactionAnalysis
 from bloomish.analysis.coordination.declared_intent import assume_line_text, source_name_of
-from bloomish.analysis.coordination.plan import Answer, Guess, Insertion
+from bloomish.analysis.coordination.plan import Answer, Guess
 
 
-def guesses_about_votes(
-    transactions: TransactionAnalysis, insertions: Sequence[Insertion]
-) -> Iterator[Guess]:
+def guesses_about_votes(transactions: TransactionAnalysis, committed: Set[str]) -> Iterator[Guess]:
     """Yield a guess for each role at which one effect of a part may hold without another.
 
     The rules do not show which effect matters.  If a debit also counts attempts, the effect with
@@ -26,7 +24,7 @@ def guesses_about_votes(
     """
     guarantees = transactions.channel_guarantees
     doubts: dict[str, list[_PartialEffect]] = {}
-    for role, effects, name, entry in _voting_entries(guarantees, insertions):
+    for role, effects, name, entry in _voting_entries(guarantees, committed):
         pairs = (
             [*effects.independent_effect_pairs(name)]
             if entry in transactions.transaction_channels.channels
@@ -79,14 +77,12 @@ def _vote_guess(role: str, program: ir.Program, doubts: Sequence[_PartialEffect]
     )
 
 
-def diverging_copy_warnings(
-    guarantees: ChannelGuarantees, insertions: Sequence[Insertion]
-) -> Iterator[str]:
+def diverging_copy_warnings(guarantees: ChannelGuarantees, committed: Set[str]) -> Iterator[str]:
     """Yield a warning for each table of copies that a refused part changes.
 
     Only the nodes that have refused a part take it, and they take it without a lock.
     """
-    for role, effects, name, entry in _voting_entries(guarantees, insertions):
+    for role, effects, name, entry in _voting_entries(guarantees, committed):
         is_spread = guarantees.message_paths.is_spread(role, entry)
         if not is_spread:
             continue
@@ -102,17 +98,11 @@ def diverging_copy_warnings(
 
 
 def _voting_entries(
-    guarantees: ChannelGuarantees, insertions: Sequence[Insertion]
+    guarantees: ChannelGuarantees, committed: Set[str]
 ) -> Iterator[tuple[str, MessageEffects, str, str]]:
     """Yield each role that votes, its effects, and an entry's name in the role and in the graph."""
     system = guarantees.system
-    entries = {
-        entry
-        for insertion in insertions
-        if insertion.mechanism == "atomic commit"
-        for entry in insertion.entries
-    }
-    if not entries:
+    if not committed:
         return
     for role in system.roles:
         program = system.program(role)
@@ -122,7 +112,7 @@ def _voting_entries(
         voted = [
             name
             for name, id in ids.items()
-            if id in entries and guarantees.message_paths.visits_at(role, [id])
+            if id in committed and guarantees.message_paths.visits_at(role, [id])
         ]
         effects = MessageEffects(program, frozenset(voted))
         yield from ((role, effects, name, ids[name]) for name in voted)

@@ -1,6 +1,7 @@
 """Insert an agreed log, so that all replicas apply the same commands in the same order.
 
-- `insertion_order.py`: in which order the roles get their logs and queues.
+- `order_draft.py`: the logs and queues that the prover has not judged yet, and their options.
+- `draft_editing.py`: adds one of them to the draft, with the changes of channels that it needs.
 - `log_insertion.py`: inserts a log or a queue at one role.
 - `log_kinds.py`: the modules that can order commands.
 - `refusals.py`: why a log cannot settle a point of order.

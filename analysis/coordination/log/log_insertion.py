@@ -21,16 +21,16 @@ is in no snapshot: see `checks/snapshot_coverage.py`.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence, Set
+from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 from functools import partial
+from typing import Any
 
 import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import SOURCES, AnalysisGraph, RuleNode
-from bloomish.analysis.coordination import mechanism_costs
-from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees, Guarantee
+from bloomish.analysis.coordination.channel_guarantees import Guarantee
 from bloomish.analysis.coordination.log.agreed_time_and_random import (
     AgreedValueRules,
     rules_needing_agreed_values,
@@ -58,6 +58,7 @@ from bloomish.analysis.coordination.log.multi_tick_commands import (
     rules_to_wait_for,
     with_waiting_logs,
 )
+from bloomish.analysis.coordination.log.order_draft import LogOptions, OrderedDeployment
 from bloomish.analysis.coordination.log.refusals import (
     log_refusal,
     never_quiescent_message,
@@ -73,14 +74,11 @@ from bloomish.analysis.coordination.log_placement import (
     nearest_goal_rule,
     overtaking_fifo_channels,
 )
+from bloomish.analysis.coordination.mechanisms.order import Consensus, Order, Queue, SingleNodeLog
 from bloomish.analysis.coordination.message_bundling import with_slot_numbers
-from bloomish.analysis.coordination.message_paths.path_tracing import Logs
 from bloomish.analysis.coordination.plan import (
-    Insertion,
     InsertionRefusal,
     InsertionResult,
-    LogKind,
-    Mechanism,
 )
 from bloomish.analysis.coordination.program_editing import (
     add_to_role,
@@ -99,7 +97,6 @@ from bloomish.analysis.coordination.program_editing import (
 )
 from bloomish.analysis.coordination.replicated_tables import (
     REPLICAS,
-    ReplicationAnalysis,
     RoleLayout,
 )
 from bloomish.analysis.coordination.same_tick_joins import (
@@ -122,51 +119,13 @@ from bloomish.analysis.result import Point, Report
 from bloomish.analysis.verdicts.judge import report_from_inference
 from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
 from bloomish.checks.snapshot_coverage import UNPROVED, log_dependents, without_node_local_snapshots
+from bloomish.ir import origins
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
 
-ORIGIN = "coordination: order"
+ORIGIN = origins.ORDER
 NO_KEY = ShardKey((), ())
-
-
-@dataclass(frozen=True, slots=True)
-class LogOptions:
-    """What kind of logs are inserted."""
-
-    channel_guarantees: ChannelGuarantees
-    logs: Logs
-    """The logs that the deployment already has."""
-    kind: LogKind = "paxos"
-    shards: int = 1
-    """The number of logs that share a role's work, if none of its rules combines two keys."""
-    proved: bool = True
-    """Whether to order every rule that lacks a proof.  If False, only known races count."""
-    forced: Mechanism | None = None
-    """The mechanism that the user forces.  With "consensus", even shards share a log.  With "local
-    order", replicas follow the order of their one sender."""
-
-    def copies(self, role: str) -> ReplicationAnalysis:
-        return self.channel_guarantees.replication_analysis(self.logs, role)
-
-    def wants_log(self, role: str, entries: Collection[str]) -> bool:
-        """Return whether these entries of a role need a log, and not only a queue at each node."""
-        if self.forced in ("consensus", "local order"):
-            return self.forced == "consensus"
-        copies = self.copies(role)
-        # Whoever asks for several logs takes the nodes for replicas.
-        is_split = self.shards > 1 and copies.role_layout(role, [*entries]).kind == "followers"
-        is_kept = role in self.channel_guarantees.stored_plan.logs
-        return is_kept or is_split or not copies.logged(role).isdisjoint(entries)
-
-
-@dataclass(frozen=True, slots=True)
-class OrderedDeployment:
-    """A deployment with the orders that were inserted so far."""
-
-    real: InsertionResult
-    sketch: CompiledCluster
-    """The same with the logs of trials, which the prover judges in a tenth of the time."""
 
 
 def insert_order(
@@ -466,7 +425,7 @@ class _LogInserter:
 
     def _why_not_fifo(self, trial: _TrialLog) -> str:
         """Return why FIFO channels cannot replace a shared log, as the user asked, or ""."""
-        if self.options.forced != "local order" or trial.layout.kind not in REPLICAS:
+        if not self.options.only_queues or trial.layout.kind not in REPLICAS:
             return ""
         if not trial.layout.sender:
             return (
@@ -587,7 +546,6 @@ class _LogInserter:
         after = trial.after
         paths = trial.paths
         log = trial.log
-        layout = trial.layout
         before = self.before.real.deployed
         how = (trial.entries, trial.agreed, trial.key, paths)
         deployed, sending = self._with_logs_inserted(before, log, *how)
@@ -607,45 +565,58 @@ class _LogInserter:
             together, rules = command_batching_rules(after, role, paths)
             deployed = insert_rules(deployed, role, (), rules, ORIGIN)
         deployed = _with_snapshotted_tables(deployed, after, role, paths, trial.key)
-        whole = options.shards > 1 and len(paths) == 1
-        follows = bool(layout.sender) and not log.outbox and layout.kind != "shards"
+        inserted = tuple(dict.fromkeys(added_rule_names(before, deployed)))
+        apart = _replica_specific_entries(after, role, paths[0], sending, trial.entries)
+        order = replace(self._describe(trial, reasons, together), inserted=inserted, apart=apart)
+        return InsertionResult(deployed, (order,))
+
+    def _describe(
+        self, trial: _TrialLog, reasons: Mapping[str, str], together: Sequence[str]
+    ) -> Order:
+        """Return a trial's log or queue as the plan shows it, with only the user's collections."""
+        options = self.options
+        layout = trial.layout
         system = options.channel_guarantees.system
-        # The plan names only the user's collections.
         meant = partial(options.channel_guarantees.original_channels, self.inference.system)
         reasons = {meant_id: reasons[id] for id in trial.entries for meant_id in meant([id])}
         entries = tuple(entry for entry in reasons if entry in system.nodes)
         labels = {row_label(system.nodes[entry].collection) for entry in entries}
+        is_unsharded = options.shards > 1 and len(trial.paths) == 1
+        common: dict[str, Any] = {
+            "role": self.role,
+            "points": tuple(point.id for point in self.points),
+            "rules": tuple(dict.fromkeys(point.rule for point in self.points)),
+            "entries": entries,
+            "reasons": tuple(reasons[entry] for entry in entries),
+            "gate": trial.key.names,
+            "layout": layout.kind,
+            "why_layout": layout.why,
+            "together": tuple(
+                entry for entry in together if entry.removesuffix(FOR_SOME) in labels
+            ),
+            "why_whole": self._why_unsharded(trial) if is_unsharded else "",
+            "agreed": trial.agreed.rules,
+            "waits": trial.waits,
+        }
+        if not trial.log.outbox:
+            follows = bool(layout.sender) and layout.kind != "shards"
+            return Queue(**common, follows_one_sender=follows)
         submitted = (
             entry
             for entry in entries
-            if log.outbox and any(unit.role not in options.logs for unit in system.producers[entry])
+            if any(unit.role not in options.logs for unit in system.producers[entry])
         )
-        insertion = Insertion(
-            mechanism=log.mechanism,
-            role=role,
-            points=tuple(point.id for point in self.points),
-            rules=tuple(dict.fromkeys(point.rule for point in self.points)),
-            entries=entries,
-            gate=trial.key.names,
-            what=f"{log.what}, which follows the order of one sender" if follows else log.what,
-            price=mechanism_costs.queue_cost(follows) if follows else log.price,
-            inserted=tuple(dict.fromkeys(added_rule_names(before, deployed))),
-            shards=len(paths),
-            together=tuple(entry for entry in together if entry.removesuffix(FOR_SOME) in labels),
-            apart=_replica_specific_entries(after, role, paths[0], sending, trial.entries),
-            whole=whole,
-            reasons=tuple(reasons[entry] for entry in entries),
-            why_whole=self._why_unsharded(trial) if whole else "",
-            agreed=trial.agreed.rules,
-            waits=trial.waits,
-            layout=layout.kind,
-            why_layout=layout.why,
-            only_sender=layout.sender if log.outbox and not trial.agreed else "",
-            has_log=bool(log.outbox),
+        nodes = self.inference.system.sizes[self.role]
+        mechanism = Consensus if nodes > 1 else SingleNodeLog
+        return mechanism(
+            **common,
+            protocol=trial.log.what,
+            nodes=nodes,
+            shards=len(trial.paths),
+            only_sender="" if trial.agreed else layout.sender,
             unordered=tuple(entry for entry in submitted if not self._is_fifo(entry)),
-            timers=self._shared_timers(trial.entries, log),
+            timers=self._shared_timers(trial.entries, trial.log),
         )
-        return InsertionResult(deployed, (insertion,))
 
     def _is_fifo(self, entry: str) -> bool:
         return self._entry_guarantee(entry) == "fifo"

@@ -6,8 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from bloomish import ir
-from bloomish.analysis.coordination import mechanism_costs
-from bloomish.analysis.coordination.plan import LogKind, Mechanism, Price
+from bloomish.analysis.coordination.plan import LogKind
 
 ORDERING = "bloomish.programs.log.ordering"
 OUTBOXES = "bloomish.programs.log.outboxes"
@@ -24,9 +23,7 @@ class LogImplementation:
     outbox: str
     """The senders' module.  It is "" if each receiver has its own queue, because senders and
     channels then stay unchanged."""
-    mechanism: Mechanism
-    price: Price
-    what: str
+    what: str = ""
 
     def submitter_module(self, replaced: Iterable[ir.Collection], is_keeper: bool) -> str:
         """Return the module that submits commands in place of rows on the channels `replaced`.
@@ -46,22 +43,14 @@ class LogImplementation:
         )
 
 
-QUEUES = LogImplementation(
-    TURNS, "Turns", "", "local order", mechanism_costs.queue_cost(), "a queue at each node"
-)
+QUEUES = LogImplementation(TURNS, "Turns", "")
 
 
 def log_for(nodes: int, kind: LogKind) -> LogImplementation:
     """Return the log for a role with this number of nodes; a single node needs no consensus."""
-    mechanism: Mechanism = "local order" if nodes == 1 else "consensus"
-    price = mechanism_costs.log_cost(nodes)
     if kind == "contract":
-        return LogImplementation(
-            CONTRACT, "Agreed", "AgreedOutbox", mechanism, price, "one log, by its contract"
-        )
+        return LogImplementation(CONTRACT, "Agreed", "AgreedOutbox", "one log, by its contract")
     if nodes == 1 or kind == "sequencer":
-        return LogImplementation(
-            ORDERING, "Sequenced", "Outbox", mechanism, price, "one log, at the one node"
-        )
+        return LogImplementation(ORDERING, "Sequenced", "Outbox", "one log, at the one node")
     what = f"one log of Multi-Paxos, {nodes} replicas"
-    return LogImplementation(ORDERING, "Replicated", "DetectingOutbox", mechanism, price, what)
+    return LogImplementation(ORDERING, "Replicated", "DetectingOutbox", what)

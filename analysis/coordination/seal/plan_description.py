@@ -1,17 +1,17 @@
-"""Describes seals in a plan: who waits for whom, the cost, and what stops if a node is down."""
+"""Describes seals in a plan: who waits for whom, and how many nodes take part."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
 from bloomish import ir
-from bloomish.analysis.coordination.plan import Insertion, Price
+from bloomish.analysis.coordination.mechanisms.seal import Seal
 from bloomish.analysis.coordination.program_editing import role_of
 from bloomish.analysis.coordination.seal.seal_rewriting import SealedStream, SealRewriter
 from bloomish.analysis.coordination.seal.stream_analysis import WaitingRule
 
 
-def seal_insertions(splice: SealRewriter, questions: Sequence[WaitingRule]) -> Iterator[Insertion]:
+def seal_insertions(splice: SealRewriter, questions: Sequence[WaitingRule]) -> Iterator[Seal]:
     """Yield one insertion for each role that has a rule which waits for a seal."""
     plan = SealPlan(splice)
     for role in dict.fromkeys(question.unit.role for question in questions):
@@ -21,14 +21,14 @@ def seal_insertions(splice: SealRewriter, questions: Sequence[WaitingRule]) -> I
 
 
 class SealPlan:
-    """Texts and prices for the streams of one insertion."""
+    """Texts and counts for the streams of one insertion."""
 
     def __init__(self, splice: SealRewriter) -> None:
         self.splice = splice
         self.system = splice.system
         self.streams: dict[str, SealedStream] = splice.streams
 
-    def insertion(self, role: str, questions: Sequence[WaitingRule]) -> Insertion:
+    def insertion(self, role: str, questions: Sequence[WaitingRule]) -> Seal:
         streams = list(
             dict.fromkeys(
                 node for question in questions for node in self.required_streams(question)
@@ -39,54 +39,32 @@ class SealPlan:
                 column.name for node in streams for column in self.partition_columns(node)
             )
         )
-        return Insertion(
-            "seal",
-            role,
-            tuple(question.point.id for question in questions),
-            tuple(question.unit.rule.name for question in questions),
-            tuple(streams),
-            gate,
-            self.description(questions, streams),
-            self.price(streams, gate),
-            tuple(self.splice.inserted),
+        channels = [node for node in streams if self.is_channel(node)]
+        return Seal(
+            role=role,
+            points=tuple(question.point.id for question in questions),
+            rules=tuple(question.unit.rule.name for question in questions),
+            entries=tuple(streams),
+            gate=gate,
+            inserted=tuple(self.splice.inserted),
+            until=self.condition_text(streams),
+            channels=len(channels),
+            cycles=sum(self.streams[node].stream.is_cycle for node in channels),
+            pairs=sum(map(self.pair_count, channels)),
+            hops=max(map(self.hop_count, channels), default=0),
         )
 
-    def description(self, questions: Sequence[WaitingRule], streams: Sequence[str]) -> str:
-        rules = ", ".join(question.unit.rule.name for question in questions)
-        wait = "waits" if len(questions) == 1 else "wait"
+    def condition_text(self, streams: Sequence[str]) -> str:
+        """Return what a rule waits for, if it needs these streams."""
         if not streams:
-            return f"{rules} {wait} until the rows that are sealed already are complete"
+            return "the rows that are sealed already are complete"
         conditions = list(self.end_condition_texts(streams))
         if any(map(self.is_channel, streams)):
             conditions.append("all rows have arrived")
         until = ", and ".join(conditions)
         ends = self.end_of_stream_inputs(streams)
         by = f" (a client says so by inserting {' and '.join(ends)})" if ends else ""
-        return f"{rules} {wait} until {until}{by}"
-
-    def price(self, streams: Sequence[str], gate: tuple[str, ...]) -> Price:
-        """Return the cost of the seals: the extra messages, and the time that these take."""
-        channels = [node for node in streams if self.is_channel(node)]
-        messages = sum(map(self.message_count, channels))
-        cycles = [node for node in channels if self.streams[node].stream.is_cycle]
-        per = [*([", ".join(gate)] if gate else []), *(["channel"] if len(channels) > 1 else [])]
-        formula = "nothing: the node's own client says it"
-        if cycles:
-            formula = (
-                "2 * nodes * (nodes - 1) when all are at rest, and more whenever one moves again"
-            )
-        if len(cycles) < len(channels):
-            often = f"per {' and '.join(per)}" if per else "once"
-            formula = f"2 * producers * consumers {often}" + (f"; {formula}" if cycles else "")
-        if channels:
-            formula += "; the rows themselves cost the same as before"
-        part = ", ".join(gate)
-        only = f"that {part} only" if gate else "the answer"
-        ended = f"has not ended the {part}" if gate else "has not ended"
-        who = f"producer that is down or {ended}" if channels else f"client that {ended}"
-        stops = f"a {who} blocks {only}"
-        trips = max(map(self.round_trips, channels), default=0.0)
-        return Price(float(messages), formula, trips, stops)
+        return f"{until}{by}"
 
     def required_streams(self, question: WaitingRule) -> Iterator[str]:
         """Yield the streams that are sealed for a question, and the streams that they depend on."""
@@ -119,24 +97,20 @@ class SealPlan:
         """Return the number of nodes that need the rows of a channel."""
         return sum(map(self.role_size, self.splice.receivers(node)))
 
-    def message_count(self, node: str) -> int:
-        """Return the number of messages that end one part of a channel.
-
-        Each producer sends each consumer a count, and gets an acknowledgement.  If the channel is a
-        cycle, each node does so with every other node.
-        """
+    def pair_count(self, node: str) -> int:
+        """Count the pairs of a producer and a consumer.  On a cycle, any two nodes are a pair."""
         if self.streams[node].stream.is_cycle:
             nodes = sum(map(self.role_size, self.splice.declaring_roles(node)))
-            return 2 * nodes * (nodes - 1)
-        return 2 * self.producer_count(node) * self.consumer_count(node)
+            return nodes * (nodes - 1)
+        return self.producer_count(node) * self.consumer_count(node)
 
-    def round_trips(self, node: str) -> float:
-        """Return the round trips between the end of a stream's inputs and the end of the stream."""
+    def hop_count(self, node: str) -> int:
+        """Count the channels between the end of a stream's inputs and the end of the stream."""
         sealed = self.streams[node]
         if not sealed.is_channel:
-            return 0.0
+            return 0
         behind = {other for end in sealed.stream.ends for other in end.channels}
-        return 0.5 + max(map(self.round_trips, behind), default=0.0)
+        return 1 + max(map(self.hop_count, behind), default=0)
 
     def end_condition_texts(self, nodes: Sequence[str]) -> Iterator[str]:
         """Yield what must be true before these streams have ended, in words."""

@@ -13,6 +13,7 @@ from functools import cached_property
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import SOURCES
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.origins import OUTPUT_DEDUPLICATION
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluate.evaluator import Row
@@ -30,9 +31,6 @@ from bloomish.runtime.inspect.why.value_parsing import decode_trace_row
 from bloomish.runtime.trace.layout import UP
 from bloomish.runtime.trace.table_changes import ROWS
 from bloomish.runtime.trace.trace import EventRecord, Receive, Record, Rows, TickRecord
-
-ONE_VOICE = "coordination: one voice"
-"""The origin of the rules by which replicas speak with one voice."""
 
 DEEPEST = 8
 """A view that `<+` fills is computed backwards for up to this many ticks.  Beyond that, it is
@@ -146,7 +144,9 @@ class Timeline:
             name for name in read - protocols.keys() if len(self.rules.wildcard_pattern(name)) == 1
         }
         voices = {
-            rule.head for rule in rules if rule.origin == ONE_VOICE and rule.head.endswith(".say")
+            rule.head
+            for rule in rules
+            if rule.origin == OUTPUT_DEDUPLICATION and rule.head.endswith(".say")
         }
         return sorted(single | voices)
 

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from bloomish import ir
+from bloomish.ir.origins import OUTPUT_DEDUPLICATION
 from bloomish.ir.walk import walk
 from bloomish.programs.log.interface import OFFERS
 from bloomish.runtime.node.replica.log_lookup import membership_inputs
@@ -22,7 +23,6 @@ from bloomish.version import __version__
 if TYPE_CHECKING:
     from bloomish.runtime.node.node import Node
 
-ONE_VOICE = "coordination: one voice"
 POLL_SECONDS = 1.0
 
 
@@ -33,7 +33,7 @@ def gains_one_voice(running: ir.Program, newest: ir.Program) -> bool:
 
 def _voiced_channels(program: ir.Program) -> set[object]:
     """Return the labels of the channels on which a program sends with one voice."""
-    rules = [rule for rule in program.rules if rule.origin == ONE_VOICE]
+    rules = [rule for rule in program.rules if rule.origin == OUTPUT_DEDUPLICATION]
     sending = [rule for rule in rules if rule.head.endswith((".say", ".reply"))]
     constants = [
         part.value for rule in sending for part in walk(rule) if isinstance(part, ir.Const)

@@ -23,6 +23,7 @@ from pathlib import Path
 from bloomish import ir
 from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.load import load_target, load_with_stored_plan
+from bloomish.ir.origins import ATOMIC_COMMIT, ORDER
 from bloomish.ir.sink_collections import PIPES
 from bloomish.ir.walk import atoms_of, walk
 from bloomish.programs.log.interface import FOUNDERS, LOCAL_ORDER
@@ -35,8 +36,6 @@ from bloomish.targets.load import load
 from bloomish.targets.roles import roles
 
 log = logging.getLogger("bloomish.coordination")
-ORDER = "coordination: order"
-COMMIT = "coordination: atomic commit"
 KEPT = "keeps the coordination that its data was written with ({}), unlike a new cluster"
 
 
@@ -238,7 +237,10 @@ def _transaction_channels(program: ir.Program) -> set[str]:
 def _commit_texts(program: ir.Program) -> set[str]:
     """Return the texts in the rules of an inserted commit.  The labels of parts are among them."""
     return {
-        text for rule in program.rules if rule.origin == COMMIT for text in _string_constants(rule)
+        text
+        for rule in program.rules
+        if rule.origin == ATOMIC_COMMIT
+        for text in _string_constants(rule)
     }
 
 

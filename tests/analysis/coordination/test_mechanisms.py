@@ -1,38 +1,151 @@
-"""Each mechanism has a whole record."""
+"""Each mechanism is a type of its own, and nothing else knows the mechanisms by name."""
 
-from importlib.util import find_spec
-from typing import get_args
+import ast
+import json
+import pickle
+from dataclasses import dataclass, fields, replace
+from pathlib import Path
 
 import pytest
 
 from bloomish import Cluster, coordinate, replicated
-from bloomish.analysis.coordination.mechanisms import FORCED, MECHANISMS
-from bloomish.analysis.coordination.plan import Mechanism
+from bloomish.analysis.coordination import planner
+from bloomish.analysis.coordination.mechanisms.base import Mechanism
+from bloomish.analysis.coordination.mechanisms.rewrite import Rewrite
+from bloomish.analysis.coordination.plan import InsertionResult, Price
+from bloomish.analysis.coordination.program_editing import row_label, with_fifo
+from bloomish.analysis.report.plan_report import as_data, render
+from bloomish.cli.coordinate import coordinate as command
 from bloomish.ir.json import serialize_program, to_json
 from tests.analysis.coordination.case_files import Case
 from tests.ordinary.classic import trip
 
-
-def test_each_kind_of_insertion_has_a_record():
-    assert {one.name for one in MECHANISMS} == {*get_args(Mechanism)}
-    assert FORCED.keys() == {"paxos", "2pc", "seal", "fifo"}
-
-
-@pytest.mark.parametrize("record", MECHANISMS, ids=lambda one: one.name)
-def test_a_record_names_its_proof_and_its_judge(record):
-    assert find_spec(f"bloomish.analysis.{record.proof}")
-    assert find_spec(f"bloomish.runtime.simulation.coordinated.{record.judge}")
-    before = MECHANISMS[MECHANISMS.index(record) - 1]
-    assert record.wanted or record.insert is before.insert
-
-
-def test_the_result_says_who_inserted_each_collection_and_rule_but_its_version_does_not():
-    text = """  server:
+ROOT = Path(__file__).parents[3]
+INDEPENDENT = ("analysis/audit/", "runtime/simulation/coordinated/")
+"""The audit and the judge must share no code with the planner."""
+LAST_WRITE_WINS = """  server:
     value(k, v) <+- a(_, k, v)
   client:
     a(x, k, v) <~ put(k, v) & servers(x)
 """
-    program = coordinate(Case("", text, {}).cluster()).deployed.deployment.roles[0].program
+
+
+@dataclass(frozen=True, kw_only=True)
+class Toy(Mechanism):
+    """Makes every channel FIFO."""
+
+    mechanism = "toy"
+    option = "toy"
+
+    channels: int
+
+    @property
+    def what(self):
+        return f"{self.channels} channel in order"
+
+    def own_price(self):
+        return Price(7 * self.channels, "7 for each channel", 1, "all play")
+
+    def details(self):
+        yield "colour", "red"
+
+    @classmethod
+    def check(cls, attempt, findings):
+        if attempt.insertions_of(cls):
+            findings.broken_guarantees.append("a toy gives no guarantee")
+
+
+def with_toy(attempt):
+    now = attempt.result
+    channels = [node for node in now.inference.system.nodes.values() if node.kind == "channel"]
+    deployed = with_fifo(now.deployed, {row_label(node.collection) for node in channels})
+    toy = Toy(role="client", entries=tuple(node.id for node in channels), channels=len(channels))
+    attempt.accept_if_helpful(InsertionResult(deployed, (toy,)), ())
+    return attempt
+
+
+TOY_PASS = planner.PlannerPass((Toy,), Toy.is_forced, with_toy, is_once=True)
+
+
+def test_a_mechanism_needs_one_file_and_one_line_in_the_list_of_passes(monkeypatch):
+    monkeypatch.setattr(planner, "PASSES", (*planner.PASSES, TOY_PASS))
+    cluster = Case("", LAST_WRITE_WINS.replace("value(k, v) <+-", "seen(k, v) <="), {}).cluster()
+    assert not coordinate(cluster).plan.insertions
+    made = coordinate(cluster, "toy")
+    collections = made.deployed.deployment.roles[0].program.collections
+    assert [collection.name for collection in collections if collection.fifo] == ["a"]
+    assert made.status == 1
+    text = render(made)
+    for words in ("1 channel in order", "7 messages", "all play", "colour   red", "no guarantee"):
+        assert words in text
+    (data,) = json.loads(json.dumps(as_data(made)))["insertions"]
+    assert (data["mechanism"], data["price"]["messages"], data["shards"]) == ("toy", 7, 1)
+
+
+def test_the_command_offers_the_option_of_each_mechanism():
+    (forcing,) = (option for option in command.params if option.name == "mechanism")
+    options = {mechanism.option for mechanism in planner.listed_mechanisms()}
+    assert {*forcing.type.choices} == options - {""}
+
+
+def name_tests(source, names):
+    """Return the lines that spell the name of a mechanism, or compare or look up by one."""
+
+    def reads_name(node):
+        is_attribute = isinstance(node, ast.Attribute) and node.attr == "mechanism"
+        return is_attribute and not ast.unparse(node.value).endswith(("spec", "self", "target"))
+
+    lines = []
+    for node in ast.walk(ast.parse(source)):
+        operands = []
+        if isinstance(node, ast.Compare):
+            operands = [node.left, *node.comparators]
+        elif isinstance(node, ast.Subscript):
+            operands = [node.slice]
+        elif isinstance(node, ast.Match):
+            operands = [node.subject]
+        elif isinstance(node, ast.Call) and ast.unparse(node.func).endswith(".get"):
+            operands = node.args[:1]
+        if any(map(reads_name, operands)) or (
+            isinstance(node, ast.Constant) and node.value in names
+        ):
+            lines.append(node.lineno)
+    return lines
+
+
+def test_no_other_file_tests_the_name_of_a_mechanism():
+    for source in ('a.mechanism == "x"', "b.get(a.mechanism)", "b[a.mechanism]", 'b = ("toy",)'):
+        assert name_tests(source, {"toy"})
+    # These names are also words for other things, such as a kind of fix.
+    names = {mechanism.mechanism for mechanism in planner.listed_mechanisms()}
+    names -= {"rewrite", "delivery", "watermark", "seal", "rounds", "rest"}
+    found = []
+    for folder in ("analysis", "runtime", "bloomish/cli"):
+        for path in (ROOT / folder).rglob("*.py"):
+            name = str(path.relative_to(ROOT))
+            source = path.read_text()
+            is_exempt = name.startswith((*INDEPENDENT, "analysis/coordination/mechanisms/"))
+            if not is_exempt and (".mechanism" in source or any(f'"{n}"' in source for n in names)):
+                found += (f"{name}:{line}" for line in name_tests(source, names))
+    assert not found
+
+
+def test_every_insertion_has_the_attributes_of_release_0_8_but_only_its_own_fields():
+    surface = json.loads((ROOT / "tests/releases/0.8.0/surface.json").read_text())
+    keys = surface["results"]["coordinate seats.py:one_desk --plan --format json"]
+    released = {key.split(".")[2] for key in keys if key.startswith(".insertions[].")}
+    rewrite = Rewrite(role="server", change="a better type")
+    assert [name for name in released if not hasattr(rewrite, name)] == ["only_not_proved"]
+    assert (rewrite.shards, rewrite.layout, rewrite.whole, rewrite.windows) == (1, "", False, ())
+    assert "shards" not in {field.name for field in fields(rewrite)}
+    assert not hasattr(rewrite, "colour")
+    assert pickle.loads(pickle.dumps(rewrite)) == replace(rewrite)
+
+
+def test_the_result_says_who_inserted_each_collection_and_rule_but_its_version_does_not():
+    program = (
+        coordinate(Case("", LAST_WRITE_WINS, {}).cluster()).deployed.deployment.roles[0].program
+    )
     marks = {one.name: one.inserted_by for one in program.collections}
     assert {name for name, mark in marks.items() if not mark} == {"a", "value"}
     assert marks["turn.queue"] == marks["turn.ordered_a"] == "coordination: order"

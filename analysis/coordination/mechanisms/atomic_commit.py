@@ -1,0 +1,85 @@
+"""The mechanism by which messages take effect at all nodes or at none.  `commit/` inserts it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.coordination.commit.torn_transactions import torn_transactions, uncommitted
+from bloomish.analysis.coordination.commit.vote_warnings import (
+    diverging_copy_warnings,
+    guesses_about_votes,
+)
+from bloomish.analysis.coordination.intent_guesses import (
+    guesses_about_messages,
+    split_transaction_refusals,
+    voting_copy_warnings,
+)
+from bloomish.analysis.coordination.mechanisms.base import Mechanism, PlanFindings
+from bloomish.analysis.coordination.mechanisms.order import Order
+from bloomish.analysis.coordination.plan import InsertionRefusal, Price
+from bloomish.analysis.coordination.plan_attempt import PlanAttempt
+
+
+@dataclass(frozen=True, kw_only=True)
+class AtomicCommit(Mechanism):
+    """Two-phase commit, which the first node of `role` coordinates.  `gate` has what it locks."""
+
+    mechanism = "atomic commit"
+    option = "2pc"
+    carries_entries = True
+    serializes_entries = True
+
+    parts: tuple[str, ...]
+    """The entries, by the names that the program gives them."""
+    other_participants: tuple[str, ...]
+    """The roles that vote, besides `role`."""
+    nodes: int
+    """The greatest number of nodes in one transaction."""
+
+    @property
+    def what(self) -> str:
+        others = f" with {' and '.join(self.other_participants)}" if self.other_participants else ""
+        locks = f", one at a time for each {' or '.join(self.gate)}" if self.gate else ""
+        return (
+            f"two-phase commit{others} for {', '.join(self.parts)}, coordinated by the first node "
+            f"of {self.role}{locks}"
+        )
+
+    def own_price(self) -> Price:
+        formula = (
+            "4n + 2 for n nodes: submission and answer; request, vote, decision and "
+            "acknowledgement for each node"
+        )
+        stops = (
+            "everything, while the coordinator is down; while another node is down, all "
+            "transactions with a part for it, and those that wait for them"
+        )
+        return Price(4 * self.nodes + 2, formula, 2, stops)
+
+    def awaited_roles(self, system: AnalysisGraph) -> list[str]:
+        return [self.role, *self.roles_of(system.readers)]
+
+    @classmethod
+    def check(cls, attempt: PlanAttempt, findings: PlanFindings) -> None:
+        """Say which messages are guessed to be transactions, and which ones the plan would tear."""
+        transactions = attempt.transactions
+        committed = attempt.entries_of(cls)
+        if option := attempt.request.option:
+            ordered = attempt.entries_of(Order)
+            findings.refusals += split_transaction_refusals(transactions, ordered, option)
+        elif attempt.insertions:
+            findings.guesses += guesses_about_messages(transactions, has_commit=bool(committed))
+        findings.guesses += guesses_about_votes(transactions, committed)
+        torn_ones = [*torn_transactions(transactions, committed)]
+        if not findings.refusals:
+            torn_ones += uncommitted(transactions, committed)
+        for torn in torn_ones:
+            if torn.is_stated:
+                refusal = InsertionRefusal("", torn.rule.name, torn.rule.span, torn.why)
+                findings.refusals.append(refusal)
+            else:
+                findings.broken_guarantees.append(torn.why)
+        findings.broken_guarantees += diverging_copy_warnings(attempt.channel_guarantees, committed)
+        for commit in attempt.insertions_of(cls):
+            findings.warnings += voting_copy_warnings(transactions, commit.entries)

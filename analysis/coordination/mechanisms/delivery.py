@@ -1,0 +1,53 @@
+"""The mechanism that makes a channel durable or FIFO.  `reliable_delivery.py` inserts it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.coordination.channel_guarantees import logged_arrivals_by_role
+from bloomish.analysis.coordination.mechanisms.atomic_commit import AtomicCommit
+from bloomish.analysis.coordination.mechanisms.base import Mechanism, PlanFindings
+from bloomish.analysis.coordination.mechanisms.order import Order
+from bloomish.analysis.coordination.plan import Price
+from bloomish.analysis.coordination.plan_attempt import PlanAttempt
+
+
+@dataclass(frozen=True, kw_only=True)
+class Delivery(Mechanism):
+    """One channel on which `role` keeps each row until the receiver has committed it."""
+
+    mechanism = "delivery"
+
+    is_fifo: bool
+    rows: float
+    """How many rows the channel carries for one operation."""
+
+    @property
+    def channel(self) -> str:
+        return self.entries[0]
+
+    @property
+    def what(self) -> str:
+        if self.is_fifo:
+            return f"{self.channel} becomes FIFO: each row arrives once, in the order of its sender"
+        return f"{self.channel} keeps each row until its receiver has committed it"
+
+    def own_price(self) -> Price:
+        stops = "nothing; rows for a node that is down wait for it"
+        return Price(2 * self.rows, "each row, and its acknowledgement", 0.5, stops)
+
+    def is_obsolete_in(self, system: AnalysisGraph) -> bool:
+        return not any(unit.role == self.role for unit in system.producers.get(self.channel, ()))
+
+    @classmethod
+    def check(cls, attempt: PlanAttempt, findings: PlanFindings) -> None:
+        """Warn of rows that overtake each other.  A FIFO channel orders only one route."""
+        latest = {
+            entry: insertion for insertion in attempt.insertions for entry in insertion.entries
+        }
+        ordered = {entry for entry in latest if isinstance(latest[entry], Order | Delivery)}
+        committed = {entry for entry in latest if isinstance(latest[entry], AtomicCommit)}
+        findings.broken_guarantees += attempt.channel_guarantees.overtaking_warnings(
+            logged_arrivals_by_role(attempt.insertions), ordered, committed
+        )

@@ -1,0 +1,78 @@
+"""The mechanism by which producers say that they have finished.  `seal/` inserts it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.coordination.mechanisms.base import Mechanism, PlanFindings
+from bloomish.analysis.coordination.plan import Price
+from bloomish.analysis.coordination.plan_attempt import PlanAttempt
+from bloomish.analysis.coordination.seal.watermark_advice import end_of_input_warning
+
+
+@dataclass(frozen=True, kw_only=True)
+class Seal(Mechanism):
+    """Some rules wait until the streams `entries` have ended, for one value of `gate`."""
+
+    mechanism = "seal"
+    option = "seal"
+    carries_entries = True
+
+    until: str
+    """What the rules wait for, in words."""
+    channels: int
+    """How many of the streams are channels.  The others are inputs."""
+    cycles: int
+    """How many of these channels lie on a cycle."""
+    pairs: int
+    """The number of pairs of a producer and a consumer, over all channels."""
+    hops: int
+    """The number of channels on the longest path from an input to the rules."""
+
+    @property
+    def what(self) -> str:
+        wait = "waits" if len(self.rules) == 1 else "wait"
+        return f"{', '.join(self.rules)} {wait} until {self.until}"
+
+    @property
+    def ends_all_input(self) -> bool:
+        """Whether the streams end as a whole, and so can never go on."""
+        return bool(self.entries) and not self.gate
+
+    def own_price(self) -> Price:
+        """Each producer sends each consumer a count, and gets an acknowledgement."""
+        part = ", ".join(self.gate)
+        only = f"that {part} only" if part else "the answer"
+        ended = f"has not ended the {part}" if part else "has not ended"
+        who = f"producer that is down or {ended}" if self.channels else f"client that {ended}"
+        return Price(2.0 * self.pairs, self._formula(), 0.5 * self.hops, f"a {who} blocks {only}")
+
+    def _formula(self) -> str:
+        if not self.channels:
+            return "nothing: the node's own client says it"
+        terms = []
+        if self.cycles < self.channels:
+            per = [", ".join(self.gate)] if self.gate else []
+            if self.channels > 1:
+                per.append("channel")
+            often = f"per {' and '.join(per)}" if per else "once"
+            terms.append(f"2 * producers * consumers {often}")
+        if self.cycles:
+            terms.append(
+                "2 * nodes * (nodes - 1) when all are at rest, and more whenever one moves again"
+            )
+        return "; ".join((*terms, "the rows themselves cost the same as before"))
+
+    def awaited_roles(self, system: AnalysisGraph) -> list[str]:
+        return [self.role, *self.roles_of(system.producers)]
+
+    @classmethod
+    def check(cls, attempt: PlanAttempt, findings: PlanFindings) -> None:
+        """Give a warning to each seal that a watermark would improve on."""
+        if not attempt.may_insert_waits or attempt.has_watermark:
+            return
+        for place, seal in enumerate(attempt.insertions):
+            if isinstance(seal, cls) and seal.ends_all_input:
+                warning = end_of_input_warning(attempt.start.deployed.deployment, seal.rules)
+                attempt.insertions[place] = replace(seal, warning=warning)
