@@ -69,7 +69,7 @@ TOY_PASS = planner.PlannerPass((Toy,), Toy.is_forced, with_toy, is_once=True)
 
 def test_a_mechanism_needs_one_file_and_one_line_in_the_list_of_passes(monkeypatch):
     monkeypatch.setattr(planner, "PASSES", (*planner.PASSES, TOY_PASS))
-    cluster = Case("", LAST_WRITE_WINS.replace("value(k, v) <+-", "seen(k, v) <="), {}).cluster()
+    cluster = Case("", LAST_WRITE_WINS.replace("value(k, v) <+-", "done(k, v) <="), {}).cluster()
     assert not coordinate(cluster).plan.insertions
     made = coordinate(cluster, "toy")
     collections = made.deployed.deployment.roles[0].program.collections
