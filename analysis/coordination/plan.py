@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, ClassVar
@@ -51,7 +50,7 @@ ATTRIBUTE_DEFAULTS: Mapping[str, object] = {
 
 
 @dataclass(frozen=True, kw_only=True)
-class Insertion(ABC):
+class Insertion:
     """One mechanism at one role.  Each mechanism is a subclass: see `mechanisms/`."""
 
     mechanism: ClassVar[str]
@@ -93,13 +92,13 @@ class Insertion(ABC):
     """For each of the other `awaited_roles`: its form with `replicated`."""
 
     @property
-    @abstractmethod
     def what(self) -> str:
         """What is inserted, in one sentence."""
+        raise NotImplementedError
 
-    @abstractmethod
     def own_price(self) -> Price:
         """Return the price, as if no role were `replicated`."""
+        raise NotImplementedError
 
     @property
     def price(self) -> Price:

@@ -3,6 +3,7 @@
 import ast
 import json
 import pickle
+import re
 from dataclasses import dataclass, fields, replace
 from pathlib import Path
 
@@ -116,16 +117,17 @@ def name_tests(source, names):
 def test_no_other_file_tests_the_name_of_a_mechanism():
     for source in ('a.mechanism == "x"', "b.get(a.mechanism)", "b[a.mechanism]", 'b = ("toy",)'):
         assert name_tests(source, {"toy"})
-    # These names are also words for other things, such as a kind of fix.
     names = {mechanism.mechanism for mechanism in planner.listed_mechanisms()}
-    names -= {"rewrite", "delivery", "watermark", "seal", "rounds", "rest"}
+    names.remove("rewrite")  # it is also a kind of fix
     found = []
     for folder in ("analysis", "runtime", "bloomish/cli"):
         for path in (ROOT / folder).rglob("*.py"):
             name = str(path.relative_to(ROOT))
             source = path.read_text()
             is_exempt = name.startswith((*INDEPENDENT, "analysis/coordination/mechanisms/"))
-            if not is_exempt and (".mechanism" in source or any(f'"{n}"' in source for n in names)):
+            if not is_exempt and re.search(
+                r"\.insertions|\bInsertion\b|insertion\.mechanism", source
+            ):
                 found += (f"{name}:{line}" for line in name_tests(source, names))
     assert not found
 
