@@ -38,6 +38,7 @@ from bloomish.analysis.coordination.plan_attempt import (
 from bloomish.analysis.coordination.planner import check_plan, listed_mechanisms, plan_coordination
 from bloomish.analysis.coordination.program_editing import with_inserted_by
 from bloomish.analysis.coordination.replica_group_advice import with_groups
+from bloomish.analysis.coordination.rule_locations import RuleLocations
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.result import Report, Verdict
 from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
@@ -151,6 +152,7 @@ def _finished(start: AnalysedDeployment, best: PlanAttempt) -> Coordinated:
         guesses=tuple(findings.guesses),
         breaks_a_guarantee=bool(findings.broken_guarantees),
         warnings=tuple(dict.fromkeys((*findings.broken_guarantees, *findings.warnings))),
+        rule_locations=RuleLocations.of(start.deployed.deployment),
     )
     deployed = with_unproved_tables(best.result.deployed, best.result.inference.system, after)
     return Coordinated(plan, with_inserted_by(start.deployed, deployed), start.report, after)

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from bloomish.analysis.compiled_services import target_for_cluster, with_compiled_services
+from bloomish.analysis.coordination.rule_locations import RuleLocations
 from bloomish.analysis.result_cache import cached_json, cached_plan, plan_cache_file
 from bloomish.analysis.shipped_plan import SPEC, shipped_plan
 from bloomish.ir.errors import BloomishError, Message
@@ -129,7 +130,9 @@ def coordinate_or_raise(
     request = replace(make_request(spec.mechanism, log, spec.shards), **stored)
     found = coordinate_deployment(as_deployment(program, nodes), request)
     if not found.runs:
-        raise cannot_coordinate_error(spec, refusals_text(found.plan.refusals))
+        raise cannot_coordinate_error(
+            spec, refusals_text(found.plan.refusals, found.plan.rule_locations)
+        )
     return found
 
 
@@ -151,7 +154,7 @@ def deployment_and_warnings(
     if plan.not_proved:
         names = ", ".join(gap.collection for gap in found.not_proved)
         warnings.append(f"WARNING: even with `--coordinate`, these are not proved: {names}")
-    return found.deployed, tuple(warnings)
+    return found.deployed, tuple(map(plan.rule_locations.rewrite, warnings))
 
 
 def missing_coordination_warning(target: Target) -> str:
@@ -184,11 +187,9 @@ def _racy_collections(target: Target) -> list[str]:
     return make_judge(load_for_analysis(target)).racy_collections()
 
 
-def refusals_text(refusals: Sequence[InsertionRefusal]) -> str:
+def refusals_text(
+    refusals: Sequence[InsertionRefusal], locations: RuleLocations | None = None
+) -> str:
     """Return the refusals of a plan in one line."""
-    texts = (
-        f"{refused_rule.span.file}:{refused_rule.span.line}: {refused_rule.rule}: "
-        f"{refused_rule.why}"
-        for refused_rule in refusals
-    )
+    texts = (refusal.describe(locations or RuleLocations()) for refusal in refusals)
     return "; ".join(texts) or "see `bloomish coordinate --plan`"

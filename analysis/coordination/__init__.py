@@ -20,6 +20,8 @@ The planner:
 - `mechanism_selection.py`: which points of order want which mechanism.
 - `plan_attempt.py`: a plan while it is made.
 - `plan.py`: the finished plan, as data.
+- `row_counts.py`: how many rows one operation sends on a channel, for its price.
+- `rule_locations.py`: names rules by their source lines, in what is printed.
 - `intent_guesses.py`: what a plan has guessed about the author's intent.
 - `replica_group_advice.py`: which nodes an insertion waits for, and which should be `replicated`.
 

@@ -8,10 +8,13 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from typing import Literal as OneOf
 
 from bloomish import ir
+from bloomish.analysis.coordination.rule_locations import RuleLocations, has_source
+from bloomish.ir.errors import location_text
 from bloomish.notation.cluster import CompiledCluster
 
 if TYPE_CHECKING:
     from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
+    from bloomish.analysis.result import Point
 
 LogKind = OneOf["paxos", "sequencer", "contract"]
 """How several nodes keep a log.
@@ -54,11 +57,13 @@ class Insertion:
     """One mechanism at one role.  Each mechanism is a subclass: see `mechanisms/`."""
 
     mechanism: ClassVar[str]
-    """The name of the mechanism in a plan."""
+    """The name of the mechanism in JSON."""
     priced_per: ClassVar[str] = "operation"
     """What `Price.messages` is counted for."""
     default_reason: ClassVar[str] = "depends on the order in which rows arrive"
     """Why one of `rules` needs the mechanism, if `check` has not flagged that rule."""
+    summary_labels: ClassVar[tuple[str, ...]] = ("warning",)
+    """The labels of those `details` that the short plan shows, too."""
 
     # What the mechanism does for the rows of `entries`.  `ChannelGuarantees` adds the rest.
     has_log: ClassVar[bool] = False
@@ -110,6 +115,19 @@ class Insertion:
         return replace(price, stops=f"{price.stops}. {up}")
 
     @property
+    def title(self) -> str:
+        """The name of the mechanism in the text of a plan."""
+        return self.mechanism
+
+    @property
+    def auxiliary_name(self) -> str:
+        """What `entries` get, if the insertion only changes channels; otherwise "".
+
+        A plan lists all such insertions of a role in one line.
+        """
+        return ""
+
+    @property
     def roles(self) -> list[str]:
         """The roles in `role`.  A wait for windows or rounds may have several."""
         return self.role.split(", ")
@@ -123,6 +141,10 @@ class Insertion:
     def is_for_races(self) -> bool:
         """Whether `rules` need the mechanism only if they have a race."""
         return bool(self.rules)
+
+    def explain_point(self, point: Point) -> str:
+        """Return why the rule of a point needs this insertion."""
+        return point.why
 
     def details(self) -> Iterator[Detail]:
         """Yield what a plan says about this insertion, besides its rules, entries and price."""
@@ -182,6 +204,20 @@ class InsertionRefusal:
     span: ir.Span
     why: str
 
+    def place(self, locations: RuleLocations) -> str:
+        """Return the source line.  If `rule` is no written rule, its name follows."""
+        if not has_source(self.span):
+            return self.rule
+        line = location_text(self.span)
+        return line if self.rule in locations.sources else f"{line}: {self.rule}"
+
+    def reason(self, locations: RuleLocations) -> str:
+        """Return `why`, with source lines in place of the ids of rules."""
+        return locations.with_meaning(self.rule, self.span).rewrite(self.why)
+
+    def describe(self, locations: RuleLocations) -> str:
+        return f"{self.place(locations)}: {self.reason(locations)}"
+
 
 @dataclass(frozen=True, slots=True)
 class Proposal:
@@ -218,15 +254,18 @@ class CoordinationPlan:
     """The guarantees that the plan cannot give, and those that cost more than one may expect."""
     breaks_a_guarantee: bool = False
     """Whether rows may be counted twice, overtaken, or taken at once.  `warnings` says which."""
+    rule_locations: RuleLocations = field(default_factory=RuleLocations, compare=False)
+    """The plan's fields call rules by their ids.  What is printed has their source lines."""
 
     def __repr__(self) -> str:
         """Return a line for each insertion, refusal and warning."""
+        rewrite = self.rule_locations.rewrite
         lines = [
-            f"{insertion.mechanism} at {insertion.role}: {insertion.what}"
+            f"{insertion.title} at {insertion.role}: {rewrite(insertion.what, insertion.roles)}"
             for insertion in self.insertions
         ]
-        lines += (f"refused: {refusal.rule}: {refusal.why}" for refusal in self.refusals)
-        lines += (f"warning: {warning}" for warning in self.warnings)
+        lines += (f"refused: {refusal.describe(self.rule_locations)}" for refusal in self.refusals)
+        lines += (f"warning: {rewrite(warning)}" for warning in self.warnings)
         return "\n".join(lines) or "nothing to insert"
 
 

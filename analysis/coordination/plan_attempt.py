@@ -13,6 +13,7 @@ from bloomish.analysis.coordination.channel_guarantees import (
 )
 from bloomish.analysis.coordination.commit.transaction_detection import TransactionAnalysis
 from bloomish.analysis.coordination.log.order_draft import OrderDraft
+from bloomish.analysis.coordination.message_paths.path_tracing import MessagePaths
 from bloomish.analysis.coordination.plan import (
     Insertion,
     InsertionRefusal,
@@ -163,6 +164,12 @@ class PlanAttempt:
     @property
     def channel_guarantees(self) -> ChannelGuarantees:
         return self.transactions.channel_guarantees
+
+    @property
+    def message_paths(self) -> MessagePaths:
+        """The paths of the rows, on which the replicas of an inserted log count as one node."""
+        logs = logged_arrivals_by_role(self.insertions)
+        return self.channel_guarantees.replication_analysis(logs).ways
 
     @property
     def unguarded(self) -> Sequence[Point]:

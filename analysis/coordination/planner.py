@@ -56,7 +56,11 @@ def plan_coordination(start: AnalysedDeployment, request: PlanRequest) -> PlanAt
 
 
 def check_plan(attempt: PlanAttempt) -> PlanFindings:
-    """Let each mechanism check a finished attempt."""
+    """Let each mechanism finalize its insertions, and check a finished attempt."""
+    attempt.insertions = [
+        insertion.finalize(attempt) if isinstance(insertion, Mechanism) else insertion
+        for insertion in attempt.insertions
+    ]
     findings = PlanFindings([*attempt.all_refusals()])
     for mechanism in listed_mechanisms():
         mechanism.check(attempt, findings)

@@ -12,7 +12,6 @@ from dataclasses import replace
 
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.channel_guarantees import RequiredGuarantee
-from bloomish.analysis.coordination.log_placement import RowRateEstimator
 from bloomish.analysis.coordination.mechanisms.delivery import Delivery
 from bloomish.analysis.coordination.plan import InsertionResult
 from bloomish.analysis.coordination.plan_attempt import PlanAttempt, analyse_deployment
@@ -77,7 +76,6 @@ def _strengthen_channels(
     deployed: CompiledCluster, system: AnalysisGraph, needs: Iterable[RequiredGuarantee]
 ) -> InsertionResult:
     """Make channels durable or FIFO."""
-    rates = RowRateEstimator(system)
     insertions = []
     for need in needs:
         wire = {row_label(system.nodes[need.channel].collection)}
@@ -92,7 +90,6 @@ def _strengthen_channels(
             entries=(need.channel,),
             reasons=(need.why,) if need.why else (),
             is_fifo=need.guarantee == "fifo",
-            rows=rates.rows_per_operation(need.channel),
         )
         insertions.append(delivery)
     return InsertionResult(deployed, tuple(insertions))

@@ -449,7 +449,7 @@ def t3_aggregate(case: RuleContext) -> None:
     if case.is_excused("settled") or case.is_excused("aggregate"):
         return
     if not rising and any(case.is_in_message_cycle(use) for use in case.unit.positives):
-        why = f"{name} covers rows that depend on its own result"
+        why = f"the result of {name} decides which rows it gets next, so their order matters"
         origin = case.record_retraction(
             "aggregate", name, case.group_column_names(), _aggregated_collection(case), why
         )

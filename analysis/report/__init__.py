@@ -12,5 +12,5 @@
 - `dataflow_diagram.py`, `colours.py`: a program as boxes and lines, without positions.
 - `html.py`, `dot.py`: that diagram as a web page, and for Graphviz.
 - `service_report.py`: the report on a service.
-- `plan_report.py`: a plan of coordination.
+- `plan_report.py`, `insertion_text.py`: a plan of coordination, and its insertions.
 """

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -11,38 +11,65 @@ from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.convergence.local_inputs import local_input_warnings
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.mechanisms.order import Consensus
-from bloomish.analysis.coordination.plan import ATTRIBUTE_DEFAULTS, Guess, Insertion
+from bloomish.analysis.coordination.plan import (
+    ATTRIBUTE_DEFAULTS,
+    Answer,
+    CoordinationPlan,
+    Guess,
+    Insertion,
+    Proposal,
+)
+from bloomish.analysis.coordination.rule_locations import RuleLocations, without_repeated_files
 from bloomish.analysis.proofs.replica_agreement_steps import SKIPPED
+from bloomish.analysis.report.insertion_text import (
+    detail_lines,
+    is_only_unproved,
+    labelled_lines,
+    located_reasons,
+    summary_lines,
+)
 from bloomish.analysis.report.json import as_json
-from bloomish.analysis.result import Report
-from bloomish.ir.errors import location_text, pluralize
+from bloomish.analysis.report.text_formatting import WIDTH, wrap_after_label
+from bloomish.ir.errors import pluralize
 
-WIDTH = 100
-ONLY_UNPROVED = (
-    "a short search has found no race, so this is inserted only because a proof is missing. A "
-    "race may still exist"
-)
 UNEQUAL = "replicas with equal logs are not proved to be equal in these"
-INSERTION_KEYS = (
-    *("mechanism", "role", "points", "rules", "entries", "reasons", "gate", "what", "inserted"),
-    *("warning", "has_log", "to_replicate", *ATTRIBUTE_DEFAULTS),
+PROTOCOL_HINT = (
+    "If the program settles this itself, as a protocol does, say so: `protocol(by=...)`."
 )
-"""The attributes of an insertion that JSON shows as they are."""
+INSERTION_KEYS = (
+    *("mechanism", "role", "points", "rules", "entries", "gate", "inserted", "has_log"),
+    *("to_replicate", *ATTRIBUTE_DEFAULTS),
+)
+"""The attributes of an insertion that JSON shows, besides its texts and its price."""
 
 
-def render(coordinated: Coordinated) -> str:
-    """Return the plan as readable text."""
-    return "\n".join(_plan_lines(coordinated)) + "\n"
+def render(coordinated: Coordinated, details: bool = False) -> str:
+    """Return the plan as text.  Without `details`, an ordinary plan fits one screen."""
+    paragraphs = ("\n".join(lines) for lines in _paragraphs(coordinated, details))
+    return "\n\n".join(filter(None, paragraphs)) + "\n"
 
 
 def as_data(coordinated: Coordinated) -> dict[str, Any]:
-    """Return the plan as data for JSON."""
+    """Return the plan as data for JSON.  `rule` and `rules` have ids, and texts source lines."""
+    plan = coordinated.plan
+    locations = plan.rule_locations
+    located = replace(
+        plan,
+        insertions=(),
+        refusals=tuple(
+            replace(refusal, why=refusal.reason(locations)) for refusal in plan.refusals
+        ),
+        proposals=tuple(
+            replace(proposal, text=locations.rewrite(proposal.text)) for proposal in plan.proposals
+        ),
+        not_proved=tuple(replace(gap, why=locations.rewrite(gap.why)) for gap in plan.not_proved),
+        guesses=tuple(_with_source_lines(guess, locations) for guess in plan.guesses),
+    )
+    data = as_json(located)
+    del data["rule_locations"]
     return {
-        **as_json(replace(coordinated.plan, insertions=())),
-        "insertions": [
-            _insertion_data(insertion, coordinated.before)
-            for insertion in coordinated.plan.insertions
-        ],
+        **data,
+        "insertions": [_insertion_data(coordinated, insertion) for insertion in plan.insertions],
         "before": {verdict.collection: verdict.word for verdict in coordinated.before.verdicts},
         "after": {verdict.collection: verdict.word for verdict in coordinated.after.verdicts},
         "status": coordinated.status,
@@ -50,11 +77,18 @@ def as_data(coordinated: Coordinated) -> dict[str, Any]:
     }
 
 
-def _insertion_data(insertion: Insertion, before: Report) -> dict[str, Any]:
+def _insertion_data(coordinated: Coordinated, insertion: Insertion) -> dict[str, Any]:
+    rewrite = coordinated.plan.rule_locations.rewrite
     return {
         **{key: getattr(insertion, key) for key in INSERTION_KEYS},
+        "what": rewrite(insertion.what, insertion.roles),
+        "reasons": located_reasons(coordinated, insertion),
+        "why_layout": rewrite(insertion.why_layout),
+        "why_whole": rewrite(insertion.why_whole, insertion.roles),
+        "windows": [rewrite(window, insertion.roles) for window in insertion.windows],
+        "warning": rewrite(insertion.warning),
         "price": as_json(insertion.price),
-        "only_not_proved": _is_only_unproved(insertion, before),
+        "only_not_proved": is_only_unproved(insertion, coordinated.before),
     }
 
 
@@ -68,15 +102,39 @@ def _plan_warnings(coordinated: Coordinated) -> list[str]:
         for invariant in coordinated.after.invariants
         if not (invariant.confluent or coordinated.plan.insertions)
     )
-    return [*local_input_warnings(system, system.sizes), *doubted, *coordinated.plan.warnings]
+    warnings = (*local_input_warnings(system, system.sizes), *doubted, *coordinated.plan.warnings)
+    return [*map(coordinated.plan.rule_locations.rewrite, warnings)]
 
 
-def _plan_lines(coordinated: Coordinated) -> Iterator[str]:
+def _paragraphs(coordinated: Coordinated, details: bool) -> Iterator[Iterable[str]]:
     plan = coordinated.plan
     for guess in plan.guesses:
-        yield from (*_guess_lines(guess), "")
-    yield from (f"warning: {warning}" for warning in _plan_warnings(coordinated))
-    gaps = {gap.collection for gap in plan.not_proved}
+        yield _guess_lines(_with_source_lines(guess, plan.rule_locations))
+    yield (f"warning: {warning}" for warning in _plan_warnings(coordinated))
+    free = _free_collection_lines(coordinated)
+    if not (plan.insertions or plan.refusals or plan.proposals or plan.breaks_a_guarantee):
+        yield (*free, f"{plan.name}: nothing to coordinate")
+        return
+    yield detail_lines(coordinated) if details else summary_lines(coordinated)
+    yield _refusal_lines(plan)
+    yield _unproved_lines(coordinated)
+    # A change of the program is only an alternative, unless nothing else settles its rule.
+    are_needed = details or plan.refusals or not plan.insertions
+    proposals = [proposal for proposal in plan.proposals if are_needed or not proposal.point]
+    yield _proposal_lines(coordinated, proposals)
+    hint = () if details else _details_hint(plan, has_more_proposals=proposals != [*plan.proposals])
+    yield (*free, *_per_node_lines(coordinated), *hint, _summary_line(coordinated))
+
+
+def _details_hint(plan: CoordinationPlan, has_more_proposals: bool) -> Iterator[str]:
+    if has_more_proposals:
+        yield "`--details` lists all rules and channels, and cheaper ways to write the program"
+    elif plan.insertions:
+        yield "`--details` lists all rules and channels"
+
+
+def _free_collection_lines(coordinated: Coordinated) -> Iterator[str]:
+    gaps = {gap.collection for gap in coordinated.plan.not_proved}
     gaps |= _incomplete_finals(coordinated)
     free = [
         verdict
@@ -85,37 +143,45 @@ def _plan_lines(coordinated: Coordinated) -> Iterator[str]:
     ]
     for word in dict.fromkeys(verdict.word for verdict in free):
         names = ", ".join(verdict.collection for verdict in free if verdict.word == word)
-        yield from _wrap_text(f"needs nothing ({word}): {names}", "  ")
-    if not (plan.insertions or plan.refusals or plan.proposals or plan.breaks_a_guarantee):
-        yield f"{plan.name}: nothing to coordinate"
-        return
-    if free:
-        yield ""
-    for number, insertion in enumerate(plan.insertions, 1):
-        yield f"{number}. {insertion.mechanism} at {insertion.role}: {insertion.what}"
-        yield from _insertion_lines(insertion, coordinated.before)
-        yield ""
+        yield from _wrap_text(f"needs nothing ({word}): {names}")
+
+
+def _refusal_lines(plan: CoordinationPlan) -> Iterator[str]:
+    """Yield each reason for a refusal once, with all its rules."""
+    places: dict[str, list[str]] = {}
     for refusal in plan.refusals:
-        yield f"refused  {location_text(refusal.span) or refusal.rule}: {refusal.rule}"
-        yield from _labelled_lines("why", refusal.why)
-        yield ""
+        reason = refusal.reason(plan.rule_locations)
+        places.setdefault(reason, []).append(refusal.place(plan.rule_locations))
+    for reason, refused in places.items():
+        yield f"refused  {without_repeated_files(', '.join(dict.fromkeys(refused)))}"
+        yield from labelled_lines("why", reason)
     if any(refusal.point for refusal in plan.refusals):
-        yield "If the program settles this itself, as a protocol does, say so: `protocol(by=...)`."
-        yield ""
+        yield PROTOCOL_HINT
+
+
+def _unproved_lines(coordinated: Coordinated) -> Iterator[str]:
+    plan = coordinated.plan
     for gap in coordinated.not_proved:
-        yield from _wrap_text(f"{gap.collection}: {gap.why}", "  ")
+        yield from _wrap_text(f"{gap.collection}: {plan.rule_locations.rewrite(gap.why)}")
     if plan.not_proved:
-        yield from ("`run --coordinate` runs these with a warning. Test them with `sim`.", "")
-    yield from _per_node_lines(coordinated)
-    if plan.proposals:
+        yield "`run --coordinate` runs these with a warning. Test them with `sim`."
+
+
+def _proposal_lines(coordinated: Coordinated, proposals: Sequence[Proposal]) -> Iterator[str]:
+    locations = coordinated.plan.rule_locations
+    points = coordinated.before.points
+    by_text: dict[str, list[str]] = {}
+    for proposal in proposals:
+        own = (
+            point for point in points if (point.id, point.rule) == (proposal.point, proposal.rule)
+        )
+        roles = [point.role for point in own]
+        text = locations.rewrite(proposal.text, roles)
+        by_text.setdefault(text, []).append(locations.locate([proposal.rule], roles))
+    if by_text:
         yield "Cheaper, if the program may change:"
-        by_text: dict[str, dict[str, None]] = {}
-        for proposal in plan.proposals:
-            by_text.setdefault(proposal.text, {})[proposal.rule] = None
-        for text, rules in by_text.items():
-            yield from _labelled_lines("-", f"{', '.join(rules)}: {text}", 1)
-        yield ""
-    yield _summary_line(coordinated)
+    for text, places in by_text.items():
+        yield from wrap_after_label(f"{locations.locate(places)}: {text}", "   - ")
 
 
 def _incomplete_finals(coordinated: Coordinated) -> set[str]:
@@ -134,14 +200,25 @@ def _incomplete_finals(coordinated: Coordinated) -> set[str]:
     }
 
 
-def _guess_lines(guess: Guess) -> Iterator[str]:
-    yield from _wrap_text(
-        f"guess: {guess.question} Write one line into class {guess.program}.", "  "
+def _with_source_lines(guess: Guess, locations: RuleLocations) -> Guess:
+    def located(answer: Answer) -> Answer:
+        return replace(answer, price=locations.rewrite(answer.price, [guess.role]))
+
+    return replace(
+        guess,
+        why=locations.rewrite(guess.why),
+        taken=located(guess.taken),
+        other=located(guess.other),
+        between=guess.between and located(guess.between),
     )
+
+
+def _guess_lines(guess: Guess) -> Iterator[str]:
+    yield from _wrap_text(f"guess: {guess.question} Write one line into class {guess.program}.")
     for answer in filter(None, (guess.taken, guess.between, guess.other)):
         yield f"   {'taken' if answer is guess.taken else 'or':<8} {answer.line}"
-        yield from _labelled_lines("", answer.price)
-    yield from _labelled_lines("because", guess.why)
+        yield from labelled_lines("", answer.price)
+    yield from labelled_lines("because", guess.why)
 
 
 def _per_node_lines(coordinated: Coordinated) -> Iterator[str]:
@@ -158,70 +235,11 @@ def _per_node_lines(coordinated: Coordinated) -> Iterator[str]:
                 verdict.collection
             )
     for reason, names in by_reason.items():
-        yield from (*_wrap_text(f"{', '.join(names)}: per node: {reason}", "  "), "")
+        yield from _wrap_text(f"{', '.join(names)}: per node: {reason}")
 
 
-def _is_only_unproved(insertion: Insertion, before: Report) -> bool:
-    """Return whether a search for races ran, and found none that this insertion would settle."""
-    affected = [
-        verdict
-        for verdict in before.verdicts
-        if any(point.rule in insertion.rules for point in verdict.points)
-    ]
-    has_race = any(verdict.counterexample for verdict in affected or before.verdicts)
-    return insertion.is_for_races and before.searched is not None and not has_race
-
-
-def _insertion_lines(insertion: Insertion, before: Report) -> Iterator[str]:
-    is_unproved = _is_only_unproved(insertion, before)
-    if is_unproved:
-        yield from _labelled_lines("evidence", ONLY_UNPROVED)
-    details = [*insertion.details()]
-    for label, text in details:
-        if label == "nodes":
-            yield from _labelled_lines(label, text)
-    own_role_last = sorted(before.points, key=lambda point: point.role == insertion.role)
-    reasons = {
-        point.rule: f": {point.reason if is_unproved else point.why}" for point in own_role_last
-    }
-    other = f": {insertion.default_reason}"
-    for reason in dict.fromkeys(reasons.get(rule, other) for rule in insertion.rules):
-        rules = [rule for rule in insertion.rules if reasons.get(rule, other) == reason]
-        yield from _labelled_lines("rules", ", ".join(rules) + reason)
-    yield from (
-        _labelled_lines("channels", ", ".join(insertion.entries)) if insertion.entries else ()
-    )
-    for entry, reason in zip(insertion.entries, insertion.reasons, strict=False):
-        yield from _labelled_lines("because", f"{entry}: {reason}")
-    for label, text in details:
-        if label not in ("nodes", "cheaper"):
-            yield from _labelled_lines(label, text)
-    if insertion.warning:
-        yield from _labelled_lines("warning", insertion.warning)
-    price = insertion.price
-    trips = "1 round trip" if price.round_trips == 1 else f"{price.round_trips:g} round trips"
-    unit = insertion.priced_per
-    cost = f"{price.messages:g} messages per {unit} ({price.formula}), {trips}"
-    yield from _labelled_lines(
-        "price", cost if price.messages else "no message; a write to the node's disk"
-    )
-    yield from _labelled_lines("stops", price.stops)
-    if insertion.to_replicate:
-        roles = ", ".join(insertion.to_replicate)
-        yield from _labelled_lines("groups", f"to go on while one machine is down, write `{roles}`")
-    for label, text in details:
-        if label == "cheaper":
-            yield from _labelled_lines(label, text)
-    if insertion.inserted:
-        yield from _labelled_lines("inserts", f"{len(insertion.inserted)} rules")
-
-
-def _labelled_lines(name: str, text: str, width: int = 8) -> Iterator[str]:
-    yield from _wrap_text(f"   {name:<{width}} {text}", " " * (width + 4))
-
-
-def _wrap_text(text: str, after: str) -> Iterator[str]:
-    yield from textwrap.wrap(text, WIDTH, subsequent_indent=after, break_on_hyphens=False)
+def _wrap_text(text: str) -> list[str]:
+    return textwrap.wrap(text, WIDTH, subsequent_indent="  ", break_on_hyphens=False)
 
 
 def _summary_line(coordinated: Coordinated) -> str:

@@ -32,6 +32,11 @@ ALONE = "nothing is inserted into a cluster that has a service; give it a cluste
 @TARGET
 @click.option("--plan", is_flag=True, help="Only say what would be inserted, and at what price.")
 @click.option(
+    "--details",
+    is_flag=True,
+    help="Like --plan, but list each insertion with all its rules, channels and reasons.",
+)
+@click.option(
     "--save-plan",
     is_flag=True,
     help="Write the classes of a service to NAME.plan.json, which all commands then use.",
@@ -54,6 +59,7 @@ ALONE = "nothing is inserted into a cluster that has a service; give it a cluste
 def coordinate(
     target: str,
     plan: bool,
+    details: bool,
     save_plan: bool,
     mechanism: str | None,
     shards: int,
@@ -77,6 +83,7 @@ def coordinate(
     Exit status: 0 if the result needs no further coordination, 1 if it still does; the plan then
     says why.
     """
+    plan = plan or details
     loaded = load(target)
     if (parts := split_target(loaded)) is not None:
         if mechanism or shards != 1:
@@ -100,7 +107,7 @@ def coordinate(
     if form == "json":
         print_json(as_data(coordinated))
     elif plan or output is not None:
-        click.echo(render(coordinated), nl=False)
+        click.echo(render(coordinated, details), nl=False)
     if coordinated.status and not only_plan and output is None:
         click.echo(render(coordinated), err=True, nl=False)
     if not coordinated.runs:
@@ -113,9 +120,8 @@ def coordinate(
         click.echo(as_source_text(coordinated.deployed.deployment), nl=False)
         for insertion in coordinated.plan.insertions:
             if insertion.whole:
-                click.echo(
-                    f"bloomish: {insertion.role} has one log: {insertion.why_whole}", err=True
-                )
+                why = coordinated.plan.rule_locations.rewrite(insertion.why_whole, insertion.roles)
+                click.echo(f"bloomish: {insertion.role} has one log: {why}", err=True)
     return coordinated.status
 
 

@@ -138,7 +138,7 @@ def test_both_sides_of_what_is_proved(number: int) -> None:
         (
             "view(k, count(v)) <= fixed(k, _) & kept(k, v); kept(k, v) <+ view(k, v);"
             "kept(k, v) <= a(_, k, v)",
-            "latch", "kept", "count() covers rows that depend on its own",
+            "latch", "kept", "the result of count() decides which rows",
         ),
         (
             "view(k, choose(v)) <= fixed(k, _) & kept(k, v); kept(k, v + 1) <+ view(k, v);"

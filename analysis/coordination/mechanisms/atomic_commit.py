@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from typing import Self
 
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.commit.torn_transactions import torn_transactions, uncommitted
@@ -19,6 +20,7 @@ from bloomish.analysis.coordination.mechanisms.base import Mechanism, PlanFindin
 from bloomish.analysis.coordination.mechanisms.order import Order
 from bloomish.analysis.coordination.plan import InsertionRefusal, Price
 from bloomish.analysis.coordination.plan_attempt import PlanAttempt
+from bloomish.analysis.coordination.row_counts import count_rows_per_operation
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -45,6 +47,11 @@ class AtomicCommit(Mechanism):
             f"two-phase commit{others} for {', '.join(self.parts)}, coordinated by the first node "
             f"of {self.role}{locks}"
         )
+
+    def finalize(self, attempt: PlanAttempt) -> Self:
+        """Count only the parts that one row can cause together."""
+        parts = count_rows_per_operation(attempt.message_paths, self.entries)
+        return replace(self, nodes=min(self.nodes, parts))
 
     def own_price(self) -> Price:
         formula = (

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import ClassVar
+from typing import ClassVar, Self
 
 from bloomish.analysis.coordination.plan import Guess, Insertion, InsertionRefusal
 from bloomish.analysis.coordination.plan_attempt import PlanAttempt
@@ -35,6 +35,10 @@ class Mechanism(Insertion):
     def is_forced(cls, attempt: PlanAttempt) -> bool:
         """Return whether the user has asked for this mechanism alone."""
         return bool(cls.option) and attempt.request.option == cls.option
+
+    def finalize(self, attempt: PlanAttempt) -> Self:
+        """Return this insertion with those of its fields that depend on the finished plan."""
+        return self
 
     @classmethod
     def check(cls, attempt: PlanAttempt, findings: PlanFindings) -> None:

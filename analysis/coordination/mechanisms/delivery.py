@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from typing import Self
 
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.channel_guarantees import logged_arrivals_by_role
@@ -11,6 +12,8 @@ from bloomish.analysis.coordination.mechanisms.base import Mechanism, PlanFindin
 from bloomish.analysis.coordination.mechanisms.order import Order
 from bloomish.analysis.coordination.plan import Price
 from bloomish.analysis.coordination.plan_attempt import PlanAttempt
+from bloomish.analysis.coordination.row_counts import count_rows_per_operation
+from bloomish.analysis.result import Point
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -18,9 +21,10 @@ class Delivery(Mechanism):
     """One channel on which `role` keeps each row until the receiver has committed it."""
 
     mechanism = "delivery"
+    default_reason = "each row is sent once, so a crash or a cut network can lose it"
 
     is_fifo: bool
-    rows: float
+    rows: int = 1
     """How many rows the channel carries for one operation."""
 
     @property
@@ -32,6 +36,16 @@ class Delivery(Mechanism):
         if self.is_fifo:
             return f"{self.channel} becomes FIFO: each row arrives once, in the order of its sender"
         return f"{self.channel} keeps each row until its receiver has committed it"
+
+    @property
+    def auxiliary_name(self) -> str:
+        return "FIFO delivery" if self.is_fifo else "durable delivery"
+
+    def explain_point(self, point: Point) -> str:
+        return self.default_reason
+
+    def finalize(self, attempt: PlanAttempt) -> Self:
+        return replace(self, rows=count_rows_per_operation(attempt.message_paths, self.entries))
 
     def own_price(self) -> Price:
         stops = "nothing; rows for a node that is down wait for it"

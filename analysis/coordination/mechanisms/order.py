@@ -33,6 +33,7 @@ class Order(Mechanism):
     """The rules of a role take the rows of `entries` in turn, as commands."""
 
     serializes_entries = True
+    summary_labels = ("shards", "warning")
 
     layout: str
     """What the role's nodes are: see `RoleLayout`."""
@@ -139,9 +140,9 @@ class Log(Order):
         return super().scope + (f", in {self.shards} shards" if self.shards > 1 else "")
 
     def details(self) -> Iterator[Detail]:
+        yield from super().details()
         if self.unordered:
             yield "order", f"{', '.join(self.unordered)}: {UNORDERED}"
-        yield from super().details()
         if self.timers:
             names = ", ".join(self.timers)
             yield "timers", f"{names}: one firing for all replicas, while a majority is up"

@@ -25,6 +25,14 @@ class OutputDeduplication(Mechanism):
     replicas: int
 
     @property
+    def title(self) -> str:
+        return "output deduplication"
+
+    @property
+    def auxiliary_name(self) -> str:
+        return self.title
+
+    @property
     def what(self) -> str:
         return f"what the {self.replicas} replicas send arrives once, in the order of their log"
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from typing import Self
 
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.coordination.mechanisms.base import Mechanism, PlanFindings
+from bloomish.analysis.coordination.mechanisms.base import Mechanism
 from bloomish.analysis.coordination.plan import Price
 from bloomish.analysis.coordination.plan_attempt import PlanAttempt
 from bloomish.analysis.coordination.seal.watermark_advice import end_of_input_warning
@@ -67,12 +68,9 @@ class Seal(Mechanism):
     def awaited_roles(self, system: AnalysisGraph) -> list[str]:
         return [self.role, *self.roles_of(system.producers)]
 
-    @classmethod
-    def check(cls, attempt: PlanAttempt, findings: PlanFindings) -> None:
-        """Give a warning to each seal that a watermark would improve on."""
-        if not attempt.may_insert_waits or attempt.has_watermark:
-            return
-        for place, seal in enumerate(attempt.insertions):
-            if isinstance(seal, cls) and seal.ends_all_input:
-                warning = end_of_input_warning(attempt.start.deployed.deployment, seal.rules)
-                attempt.insertions[place] = replace(seal, warning=warning)
+    def finalize(self, attempt: PlanAttempt) -> Self:
+        """Add a warning if a watermark would improve on the seal."""
+        if not (self.ends_all_input and attempt.may_insert_waits) or attempt.has_watermark:
+            return self
+        deployment = attempt.start.deployed.deployment
+        return replace(self, warning=end_of_input_warning(deployment, self.rules))

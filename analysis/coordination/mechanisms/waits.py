@@ -18,6 +18,8 @@ PER_MARK = "2 * producers * consumers, for each channel; the rows themselves are
 class ProgressTracking(Mechanism):
     """Nodes tell each other how far their rows have come."""
 
+    summary_labels = ("scope", "windows", "reclaims", "grows", "keys", "warning")
+
     pairs: int
     """The number of pairs of a node that reports its progress and a node that waits for it."""
     growing: tuple[str, ...] = ()
@@ -139,6 +141,10 @@ class Quiescence(Wait):
 
     mechanism = "rest"
     priced_per = "wave of reports"
+
+    @property
+    def title(self) -> str:
+        return "quiescence"
 
     @property
     def what(self) -> str:
