@@ -146,7 +146,8 @@ def deployment_and_warnings(
     """Return a coordinated deployment, and the warnings that `coordinate` would print."""
     plan = found.plan
     warnings = [
-        f"WARNING: {insertion.role} has one log, not {spec.shards}: {insertion.why_whole}"
+        f"WARNING: {insertion.role} has one log, not {spec.shards}: "
+        + plan.rule_locations.rewrite(insertion.why_whole, insertion.roles)
         for insertion in plan.insertions
         if insertion.whole
     ]

@@ -7,6 +7,7 @@ sends one row, although it has two rules.
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import replace
 from itertools import combinations
 
 import networkx as nx
@@ -14,7 +15,12 @@ import networkx as nx
 from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.coordination.message_paths.node_visits import Visit
 from bloomish.analysis.coordination.message_paths.path_tracing import MessagePaths
-from bloomish.analysis.coordination.message_paths.symbolic_terms import are_mutually_exclusive
+from bloomish.analysis.coordination.message_paths.symbolic_terms import (
+    SEVERAL,
+    PathCondition,
+    RowTerm,
+    are_mutually_exclusive,
+)
 
 
 def count_rows_per_operation(paths: MessagePaths, arrivals: Collection[str]) -> int:
@@ -34,24 +40,24 @@ def count_rows_per_operation(paths: MessagePaths, arrivals: Collection[str]) -> 
                 effect: rows_from(effect) * (nodes if is_logged and effect.is_signed else 1)
                 for effect in visit.effects
             }
-            rows = (visit.arrival in arrivals) + _heaviest_branch(paths.system, onward)
+            rows = (visit.arrival in arrivals) + _heaviest_branch(paths.system, visit, onward)
             counts[visit] = rows * (nodes if visit.at.is_multi_valued else 1)
         return counts[visit]
 
     return max([1, *(rows_from(run[0]) for run in paths.runs)])
 
 
-def _heaviest_branch(system: AnalysisGraph, rows: dict[Visit, int]) -> int:
-    """Return the greatest sum of rows over messages that can all be sent together."""
+def _heaviest_branch(system: AnalysisGraph, cause: Visit, rows: dict[Visit, int]) -> int:
+    """Return the greatest sum of rows over effects of `cause` that can happen together."""
     compatible = nx.Graph()
     compatible.add_nodes_from((visit, {"rows": count}) for visit, count in rows.items() if count)
     pairs = [*combinations(compatible, 2)]
-    compatible.add_edges_from(pair for pair in pairs if not _are_alternatives(system, *pair))
+    compatible.add_edges_from(pair for pair in pairs if not _are_alternatives(system, cause, *pair))
     _, total = nx.max_weight_clique(compatible, "rows")
     return int(total)
 
 
-def _are_alternatives(system: AnalysisGraph, first: Visit, second: Visit) -> bool:
+def _are_alternatives(system: AnalysisGraph, cause: Visit, first: Visit, second: Visit) -> bool:
     """Return whether two effects of one row are the same message, or exclude each other."""
     assert first.sender and second.sender
     if first.role == second.role:
@@ -60,10 +66,22 @@ def _are_alternatives(system: AnalysisGraph, first: Visit, second: Visit) -> boo
         is_one_message = first.sender is second.sender and not first.at.is_multi_valued
     return (
         is_one_message
-        or are_mutually_exclusive(first.tests, second.tests)
+        or are_mutually_exclusive(_tests_at(cause, first), _tests_at(cause, second))
         or _negates_view_of(system, first.sender, second.sender)
         or _negates_view_of(system, second.sender, first.sender)
     )
+
+
+def _tests_at(cause: Visit, effect: Visit) -> list[PathCondition]:
+    """Return the tests of an effect for one row of `cause`, which has one value in each column."""
+    several = {part for term in (cause.at, *cause.row) for part in term.find(*SEVERAL)}
+
+    def fixed(term: RowTerm) -> RowTerm:
+        if term in several:
+            return RowTerm("column", term)
+        return RowTerm(term.kind, term.name, tuple(map(fixed, term.parts)))
+
+    return [replace(test, left=fixed(test.left), right=fixed(test.right)) for test in effect.tests]
 
 
 def _negates_view_of(system: AnalysisGraph, unit: RuleNode, other: RuleNode) -> bool:

@@ -181,8 +181,9 @@ def _summary(
     if auxiliary:
         yield "and", _auxiliary_text(auxiliary)
     if reasons := _rule_reasons(coordinated, group) or _entry_reasons(coordinated, group):
-        is_unproved = is_only_unproved(first, coordinated.before)
-        yield "why", reasons[0] + "; a short search has found no race" * is_unproved
+        yield "why", reasons[0]
+    if is_only_unproved(first, coordinated.before):
+        yield "evidence", ONLY_UNPROVED
     for insertion in (*group, *auxiliary):
         for label, text in _own_details(coordinated, insertion):
             if label in insertion.summary_labels:

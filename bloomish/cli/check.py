@@ -18,7 +18,7 @@ from bloomish.cli.options import TARGET, IntegerType, coordination_options
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import showing_progress
 from bloomish.ir.diagnostics import ProgramWarning, ignore_comments
-from bloomish.ir.errors import BloomishError, location_text
+from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import to_json
 from bloomish.ir.limits import tick_values
 from bloomish.ir.service import is_source
@@ -269,9 +269,10 @@ def _coordinate_and_report(program: Checkable, target: TargetSpec, replicas: int
     from bloomish.analysis.coordinate import coordinate
 
     coordinated = coordinate(program, target.mechanism, nodes=replicas, shards=target.shards)
+    locations = coordinated.plan.rule_locations
     for refusal in coordinated.plan.refusals:
-        place = f"{location_text(refusal.span)}: " if location_text(refusal.span) else ""
-        click.echo(f"bloomish: {place}{refusal.rule}: nothing inserted: {refusal.why}", err=True)
+        place = refusal.place(locations)
+        click.echo(f"bloomish: {place}: nothing inserted: {refusal.reason(locations)}", err=True)
     return coordinated.deployed.deployment
 
 

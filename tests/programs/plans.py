@@ -27,7 +27,7 @@ def coordinated(target: str) -> Coordinated:
 
 def plan_of(target: str) -> str:
     """Return the text of a plan, without the number of rules."""
-    lines = render(coordinated(target)).splitlines(keepends=True)
+    lines = render(coordinated(target), details=True).splitlines(keepends=True)
     return "".join(line for line in lines if not line.startswith("   inserts "))
 
 

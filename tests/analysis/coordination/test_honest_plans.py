@@ -92,7 +92,7 @@ def test_a_shared_output_pulls_no_operation_into_the_log():
 
 def test_the_plan_says_why_each_entry_is_in_the_log():
     text = SHARED.replace("<= b(_, k, v)", "<= b(_, k, _) & value(k, v)")
-    plan = " ".join(render(coordinate(cluster(text), log="contract")).split())
+    plan = " ".join(render(coordinate(cluster(text), log="contract"), details=True).split())
     assert "because a: value_1 depends on its order" in plan
     assert "because b: done_2 reads it together with value, which depends on that order" in plan
 

@@ -116,7 +116,7 @@ def test_the_plan_says_what_a_role_is(name, tmp_path):
     found = order_at(made, "server")
     assert (found.layout, made.after.status) == (kind, 0)
     assert found.mechanism == ("consensus" if "replicas" in kind else "local order")
-    assert f"nodes    {kind}: " in render(made)
+    assert f"nodes    {kind}: " in render(made, details=True)
 
 
 def test_a_queue_adds_no_channel_and_changes_no_rule_of_a_sender():
@@ -169,7 +169,9 @@ def test_a_chain_with_local_orders_alone_diverges(monkeypatch):
 @pytest.mark.slow
 def test_fifo_is_proposed_and_never_taken_unasked():
     made, asked = coordinate(backups.cluster), coordinate(backups.cluster, "fifo")
-    assert order_at(made, "backup").mechanism == "consensus" and "`--with fifo`" in render(made)
+    assert order_at(made, "backup").mechanism == "consensus" and "`--with fifo`" in render(
+        made, details=True
+    )
     assert order_at(asked, "backup").mechanism == "local order" and not asked.after.status
     assert not asked.after.verdict("backup.store").own
     text = " ".join(render(asked).split())
@@ -197,7 +199,7 @@ def test_fifo_is_refused_if_replicas_could_differ(server, clients, why, tmp_path
     target = written(tmp_path, TO_ALL, server, clients=clients)
     made = coordinate(target, "fifo")
     assert not made.runs and any(why in one.why for one in made.plan.refusals)
-    assert "--with fifo" not in render(coordinate(target))
+    assert "--with fifo" not in render(coordinate(target), details=True)
 
 
 SENDER = "client-0"

@@ -76,7 +76,7 @@ def test_a_mechanism_needs_one_file_and_one_line_in_the_list_of_passes(monkeypat
     collections = made.deployed.deployment.roles[0].program.collections
     assert [collection.name for collection in collections if collection.fifo] == ["a"]
     assert made.status == 1
-    text = render(made)
+    text = render(made, details=True)
     for words in ("1 channel in order", "7 messages", "all play", "colour   red", "no guarantee"):
         assert words in text
     (data,) = json.loads(json.dumps(as_data(made)))["insertions"]

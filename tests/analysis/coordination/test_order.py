@@ -656,8 +656,8 @@ def test_what_joins_two_keys_is_not_split() -> None:
     (insertion,) = made.plan.insertions
     assert insertion.gate == ()
     assert insertion.shards == 1
-    assert "shards   none: by key of move, place_1 writes rows of place whose key" in rendered(made)
-    assert "shards" not in rendered(coordinate(Moves, nodes=3, log="contract"))
+    assert re.search(r"shards   none: by key of move, test_order.py:\d+ writes", rendered(made))
+    assert "shards" not in rendered(coordinate(Moves, nodes=3, log="contract"), details=True)
 
 
 @pytest.mark.slow
@@ -771,7 +771,7 @@ def test_without_the_log_they_do_not() -> None:
 
 def test_a_target_that_cannot_be_coordinated_is_refused_with_the_reason() -> None:
     target = PROGRAMS.parent / "tests" / "programs" / "micro" / "asking.py"
-    with pytest.raises(BloomishError, match=r"asking.py:\d+: total_1: .*form a cycle"):
+    with pytest.raises(BloomishError, match=r"asking.py:\d+: .*form a cycle"):
         load_cluster(TargetSpec(f"{target}:two_channels", coordinate=True, mechanism="seal"))
 
 
@@ -780,7 +780,7 @@ def test_a_refusal_says_where_and_that_no_file_is_written(
 ) -> None:
     target = f"{PROGRAMS.parent / 'tests' / 'programs' / 'micro' / 'asking.py'}:two_channels"
     assert run(["check", target, "--coordinate", "--with", "seal"]) == 1
-    assert re.search(r"asking.py:\d+: total_1: nothing inserted: ", capsys.readouterr().err)
+    assert re.search(r"asking.py:\d+: nothing inserted: ", capsys.readouterr().err)
     made = tmp_path / "made.py"
     assert run(["coordinate", target, "--with", "seal", "--output", str(made)]) == 1
     assert "made.py is not written" in capsys.readouterr().err

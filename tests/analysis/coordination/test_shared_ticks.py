@@ -302,7 +302,7 @@ def test_a_command_that_is_applied_alone_keeps_no_other_from_sharing_ticks() -> 
 
 @pytest.mark.slow
 def test_the_plan_says_which_commands_share_ticks() -> None:
-    plan = rendered(coordinate("bloomish.programs.cart:destructive"))
+    plan = rendered(coordinate("bloomish.programs.cart:destructive"), details=True)
     assert "one for all waiting commands with different keys, for Shop.act, Shop.checkout" in plan
 
 

@@ -173,7 +173,8 @@ def test_a_heartbeat_goes_on_without_a_majority():
 def test_with_shards_the_plan_says_why_there_is_one_log():
     made = coordinated(Meter, shards=2)
     (log,) = made.plan.insertions
-    assert log.whole and log.why_whole and "one firing for all replicas" in render(made)
+    assert log.whole and log.why_whole
+    assert "one firing for all replicas" in render(made, details=True)
     assert counted(played(Meter, 4.5, made=made)) == 4
 
 

@@ -53,6 +53,8 @@ def test_the_plan_names_the_view_that_grows_and_where_a_window_comes_from(tmp_pa
         "total = scratch(window=int, n=int); result(w, n) <= total(w, n); "
         "total(w, sum_(n)) <= sums(w, _) & sums(u, n) & (u <= w)"
     )
-    text = " ".join(render(coordinate(written(tmp_path, rules))).split())
-    assert "total_1: it reads all earlier rows" in text and "result_1: it reads" not in text
-    assert "result_1 by `w`, from `rows.time // 10`" in text
+    made = coordinate(written(tmp_path, rules))
+    assert [proposal.rule for proposal in made.plan.proposals if not proposal.point] == ["total_1"]
+    assert "result_1 by `w`, from `rows.time // 10`" in made.plan.insertions[0].windows
+    text = " ".join(render(made).split())
+    assert ": it reads all earlier rows" in text and " by `w`, from `rows.time // 10`" in text

@@ -233,7 +233,8 @@ def test_one_bound_or_a_chain_gives_the_rows_of_a_batch(batch, tmp_path):
 )
 def test_the_window_that_closes_first_is_taken(rules, window, tmp_path):
     both = "both = output(first=int, second=int, n=int, final=True); "
-    assert f"both_1 by `{window}`" in render(coordinate(written(tmp_path, both + rules)))
+    (watermark,) = coordinate(written(tmp_path, both + rules)).plan.insertions
+    assert f"both_1 by `{window}`" in "; ".join(watermark.windows)
 
 
 @pytest.mark.slow
