@@ -5,6 +5,7 @@ python -m tests.programs.plans      writes them again
 
 from __future__ import annotations
 
+import re
 from functools import cache
 from pathlib import Path
 
@@ -26,9 +27,13 @@ def coordinated(target: str) -> Coordinated:
 
 
 def plan_of(target: str) -> str:
-    """Return the text of a plan, without the number of rules."""
+    """Return the details of a plan, without the number of rules and the numbers of lines.
+
+    So a longer comment in a program changes no golden file.
+    """
     lines = render(coordinated(target), details=True).splitlines(keepends=True)
-    return "".join(line for line in lines if not line.startswith("   inserts "))
+    text = "".join(line for line in lines if not line.startswith("   inserts "))
+    return re.sub(r"\.py:\d+(,\s+\d+\b)*", ".py:N", text)
 
 
 def write() -> None:
