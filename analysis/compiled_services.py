@@ -68,7 +68,7 @@ def _programs_by_role(service: Compiled, role: str) -> dict[str, Compiled]:
 
     plan = plan_of(service)
 
-    def compiled() -> dict[str, ir.Program]:
+    def compile_programs() -> dict[str, ir.Program]:
         # These imports build the rules of the protocol, which takes longer than compiling.
         if Written(service.program).service.partition is not None:
             from bloomish.analysis.services.compiler.partition_groups import compile_groups
@@ -80,7 +80,7 @@ def _programs_by_role(service: Compiled, role: str) -> dict[str, Compiled]:
 
     classes = f"{sorted(plan.free)} {sorted(plan.escrow)}"
     question = f"service {role} {classes} {tick_values()}\n{to_json(service.program)}"
-    programs = cached_object(question, compiled)
+    programs = cached_object(question, compile_programs)
     return {name: _with_functions(program, service.externals) for name, program in programs.items()}
 
 

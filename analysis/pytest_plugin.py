@@ -27,7 +27,7 @@ def assert_verdict(target: Any, collection: str, *words: Word, replicas: int = 1
     from bloomish.analysis.report.text import render_verdict
 
     __tracebackhide__ = True
-    verdict = _verdict(_report(target, replicas), collection)
+    verdict = _find_verdict(_check_report(target, replicas), collection)
     if verdict.word not in words:
         wanted = " or ".join(words)
         text = f"{collection} is not {wanted}\n{render_verdict(verdict)}"
@@ -48,8 +48,8 @@ def assert_coordination_free(target: Any, collection: str | None = None) -> None
     from bloomish.analysis.report.text import render_verdict
 
     __tracebackhide__ = True
-    report = _report(target, 1)
-    judged = report.verdicts if collection is None else [_verdict(report, collection)]
+    report = _check_report(target, 1)
+    judged = report.verdicts if collection is None else [_find_verdict(report, collection)]
     failed = [
         verdict
         for verdict in judged
@@ -60,7 +60,7 @@ def assert_coordination_free(target: Any, collection: str | None = None) -> None
         pytest.fail("\n".join(map(render_verdict, failed)), pytrace=False)
 
 
-def _report(target: Any, replicas: int) -> Report:
+def _check_report(target: Any, replicas: int) -> Report:
     """Return the report, in which a service has the classes of its operations as verdicts."""
     from bloomish.analysis.checking import check, load_for_analysis
     from bloomish.analysis.services.plan import plan_of
@@ -82,7 +82,7 @@ def _report(target: Any, replicas: int) -> Report:
     return replace(report, verdicts=tuple(verdicts))
 
 
-def _verdict(report: Report, collection: str) -> Verdict:
+def _find_verdict(report: Report, collection: str) -> Verdict:
     __tracebackhide__ = True
     try:
         return report.verdict(collection)

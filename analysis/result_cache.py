@@ -102,7 +102,7 @@ def cached_object(question: str, find_out: Callable[[], T]) -> T:
     if not answers:
         if _is_private_folder(file.parent):
             answers.append(
-                _read_or_compute(file, find_out, _unpickle_checked, _pickle_with_checksum)
+                _read_or_compute(file, find_out, _unpickle_with_checksum, _pickle_with_checksum)
             )
         else:
             answers.append(find_out())
@@ -138,19 +138,19 @@ def _read_or_compute(
     If nodes start together, one computes it while the others wait.
     """
 
-    def known() -> T | None:
+    def cached_result() -> T | None:
         return read(file.read_bytes()) if file.exists() else None
 
     try:
         # Readers need no lock, because the file appears as a whole.
-        if (found := known()) is not None:
+        if (found := cached_result()) is not None:
             with suppress(OSError):
                 os.utime(file)
             return found
         file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         with file.with_suffix(".lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            if (found := known()) is None:
+            if (found := cached_result()) is None:
                 found = find_out()
                 _write_atomically(file, written(found))
             return found
@@ -169,7 +169,7 @@ def _pickle_with_checksum(value: object) -> bytes:
     return _checksum(data) + data
 
 
-def _unpickle_checked(content: bytes) -> Any:
+def _unpickle_with_checksum(content: bytes) -> Any:
     """Return what `_pickle_with_checksum` wrote, or None if the file is damaged."""
     checksum = content[:_CHECKSUM_BYTES]
     data = content[_CHECKSUM_BYTES:]
