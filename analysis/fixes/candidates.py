@@ -16,7 +16,7 @@ from bloomish.analysis.fixes.assumption_fixes import (
     non_negative_fixes,
 )
 from bloomish.analysis.fixes.declaration_edits import with_key, with_lattices
-from bloomish.analysis.fixes.full_row_acks import acknowledge_whole_row
+from bloomish.analysis.fixes.full_row_acks import full_row_ack_fixes
 from bloomish.analysis.fixes.monotone_rewrites import (
     lattice_merge_fixes,
     threshold_test_fixes,
@@ -40,7 +40,7 @@ def candidate_fixes(system: AnalysisGraph, point: Point) -> Iterator[Fix]:
         yield from threshold_test_fixes(unit)
         yield from tombstone_fixes(system, unit)
         if unit.op == "<~":
-            yield from acknowledge_whole_row(system, unit)
+            yield from full_row_ack_fixes(system, unit)
         yield from non_negative_fixes(system, unit)
         yield from fixed_value_fixes(system, unit)
         if not merging and unit.op != "<-":

@@ -80,7 +80,7 @@ def _key_removal_fixes(
             races.setdefault(head, []).append(point)
 
     @cache
-    def left(heads: tuple[str, ...]) -> set[PointSignature]:
+    def remaining_points(heads: tuple[str, ...]) -> set[PointSignature]:
         """Return the points of order that remain if the collections `heads` lose their keys.
 
         If dropping the keys adds a new point, return all the original points.
@@ -101,9 +101,16 @@ def _key_removal_fixes(
             if point.id not in asked:
                 continue
             choices = dict.fromkeys([(head,), tuple(races)])
-            settled = (choice for choice in choices if _point_signature(point) not in left(choice))
+            settled = (
+                choice
+                for choice in choices
+                if _point_signature(point) not in remaining_points(choice)
+            )
             if heads := next(settled, None):
-                yield point.id, _as_confirmed(drop_keys(system, heads), report, point, left(heads))
+                yield (
+                    point.id,
+                    _as_confirmed(drop_keys(system, heads), report, point, remaining_points(heads)),
+                )
 
 
 def _as_confirmed(fix: Fix, report: Report, point: Point, left: Container[PointSignature]) -> Fix:

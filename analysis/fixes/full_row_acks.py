@@ -20,7 +20,7 @@ from bloomish.analysis.result import Edit, Fix
 from bloomish.ir.walk import variables_of
 
 
-def acknowledge_whole_row(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
+def full_row_ack_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """Yield fixes for a rule that sends rows until they are acknowledged.
 
     The first fix only adds the receiver, which is enough if the rest of the row follows from a key.
@@ -33,7 +33,7 @@ def acknowledge_whole_row(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix
         ]
         for added in dict.fromkeys((tuple(missing[: missing[:1] == [0]]), tuple(missing))):
             widening = _AckWidening(system, unit, [*added])
-            if added and widening.widen(negative.node):
+            if added and widening.mark_for_widening(negative.node):
                 columns = system.nodes[unit.head].columns
                 names = " and ".join(f"`{columns[number].name}`" for number in added)
                 where = " and ".join(system.nodes[id].collection.name for id in widening.widened)
@@ -42,7 +42,7 @@ def acknowledge_whole_row(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix
                 yield Fix(
                     "rewrite",
                     f"{whole if len(added) == len(missing) else receiver}: add {names} to {where}",
-                    edits=tuple(widening.edits()),
+                    edits=tuple(widening.widening_edits()),
                 )
 
 
@@ -55,7 +55,7 @@ class _AckWidening:
     missing: list[int]
     widened: dict[str, None] = field(default_factory=dict)
 
-    def widen(self, id: str) -> bool:
+    def mark_for_widening(self, id: str) -> bool:
         """Mark a collection to get the missing columns, along with the collections that feed it.
 
         Return whether they can all be filled.
@@ -72,7 +72,7 @@ class _AckWidening:
         """Return whether a rule can fill the missing columns, perhaps from widened inputs."""
         if any(use.node == self.sending.head for use in unit.positives):
             return True
-        return any(self.widen(use.node) for use in unit.positives)
+        return any(self.mark_for_widening(use.node) for use in unit.positives)
 
     def missing_column_names(self, taken: Collection[str]) -> list[str]:
         """Return a name for each missing column.  A name that is in `taken` gets an underscore."""
@@ -81,7 +81,7 @@ class _AckWidening:
         ]
         return [f"{name}_" if name in taken else name for name in names]
 
-    def edits(self) -> Iterator[Edit]:
+    def widening_edits(self) -> Iterator[Edit]:
         """Yield the wider declarations, and the rules that use them."""
         head = self.system.nodes[self.sending.head]
         for role in self.system.roles.values():
