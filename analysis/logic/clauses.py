@@ -152,7 +152,8 @@ class RuleEncoder:
     def sorts(self, collection: ir.Collection) -> list[Sort]:
         """Return the sorts of the plain columns."""
         return [
-            self.values.sort(collection.columns[i].type) for i in plain_column_indices(collection)
+            self.values.sort_of_type(collection.columns[i].type)
+            for i in plain_column_indices(collection)
         ]
 
     def clock(self, expr: ir.Now | ir.TickNumber, tick: int | str) -> Term:
@@ -166,7 +167,9 @@ class RuleEncoder:
     def is_node(self, role: str, address: Term) -> Term:
         """Return the formula that an address is that of a node of a role."""
         if role in self.nodes:
-            return or_(*(equal(address, self.theory.text(node)) for node in self.nodes[role]))
+            return or_(
+                *(equal(address, self.theory.encode_string(node)) for node in self.nodes[role])
+            )
         return self.theory.unknown("in", [self._roster_set(role), address], "Bool")
 
     def _roster_set(self, role: str) -> Term:
@@ -201,7 +204,7 @@ class RuleEncoder:
         plain = [*at.values()]
         row = []
 
-        def fresh(sort: Sort) -> Term:
+        def new_variable(sort: Sort) -> Term:
             """Return a new variable of the clause."""
             variables.append(self.theory.variable(sort))
             return variables[-1]
@@ -212,7 +215,7 @@ class RuleEncoder:
             elif place in relation.cells:
                 row.append(relation.cells[place](*plain))
             else:
-                row.append(self.values.arbitrary_value(column.type, fresh))
+                row.append(self.values.arbitrary_value(column.type, new_variable))
         return Clause(variables, relation.has(*plain), row)
 
     def fact(self, collection: ir.Collection, row: Sequence[object]) -> Clause:
@@ -231,18 +234,21 @@ class RuleEncoder:
 
         @cache
         # Computed on first use, because it adds axioms, and unused axioms slow the solver down.
-        def merged(place: int) -> Callable[..., SymbolicValue]:
+        def merged_cells(place: int) -> Callable[..., SymbolicValue]:
             """Return the merged cells of one lattice column."""
             return self._merged_lattice_function(
                 collection.columns[place].type, place, clauses, keys, xs
             )
 
-        def cell(place: int, *key: Term) -> SymbolicValue:
+        def merged_cell(place: int, *key: Term) -> SymbolicValue:
             """Return the merged cell of one key."""
-            return merged(place)(*key)
+            return merged_cells(place)(*key)
 
         places = lattice_column_indices(collection)
-        cells = {place: partial(cell, place) if self.lean else merged(place) for place in places}
+        cells = {
+            place: partial(merged_cell, place) if self.lean else merged_cells(place)
+            for place in places
+        }
         return SymbolicRelation(self.theory.define(xs, has), cells)
 
     def _merged_lattice_function(
@@ -263,7 +269,7 @@ class RuleEncoder:
         plain = carrier(type_)
         cells = [clause.row[place] for clause in clauses]
 
-        def somewhere(test: Callable[[SymbolicValue], Term]) -> Term:
+        def some_cell_passes(test: Callable[[SymbolicValue], Term]) -> Term:
             """Return the formula that some row with the key has a cell that passes a test."""
             both = zip(clauses, cells, keys, strict=True)
             return or_(
@@ -277,15 +283,17 @@ class RuleEncoder:
                 theory.define(keys[0], cell_term) for cell_term in (cells[0].term, cells[0].bottom)
             )
         elif type_ == ir.Lattice("Bool"):
-            term = theory.define(xs, somewhere(lambda cell: cell.term))
+            term = theory.define(xs, some_cell_passes(lambda cell: cell.term))
         elif is_chain(type_) and isinstance(type_, ir.Lattice):
             known = [
                 clause.where(not_(cell.bottom)) for clause, cell in zip(clauses, cells, strict=True)
             ]
             matches = [*zip(known, keys, (cell.term for cell in cells), strict=True)]
-            term = self._group_extremum(matches, xs, values.sort(type_), least=type_.name == "Min")
+            term = self._group_extremum(
+                matches, xs, values.sort_of_type(type_), least=type_.name == "Min"
+            )
             if total or any(cell.bottom != FALSE for cell in cells):
-                bottom = theory.define(xs, not_(somewhere(lambda cell: not_(cell.bottom))))
+                bottom = theory.define(xs, not_(some_cell_passes(lambda cell: not_(cell.bottom))))
         elif entry := lattice_arguments(
             plain, "MapUnion"
         ):  # a map merges as a table of its entries does
@@ -297,7 +305,7 @@ class RuleEncoder:
                     variables = [*clause.variables, *entry_clause.variables]
                     entries.append(Clause(variables, clause.condition, entry_clause.row))
                     longer.append([*key, entry_clause.row[0].term])
-            ys = [*xs, theory.variable(values.sort(entry[0]))]
+            ys = [*xs, theory.variable(values.sort_of_type(entry[0]))]
             inner = self._merged_lattice_function(entry[1], 1, entries, longer, ys, total=True)(*ys)
             found = values.map_lookup(SymbolicValue(term(*xs), plain), ys[-1])
             theory.assume(forall(ys, values.same(found, inner)))
@@ -305,7 +313,7 @@ class RuleEncoder:
             term = theory.function((variable.sort for variable in xs), "Real")
             atom = theory.variables(values.atom_sorts(type_))
             merged = values.has_atom(SymbolicValue(term(*xs), plain), type_, atom)
-            given = somewhere(lambda cell: values.has_atom(cell, type_, atom))
+            given = some_cell_passes(lambda cell: values.has_atom(cell, type_, atom))
             theory.assume(forall([*xs, *atom], equal(merged, given)))
         return lambda *key: SymbolicValue(term(*key), plain, bottom(*key))
 
@@ -317,7 +325,7 @@ class RuleEncoder:
         if whole.items is not None:
             return [Clause((), TRUE, whole.items[i : i + 2]) for i in range(0, len(whole.items), 2)]
         type_ = lattice_arguments(whole.type, "MapUnion")[0]
-        key = self.theory.variable(self.values.sort(type_))
+        key = self.theory.variable(self.values.sort_of_type(type_))
         return [
             Clause([key], TRUE, [SymbolicValue(key, type_), self.values.map_lookup(whole, key)])
         ]
@@ -349,7 +357,7 @@ class RuleEncoder:
 
     # ------------------------------------------------------------------- rules
 
-    def match(self, rule: ir.Rule, moment: EvaluationContext) -> BodyMatch:
+    def encode_body(self, rule: ir.Rule, moment: EvaluationContext) -> BodyMatch:
         """Return the matches of a rule's body; raise Unsupported."""
         if any(isinstance(literal, ir.Atom) and literal.at is not None for literal in rule.body):
             raise UnsupportedRule("it reads a collection at a tick")
@@ -363,7 +371,7 @@ class RuleEncoder:
         variables: list[Term] = []
         clocks: dict[ir.Expr, Term] = {}
 
-        def outside(expr: ir.Expr) -> Term:
+        def environment_term(expr: ir.Expr) -> Term:
             """Return the term for `here`, the size of a roster, a clock or a random number."""
             if isinstance(expr, ir.Here):
                 return moment.here
@@ -378,7 +386,7 @@ class RuleEncoder:
                 return self.clock(expr, moment.tick)
             return self.theory.unknown((expr, moment.tick, rule.name), variables, "Real")
 
-        scope = self.scope(self.values, moment.checker, types, outside)
+        scope = self.scope(self.values, moment.checker, types, environment_term)
         holds: dict[int, Term] = {}
         joined: dict[tuple[ir.Expr, ir.Type], Term] = {}  # a join needs no second variable
         given: list[tuple[int, ir.Expr, SymbolicValue, ir.Type]] = []
@@ -442,7 +450,7 @@ class RuleEncoder:
                 holds[place] = TRUE
             elif each:
                 place, literal = each[0]
-                elements = self.each(scope, literal)
+                elements = self.each_items(scope, literal)
                 variables += elements.variables
                 holds[place] = elements.condition
                 for item, value in zip(literal.items, elements.row, strict=True):
@@ -456,7 +464,7 @@ class RuleEncoder:
             else:
                 raise UnsupportedRule("its variables depend on each other")
 
-    def each(self, scope: MatchScope, literal: ir.Each) -> Clause:
+    def each_items(self, scope: MatchScope, literal: ir.Each) -> Clause:
         """Return the items over which `each` ranges.  Only those of a set or a map are known."""
         values = self.values
         source = scope.value(literal.source)
@@ -468,7 +476,7 @@ class RuleEncoder:
             there = values.unknown("each", [source, *row], BOOL).term
             return Clause([value.term for value in row], there, row)
         type_ = (element or entry)[0]
-        x = SymbolicValue(self.theory.variable(values.sort(type_)), type_)
+        x = SymbolicValue(self.theory.variable(values.sort_of_type(type_)), type_)
         if element:
             return Clause([x.term], values.has_atom(source, source.type, [x.term]), [x])
         found = values.map_lookup(source, x.term)
@@ -511,7 +519,7 @@ class RuleEncoder:
 
     def clause(self, rule: ir.Rule, moment: EvaluationContext) -> Clause:
         """Return the rows that a rule derives; raise Unsupported."""
-        variables, holds, scope = self.match(rule, moment)
+        variables, holds, scope = self.encode_body(rule, moment)
         head = moment.checker.schema.collections[rule.head]
         aggregates = [arg for arg in rule.args if isinstance(arg, ir.Aggregate)]
         if moment.tick is not None and FALSE in holds.values():
@@ -533,7 +541,7 @@ class RuleEncoder:
                 row.append(scope.column_value(arg, column.type))
             elif moment.tick is not None:
                 value = self._encode_aggregate(rule, place, matches, scope)
-                row.append(self.values.cast(value, column.type))
+                row.append(self.values.cast_to_column(value, column.type))
             elif len(aggregates) == 1 and arg.name in PICKING and arg.value is not None:
                 row.append(scope.column_value(arg.value, column.type))
             else:
@@ -628,7 +636,9 @@ class RuleEncoder:
             place,
             *(operand.type for operand in operands),
         )
-        result = theory.function(["Real", *(term.sort for term in xs)], values.sort(type_), key)
+        result = theory.function(
+            ["Real", *(term.sort for term in xs)], values.sort_of_type(type_), key
+        )
         if theory.is_first_use((key, *sorts)):
             i, j = theory.variables(["Real", "Real"])
             differ = not_(equal(*(theory.unknown("in", [term, *ws], "Bool") for term in (i, j))))

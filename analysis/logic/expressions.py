@@ -67,7 +67,7 @@ class MatchScope:
 
     def condition_formula(self, expr: ir.Expr) -> Term:
         """Return the formula that a condition holds."""
-        return self.values.cast(self.value(expr), BOOL).term
+        return self.values.cast_to_column(self.value(expr), BOOL).term
 
     def column_value(self, expr: ir.Expr, type_: ir.Type) -> SymbolicValue:
         """Return the value of an expression as a column of this type holds it."""
@@ -85,7 +85,7 @@ class MatchScope:
                 for key_expr, value_expr in expr.items
             ]
 
-            def atoms(key: Term, *atom: Term) -> Term:
+            def map_has_atom(key: Term, *atom: Term) -> Term:
                 """Return the formula that the map has this key, with this atom in its value."""
                 has = (
                     and_(equal(key, value.term), values.has_atom(entry_key, entry[1], atom))
@@ -94,8 +94,8 @@ class MatchScope:
                 return or_(*has)
 
             flat = tuple(part for pair in pairs for part in pair)
-            return values.unknown("map", flat, plain)._replace(atoms=atoms, items=flat)
-        return values.cast(self.value(expr), type_)
+            return values.unknown("map", flat, plain)._replace(atoms=map_has_atom, items=flat)
+        return values.cast_to_column(self.value(expr), type_)
 
     def value(self, expr: ir.Expr) -> SymbolicValue:
         """Return the value of an expression in this match."""
@@ -121,7 +121,7 @@ class MatchScope:
                     BOOL,
                 )
             case ir.Binary("|", left, right):
-                return self._encode_merge(self._type_of(expr), left, right)
+                return self._encode_merge(self._expression_type(expr), left, right)
             case ir.Binary(op, left, right):
                 return self._encode_binary(op, self.value(left), self.value(right))
             case ir.When():
@@ -130,7 +130,7 @@ class MatchScope:
                 assert not isinstance(of, str)
                 return self._encode_method("size", of, (), INT)
             case ir.Method(name, receiver, args):
-                return self._encode_method(name, receiver, args, self._type_of(expr))
+                return self._encode_method(name, receiver, args, self._expression_type(expr))
             case ir.Call(name, args):
                 declared = self.checker.schema.functions[name]
                 optional = isinstance(declared.result, ir.Lattice)
@@ -142,11 +142,11 @@ class MatchScope:
             case ir.Field(of, place, type_):
                 whole = self.value(of)
                 if isinstance(whole.type, ir.TupleOf) and is_ordered(whole.type):
-                    return values.cast(values.item(whole, place), type_)
-                key = ("field", place, self._type_of(of))
+                    return values.cast_to_column(values.tuple_item(whole, place), type_)
+                key = ("field", place, self._expression_type(of))
                 return values.unknown(key, [whole], type_, is_ordered(carrier(type_)))
             case ir.TupleExpr(items):
-                return values.tuple_of([*map(self.value, items)])
+                return values.make_tuple([*map(self.value, items)])
             case ir.SetExpr(items):
                 elements = [*map(self.value, items)]
                 kinds = {(element.type, element.bottom) for element in elements}
@@ -162,7 +162,7 @@ class MatchScope:
             case _:
                 assert_never(expr)
 
-    def _type_of(self, expr: ir.Expr) -> ir.Type:
+    def _expression_type(self, expr: ir.Expr) -> ir.Type:
         """Return the type that the checks give an expression; raise Unsupported."""
         try:
             return self.checker.type_of(expr, self.types)
@@ -171,7 +171,7 @@ class MatchScope:
 
     def _encode_when(self, expr: ir.When) -> SymbolicValue:
         """Return one of two values, each converted to their common type."""
-        type_ = self._type_of(expr)
+        type_ = self._expression_type(expr)
         holds = self.condition_formula(expr.test)
         yes, no = (self.column_value(side, type_) for side in (expr.then, expr.otherwise))
         bottom = FALSE if yes.bottom == no.bottom == FALSE else if_(holds, yes.bottom, no.bottom)
@@ -256,7 +256,7 @@ class MatchScope:
         is marked so.
         """
         values = self.values
-        declared = self._type_of(receiver)
+        declared = self._expression_type(receiver)
         own = self.value(receiver)
         given = [*map(self.value, args)]
         if own.type == carrier(declared) and isinstance(declared, ir.Lattice):
@@ -292,7 +292,8 @@ class MatchScope:
         if rises and values.theory.is_first_use((key, *(value.type for value in given))):
             types = [own.type, own.type, *(value.type for value in given)]
             low, high, *rest = every = [
-                SymbolicValue(values.theory.variable(values.sort(type_)), type_) for type_ in types
+                SymbolicValue(values.theory.variable(values.sort_of_type(type_)), type_)
+                for type_ in types
             ]
             before, after = (
                 values.unknown(key, [value, *rest], result, optional) for value in (low, high)

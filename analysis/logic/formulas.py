@@ -197,7 +197,7 @@ class Theory:
         self._declarations.append(f"(define-fun {head} {body.text})")
         return lambda *args: apply(name, *args, sort=body.sort)
 
-    def text(self, value: str | bytes) -> Term:
+    def encode_string(self, value: str | bytes) -> Term:
         """Return a string as a number.  Strings keep their order."""
         return self._texts.setdefault(value, Term(f"s{len(self._texts)}", "Real"))
 

@@ -25,7 +25,7 @@ Points = Mapping[str, Mapping[tuple[str, ...], str]]
 
 def refute(script: str, steps: int, seed: int) -> str:
     """Return "unsat" if the formulas of a script contradict each other, or "sat" or "unknown"."""
-    digest = _digest(script, steps, seed)
+    digest = _query_digest(script, steps, seed)
     return _answer_cache().get_or_compute(
         digest, lambda: _check_sat(_make_solver(script, seed)[0], steps)
     )
@@ -33,10 +33,10 @@ def refute(script: str, steps: int, seed: int) -> str:
 
 def cached_result(script: str, steps: int, seed: int) -> str:
     """Return the result of `refute` if it is in the cache, else "unknown"."""
-    return _answer_cache().get(_digest(script, steps, seed)) or "unknown"
+    return _answer_cache().get(_query_digest(script, steps, seed)) or "unknown"
 
 
-def _digest(script: str, steps: int, seed: int) -> str:
+def _query_digest(script: str, steps: int, seed: int) -> str:
     return blake2b(f"{steps} {seed}\n{script}".encode(), digest_size=16).hexdigest()
 
 

@@ -39,9 +39,9 @@ class OptionalValues(ValueEncoder):
             return super().constant(value, type_)
         if value is None:
             return SymbolicValue(self.none, carrier(type_))
-        return self.cast(self.constant(value, inner), type_)
+        return self.cast_to_column(self.constant(value, inner), type_)
 
-    def cast(self, value: SymbolicValue, type_: ir.Type) -> SymbolicValue:
+    def cast_to_column(self, value: SymbolicValue, type_: ir.Type) -> SymbolicValue:
         plain = carrier(type_)
         if _inside_optional(value.type) and plain == ANY:
             return value._replace(type=ANY)
@@ -55,7 +55,7 @@ class OptionalValues(ValueEncoder):
             return SymbolicValue(if_(value.bottom, self.none, self._as_any(value)), plain)
         if plain == ANY and value.is_certain:
             return SymbolicValue(self._as_any(value), ANY)
-        return super().cast(value, type_)
+        return super().cast_to_column(value, type_)
 
     def _as_any(self, value: SymbolicValue) -> Term:
         """Return the number that encodes `value` as an `Any`.
@@ -71,7 +71,7 @@ class OptionalValues(ValueEncoder):
 
     def _from_any(self, term: Term, type_: ir.Type) -> Term:
         """Return the inverse of `_as_any`."""
-        return self.theory.unknown((("any", type_), 0), [term], self.sort(type_))
+        return self.theory.unknown((("any", type_), 0), [term], self.sort_of_type(type_))
 
 
 class ExampleValues(OptionalValues):
@@ -116,12 +116,17 @@ class IntegerScope(MatchScope):
         negative.
         """
         if isinstance(expr, ir.Size) and not isinstance(expr.of, str):
-            if getattr(self._type_of(expr.of), "name", "") in ("str", "bytes", "List", "MapUnion"):
+            if getattr(self._expression_type(expr.of), "name", "") in (
+                "str",
+                "bytes",
+                "List",
+                "MapUnion",
+            ):
                 size = super().value(expr)
                 return size._replace(term=if_(compare("<", size.term, ZERO), ZERO, size.term))
         if isinstance(expr, ir.Method) and (split := split_constant_prefix(expr)):
             prefix, rest = split
-            if self._type_of(rest) == STR:
+            if self._expression_type(rest) == STR:
                 expr = ir.Binary("+", ir.Const(prefix), rest) if prefix else rest
         return super().value(expr)
 
@@ -134,7 +139,8 @@ class IntegerScope(MatchScope):
                         None, ANY
                     ):
                         return SymbolicValue(
-                            equal(value.term, self.values.cast(other, value.type).term), BOOL
+                            equal(value.term, self.values.cast_to_column(other, value.type).term),
+                            BOOL,
                         )
         return super()._encode_binary(op, left, right)
 
@@ -177,8 +183,8 @@ class IntegerEncoder(RuleEncoder):
         super().__init__()
         self.values = (ExampleValues if for_examples else OptionalValues)(self.theory, self.whole)
 
-    def each(self, scope: MatchScope, literal: ir.Each) -> Clause:
-        """Return the items of `each`.
+    def each_items(self, scope: MatchScope, literal: ir.Each) -> Clause:
+        """Return the items of `each_items`.
 
         The items of a list have its item type, and each index has one item.
         """
@@ -189,13 +195,17 @@ class IntegerEncoder(RuleEncoder):
         is_list = isinstance(whole.type, ir.Plain) and whole.type.name == "List"
         type_ = getattr(whole.type, "of", None) if is_list else None
         if type_ is None or not is_ordered(type_) or (numbered and not literal.items[1:]):
-            return super().each(scope, literal)
-        item = SymbolicValue(self.theory.variable(values.sort(type_)), type_)
+            return super().each_items(scope, literal)
+        item = SymbolicValue(self.theory.variable(values.sort_of_type(type_)), type_)
         there = values.unknown("has item", [whole, item], BOOL).term
         if numbered:
             place = SymbolicValue(self.theory.variable("Int"), INT)
             exists = values.unknown("has place", [whole, place], BOOL).term
             is_there = equal(item.term, values.unknown("item at", [whole, place], type_).term)
             return Clause([place.term, item.term], and_(there, exists, is_there), [place, item])
-        items = [values.item(item, 0), values.item(item, 1)] if literal.items[1:] else [item]
+        items = (
+            [values.tuple_item(item, 0), values.tuple_item(item, 1)]
+            if literal.items[1:]
+            else [item]
+        )
         return Clause([item.term], there, items)

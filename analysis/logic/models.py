@@ -30,7 +30,7 @@ class SolverModel:
             for equation in parsed
         ]
 
-    def numbers(self) -> list[Fraction]:
+    def sorted_numerals(self) -> list[Fraction]:
         """Return the numerals in the model, sorted: candidates for the values of its rows."""
         import z3
 

@@ -34,7 +34,7 @@ _CENTURY = 100 * 365 * 86_400
 
 def failure_formula(encoder: RuleEncoder, rule: ir.Rule, moment: EvaluationContext) -> Term:
     """Return the formula that a rule fails in a moment; raise Unsupported."""
-    variables, holds, scope = encoder.match(rule, moment)
+    variables, holds, scope = encoder.encode_body(rule, moment)
     sources: dict[str, ir.Expr] = {}
     in_rows = {
         name
@@ -50,10 +50,12 @@ def failure_formula(encoder: RuleEncoder, rule: ir.Rule, moment: EvaluationConte
                 if name not in in_rows:
                     sources.setdefault(name, value)
 
-    def raises(node: ir.HeadArg | ir.Literal, path: frozenset[str] = frozenset()) -> Term:
+    def failure_condition(
+        node: ir.HeadArg | ir.Literal, path: frozenset[str] = frozenset()
+    ) -> Term:
         if isinstance(node, ir.Var) and node.name in sources.keys() - path:
-            return raises(sources[node.name], path | {node.name})
-        inner = [raises(part, path) for part in child_expressions(node)]
+            return failure_condition(sources[node.name], path | {node.name})
+        inner = [failure_condition(part, path) for part in child_expressions(node)]
         if isinstance(node, ir.Binary) and node.op in ("and", "or"):
             first = scope.condition_formula(node.left)
             return or_(inner[0], and_(first if node.op == "and" else not_(first), inner[1]))
@@ -61,7 +63,7 @@ def failure_formula(encoder: RuleEncoder, rule: ir.Rule, moment: EvaluationConte
             return or_(inner[0], if_(scope.condition_formula(node.test), inner[1], inner[2]))
         return or_(*inner, _operation_raises_formula(scope, node))
 
-    raised = {place: raises(literal) for place, literal in enumerate(rule.body)}
+    raised = {place: failure_condition(literal) for place, literal in enumerate(rule.body)}
     possible = []
     for place, literal in enumerate(rule.body):
         excused = raised[place]
@@ -69,7 +71,9 @@ def failure_formula(encoder: RuleEncoder, rule: ir.Rule, moment: EvaluationConte
             collection = moment.checker.schema.collections[literal.collection]
             excused = and_(excused, encoder.rows(collection, moment.read(literal)).exists_match())
         possible.append(or_(holds[place], excused))
-    return exists(variables, and_(*possible, or_(*raised.values(), *map(raises, rule.args))))
+    return exists(
+        variables, and_(*possible, or_(*raised.values(), *map(failure_condition, rule.args)))
+    )
 
 
 def _operation_raises_formula(scope: MatchScope, node: ir.HeadArg | ir.Literal) -> Term:

@@ -136,7 +136,7 @@ class ValueEncoder:
         """The user's lattices whose `monotone` marks some axiom relies on."""
         self._totals: list[tuple[Callable[..., Term], Sequence[Sort]]] = []
 
-    def sort(self, type_: ir.Type) -> Sort:
+    def sort_of_type(self, type_: ir.Type) -> Sort:
         """Return the sort of the terms of a type."""
         plain = carrier(type_)
         return "Bool" if plain == BOOL else self.whole if plain == INT else "Real"
@@ -150,7 +150,7 @@ class ValueEncoder:
         """
         optional = bottom and is_chain(type_) and type_ != ir.Lattice("Bool")
         return SymbolicValue(
-            make(self.sort(type_)), carrier(type_), make("Bool") if optional else FALSE
+            make(self.sort_of_type(type_)), carrier(type_), make("Bool") if optional else FALSE
         )
 
     def uninterpreted_value(
@@ -167,9 +167,9 @@ class ValueEncoder:
         plain = carrier(type_)
         kind = type(value)
         if value is None and is_chain(type_):
-            return SymbolicValue(self._none_placeholder(self.sort(plain)), plain, TRUE)
+            return SymbolicValue(self._none_placeholder(self.sort_of_type(plain)), plain, TRUE)
         if isinstance(value, (str, bytes)) and plain == (STR if kind is str else BYTES):
-            return SymbolicValue(self.theory.text(value), plain)
+            return SymbolicValue(self.theory.encode_string(value), plain)
         if isinstance(value, bool) and plain == BOOL:
             return SymbolicValue(TRUE if value else FALSE, plain)
         if isinstance(value, int) and kind is int and plain == INT:
@@ -182,20 +182,20 @@ class ValueEncoder:
             return SymbolicValue(number(Fraction(scalar.to_number(value))), plain)
         if isinstance(value, tuple) and isinstance(plain, ir.TupleOf) and is_ordered(plain):
             if len(value) == len(plain.items):
-                return self.tuple_of([*map(self.constant, value, plain.items)])
+                return self.make_tuple([*map(self.constant, value, plain.items)])
         if isinstance(value, frozenset) and (element := lattice_arguments(plain, "SetUnion")):
             return self.set_of(
                 [self.constant(member, element[0]) for member in sorted(value)], plain
             )
         if plain == ANY and is_ordered(own := type_of(value)):
-            return self.cast(self.constant(value, own), ANY)
+            return self.cast_to_column(self.constant(value, own), ANY)
         if is_ordered(plain):
             raise UnsupportedRule(f"{value!r} does not fit its column")
         return SymbolicValue(
             self.theory.unknown(("constant", repr(value), plain), (), "Real"), plain
         )
 
-    def tuple_of(self, items: Sequence[SymbolicValue]) -> SymbolicValue:
+    def make_tuple(self, items: Sequence[SymbolicValue]) -> SymbolicValue:
         """Return the tuple of `items`.  It is an unknown value unless each item `is_certain`."""
         if not all(item.is_certain for item in items):
             return self.unknown("tuple", items, ANY)
@@ -203,13 +203,13 @@ class ValueEncoder:
         term = self._apply_injection(type_, [item.term for item in items])
         return SymbolicValue(term, type_, items=tuple(items))
 
-    def item(self, whole: SymbolicValue, place: int) -> SymbolicValue:
+    def tuple_item(self, whole: SymbolicValue, place: int) -> SymbolicValue:
         """Return an item of a tuple of an ordered type."""
         assert isinstance(whole.type, ir.TupleOf)
         if whole.items is not None:
             return whole.items[place]
         type_ = whole.type.items[place]
-        term = self.theory.unknown((whole.type, place), [whole.term], self.sort(type_))
+        term = self.theory.unknown((whole.type, place), [whole.term], self.sort_of_type(type_))
         return SymbolicValue(term, type_, whole.bottom)
 
     def _apply_injection(self, key: Hashable, args: Sequence[Term]) -> Term:
@@ -252,7 +252,7 @@ class ValueEncoder:
                 )
         none = self.theory.unknown((key, "bottom"), terms, "Bool") if bottom else FALSE
         return SymbolicValue(
-            self.theory.unknown(key, terms, self.sort(type_)), carrier(type_), none
+            self.theory.unknown(key, terms, self.sort_of_type(type_)), carrier(type_), none
         )
 
     def _add_extensionality_axiom(
@@ -264,10 +264,10 @@ class ValueEncoder:
         """
         xs, ys = (self.theory.variables(arg.sort for arg in args) for _ in "xy")
         alike = self.same(SymbolicValue(xs[place], lattice), SymbolicValue(ys[place], lattice))
-        trigger = [self.theory.unknown(key, zs, self.sort(result)) for zs in (xs, ys)]
+        trigger = [self.theory.unknown(key, zs, self.sort_of_type(result)) for zs in (xs, ys)]
         self.theory.assume(forall(xs + ys, implies(alike, equal(xs[place], ys[place])), trigger))
 
-    def cast(self, value: SymbolicValue, type_: ir.Type) -> SymbolicValue:
+    def cast_to_column(self, value: SymbolicValue, type_: ir.Type) -> SymbolicValue:
         """Return a value as a column of this type holds it."""
         plain = carrier(type_)
         if value.type == plain:
@@ -280,7 +280,7 @@ class ValueEncoder:
     def same(self, left: SymbolicValue, right: SymbolicValue) -> Term:
         """Return the formula that two values are identical, as a join compares them."""
         if left.type != right.type:
-            left, right = self.cast(left, ANY), self.cast(right, ANY)
+            left, right = self.cast_to_column(left, ANY), self.cast_to_column(right, ANY)
         if isinstance(left.type, ir.Lattice) and left.term != right.term:
             atom = self.theory.variables(self.atom_sorts(left.type))
             has = (self.has_atom(value, left.type, atom) for value in (left, right))
@@ -295,12 +295,12 @@ class ValueEncoder:
     def atom_sorts(self, type_: ir.Type) -> list[Sort]:
         """Return the sorts of the terms that name one atom of a lattice."""
         if is_chain(type_) and isinstance(type_, ir.Lattice):
-            return [self.sort(arg) for arg in type_.args]
+            return [self.sort_of_type(arg) for arg in type_.args]
         if entry := lattice_arguments(carrier(type_), "MapUnion"):
-            return [self.sort(entry[0]), *self.atom_sorts(entry[1])]
-        return [self.sort(part) for part in lattice_arguments(carrier(type_), "SetUnion")] or [
-            "Real"
-        ]
+            return [self.sort_of_type(entry[0]), *self.atom_sorts(entry[1])]
+        return [
+            self.sort_of_type(part) for part in lattice_arguments(carrier(type_), "SetUnion")
+        ] or ["Real"]
 
     def has_atom(self, value: SymbolicValue, type_: ir.Type, atom: Sequence[Term]) -> Term:
         """Return the formula that a value of a lattice has an atom.

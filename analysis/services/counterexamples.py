@@ -166,7 +166,7 @@ class SmallModelReader:
             return (lambda: text().encode()) if plain == BYTES else text
         if isinstance(plain, ir.TupleOf) and is_ordered(plain):
             items = [
-                self._value_reader(values.item(value, i), item_type)
+                self._value_reader(values.tuple_item(value, i), item_type)
                 for i, item_type in enumerate(plain.items)
             ]
             return lambda: tuple(item() for item in items)
@@ -177,8 +177,8 @@ class SmallModelReader:
     def _optional_reader(self, value: SymbolicValue, type_: ir.Type) -> Reader:
         """Return the reader of a value that is None or has a type."""
         values = self.machine.values
-        inner = values.cast(value, type_)
-        self.machine.theory.assume(equal(value.term, values.cast(inner, value.type).term))
+        inner = values.cast_to_column(value, type_)
+        self.machine.theory.assume(equal(value.term, values.cast_to_column(inner, value.type).term))
         is_none = self._term_reader(inner.bottom)
         read = self._value_reader(inner, type_)
         return lambda: None if is_none() else read()
@@ -194,8 +194,8 @@ class SmallModelReader:
                 return not_(values.is_bottom(values.map_lookup(whole, x), inside[1]))
             return values.has_atom(whole, whole.type, [x])
 
-        keys = [theory.constant(values.sort(sort)) for _ in range(ROWS)]
-        x = theory.variable(values.sort(sort))
+        keys = [theory.constant(values.sort_of_type(sort)) for _ in range(ROWS)]
+        x = theory.variable(values.sort_of_type(sort))
         theory.assume(forall([x], implies(has(x), or_(*(equal(x, key) for key in keys)))))
         elements = [
             (

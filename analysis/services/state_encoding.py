@@ -408,7 +408,9 @@ class ServiceEncoder:
 
     def same_matches(self, rule: ir.Rule, first: SymbolicState, second: SymbolicState) -> Term:
         """Return the formula that a rule has the same matches, with equal values, in two states."""
-        mine, theirs = (self.encoder.match(rule, self._moment(state)) for state in (first, second))
+        mine, theirs = (
+            self.encoder.encode_body(rule, self._moment(state)) for state in (first, second)
+        )
         if [variable.sort for variable in mine.variables] != [
             variable.sort for variable in theirs.variables
         ]:

@@ -86,7 +86,7 @@ def exactly(machine, name, relation, rows):
 def listed(machine, whole, items):
     """Yield what a list holds.  The formulas know lists only by these three functions."""
     values, type_ = machine.values, whole.type.of
-    item = SymbolicValue(machine.theory.variable(values.sort(type_)), type_)
+    item = SymbolicValue(machine.theory.variable(values.sort_of_type(type_)), type_)
     place = SymbolicValue(machine.theory.variable("Int"), INT)
     known = [values.constant(one, type_) for one in items]
     places = [values.constant(one, INT) for one in range(len(items))]

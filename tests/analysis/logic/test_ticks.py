@@ -74,7 +74,7 @@ def answers(program, externals, seed):
     ]
     for claim in (_ticks, _state) if real and not program.assumptions else ():
         question = ObligationEncoder(normal)
-        node = SymbolicNode(role, question, question.theory.text(HERE))
+        node = SymbolicNode(role, question, question.theory.encode_string(HERE))
         question.theory.assume(question.is_node(role.name, node.here))
         with suppress(UnsupportedRule):
             yield solve(question.theory, and_(*claim(node, places, real)), STEPS, "narrow").result

@@ -164,11 +164,13 @@ def test_a_rule_fails_unless_a_literal_excludes_the_match(name, may_fail, may_su
 def test_a_model_has_values():
     theory = Theory()
     x, f = theory.constant(), theory.function(["Real"], "Int")
-    between = and_(compare("<", theory.text("a"), x), compare("<", x, theory.text("b")))
+    between = and_(
+        compare("<", theory.encode_string("a"), x), compare("<", x, theory.encode_string("b"))
+    )
     found = find_model(theory, and_(between, equal(f(x), number(-4, "Int"))), LIMIT)
     value, image, truth = found.values([x, f(x), between])
     assert (0 < value < 1, image, truth) == (True, -4, True)
-    assert Fraction(-4) in found.numbers()
+    assert Fraction(-4) in found.sorted_numerals()
 
 
 def test_answers_are_cached_and_a_damaged_line_is_ignored(tmp_path, monkeypatch):
