@@ -455,7 +455,9 @@ class Lineage:
         traced = self.copied_columns(use.node, target) or {}
         carried: dict[int, frozenset[int]] = {}
         for i, argument in enumerate(unit.rule.args):
-            columns = [traced.get(j, frozenset()) for j in self._columns_holding(use, argument)]
+            columns = [
+                traced.get(j, frozenset()) for j in self._columns_holding_argument(use, argument)
+            ]
             if isinstance(argument, ir.Here):
                 columns.append(self.address_columns(use.node, target))
             carried[i] = frozenset[int]().union(*columns)
@@ -482,7 +484,7 @@ class Lineage:
             found = columns if found is None else found & columns
         return found or frozenset()
 
-    def _columns_holding(self, use: BodyAtom, argument: ir.HeadArg) -> list[int]:
+    def _columns_holding_argument(self, use: BodyAtom, argument: ir.HeadArg) -> list[int]:
         """Return the columns of an atom that hold the value of an argument of the head."""
         if isinstance(argument, (ir.Aggregate, ir.Wild)):
             return []

@@ -42,13 +42,13 @@ class SealContracts:
         for name, role in system.roles.items():
             for guard in role.program.guards:
                 for rows, complete in guard.sealed:
-                    contract = self._contract(system.id(name, rows), system.id(name, complete))
+                    contract = self._make_contract(system.id(name, rows), system.id(name, complete))
                     self.by_rows[contract.rows] = contract
                     self.by_complete[contract.complete] = contract
                 if guard.sealed:
                     self.scopes.setdefault(name, []).append(guard.scope)
 
-    def _contract(self, rows: str, complete: str) -> SealContract:
+    def _make_contract(self, rows: str, complete: str) -> SealContract:
         places = {column.name: i for i, column in enumerate(self.system.nodes[rows].columns)}
         columns = self.system.nodes[complete].columns
         pairs = tuple((i, places[column.name]) for i, column in enumerate(columns))

@@ -41,21 +41,21 @@ class ViewUnfolder:
         """
         if unit.aggregates or not any(self._can_unfold(use, whole) for use in unit.uses):
             return (unit,)
-        found = list(self._unfold(unit, whole, 0))
+        found = list(self._unfold_rule(unit, whole, 0))
         return tuple(found) if 0 < len(found) <= MOST else (unit,)
 
-    def _unfold(self, unit: RuleNode, whole: Set[str], depth: int) -> Iterator[RuleNode]:
+    def _unfold_rule(self, unit: RuleNode, whole: Set[str], depth: int) -> Iterator[RuleNode]:
         use = next((use for use in unit.uses if self._can_unfold(use, whole)), None)
         if use is None or depth > MOST:
             yield unit
             return
         if use.atom.negated:
-            yield from self._unfold(self._without_negated_view(unit, use), whole, depth + 1)
+            yield from self._unfold_rule(self._without_negated_view(unit, use), whole, depth + 1)
             return
         for view in self.system.producers[use.node]:
             reader = self._inline_view(unit, use, view)
             if reader is not None:
-                yield from self._unfold(reader, whole, depth + 1)
+                yield from self._unfold_rule(reader, whole, depth + 1)
 
     # ---------------------------------------------------------------- views
 
