@@ -87,7 +87,7 @@ def parse_question(query: str) -> DatalogQuestion:
         _raise_bad_question(query, f"is not valid: {error.msg}")
     reader = _QuestionParser(query)
     elements = tree.elts if isinstance(tree, ast.Tuple) else [tree]
-    parts = [part for element in elements for part in reader.conjuncts(element)]
+    parts = [part for element in elements for part in reader.parse_conjuncts(element)]
     if not any(positive for _, positive in parts):
         _raise_bad_question(query, "needs at least one literal that is not negated")
     ordered = [part for part, positive in parts if positive]
@@ -104,24 +104,24 @@ class _QuestionParser:
         self.relations: list[str] = []
         self.blanks = 0
 
-    def conjuncts(self, node: ast.expr) -> list[tuple[str, bool]]:
+    def parse_conjuncts(self, node: ast.expr) -> list[tuple[str, bool]]:
         """Return the literals of an expression as text, each with whether it binds variables."""
         match node:
             case ast.BinOp(left=left, op=ast.BitAnd(), right=right):
-                return self.conjuncts(left) + self.conjuncts(right)
+                return self.parse_conjuncts(left) + self.parse_conjuncts(right)
             case ast.UnaryOp(op=ast.Invert(), operand=operand):
-                return [(f"~{self.literal(operand)}", False)]
+                return [(f"~{self.parse_literal(operand)}", False)]
             case ast.Compare(left=left, ops=[op], comparators=[right]):
                 sign = _COMPARE.get(type(op))
                 if sign is None:
                     _raise_bad_question(
                         self.query, "has an unknown comparison; use ==, !=, <, <=, > or >="
                     )
-                return [(f"({self.term(left)} {sign} {self.term(right)})", False)]
+                return [(f"({self.parse_term(left)} {sign} {self.parse_term(right)})", False)]
             case _:
-                return [(self.literal(node), True)]
+                return [(self.parse_literal(node), True)]
 
-    def literal(self, node: ast.expr) -> str:
+    def parse_literal(self, node: ast.expr) -> str:
         match node:
             case ast.Call(func=ast.Name(id=name), args=args, keywords=[]):
                 name = deprecated.present_name(name, deprecated.RELATIONS)
@@ -136,13 +136,13 @@ class _QuestionParser:
                         self.query, f"gives {name} {len(args)} columns; write {name}({columns})"
                     )
                 self.relations.append(name)
-                return f"{name}({', '.join(self.term(argument) for argument in args)})"
+                return f"{name}({', '.join(self.parse_term(argument) for argument in args)})"
             case _:
                 text = ast.unparse(node)
                 why = f"contains `{text}`, which is not a literal; write name(X, 'constant', _)"
                 _raise_bad_question(self.query, why)
 
-    def term(self, node: ast.expr) -> str:
+    def parse_term(self, node: ast.expr) -> str:
         match node:
             case ast.Name(id="_"):
                 self.blanks += 1

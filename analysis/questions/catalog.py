@@ -130,7 +130,7 @@ def _point_rows(catalog: Catalog) -> Iterator[Row]:
         yield point.id, point.kind, f"{point.role}.{point.rule}" if many else point.rule
 
 
-def _gate_rows(catalog: Catalog) -> Iterator[Row]:
+def _scope_rows(catalog: Catalog) -> Iterator[Row]:
     return ((point.id, column) for point in catalog.report.points for column in point.gate)
 
 
@@ -252,7 +252,7 @@ RELATIONS: dict[str, CatalogEntry] = {
         ),
         CatalogEntry("point", ("P", "Kind", "R"), "points of order and their rules", _point_rows),
         CatalogEntry(
-            "gate", ("P", "Column"), "the columns within which its order matters", _gate_rows
+            "gate", ("P", "Column"), "the columns within which its order matters", _scope_rows
         ),
         CatalogEntry(
             "blame",
