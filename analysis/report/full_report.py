@@ -79,7 +79,7 @@ def full_report_lines(report: Report) -> Iterator[str]:
 
 def select_causes(report: Report, name: str) -> list[ReportedCause]:
     """Return the causes with a name, in a line, or behind the collection with a name."""
-    verdicts = _verdicts_named(report, name)
+    verdicts = _find_verdicts_by_name(report, name)
     ids = {point.id for verdict in verdicts for point in verdict.points}
     return [
         cause
@@ -97,7 +97,7 @@ def why_lines(report: Report, name: str) -> Iterator[str]:
     """Yield the lines about what a name selects, or none if it selects nothing."""
     found = select_causes(report, name)
     ids = {cause.point.id for cause in found if cause.point}
-    verdicts = _verdicts_named(report, name) or [
+    verdicts = _find_verdicts_by_name(report, name) or [
         verdict for verdict in report.verdicts if ids & {point.id for point in verdict.points}
     ]
     wide = max((len(verdict.collection) for verdict in verdicts), default=0)
@@ -110,7 +110,7 @@ def why_lines(report: Report, name: str) -> Iterator[str]:
             yield from _note_lines(note)
 
 
-def _verdicts_named(report: Report, name: str) -> list[Verdict]:
+def _find_verdicts_by_name(report: Report, name: str) -> list[Verdict]:
     return [
         verdict
         for verdict in report.verdicts

@@ -45,17 +45,17 @@ class CommandHints:
         if not self.target:
             return f"next: {'coordinate' if report.status else 'simulate'}(...)"
         if self.target.endswith(".ded"):
-            return f"next: {self._command('ldfi')}"
+            return f"next: {self._command_line('ldfi')}"
         if report.status:
             options = (option for option in self.coordination if option != "--coordinate")
-            return f"next: {self._command('coordinate', '--plan', *options)}"
-        return f"next: {self._command('sim', *self.coordination)}"
+            return f"next: {self._command_line('coordinate', '--plan', *options)}"
+        return f"next: {self._command_line('sim', *self.coordination)}"
 
     def _why_command(self, name: str) -> str:
         if not self.target:
             return f'print(report.why("{name}"))'
         replicas = ("--replicas", str(self.replicas)) if self.replicas > 1 else ()
-        return self._command("check", *self.coordination, *replicas, "--why", name)
+        return self._command_line("check", *self.coordination, *replicas, "--why", name)
 
-    def _command(self, verb: str, *options: str) -> str:
+    def _command_line(self, verb: str, *options: str) -> str:
         return shlex.join(("bloomish", verb, self.target, *options))

@@ -93,7 +93,9 @@ def as_data(report: Report) -> dict[str, Any]:
     rules = [*map(_rule_descriptor, kinds), COUNTEREXAMPLE, HARM, *[COST] * bool(costs)]
     diagnostics = [warning for warning in report.warnings if isinstance(warning, Diagnostic)]
     for code in dict.fromkeys(warning.code for warning in diagnostics):
-        results += [_warned(warning, len(rules)) for warning in diagnostics if warning.code == code]
+        results += [
+            _warning_result(warning, len(rules)) for warning in diagnostics if warning.code == code
+        ]
         rules.append({**WARNING, "id": code})
     return make_sarif_log(
         rules,
@@ -182,7 +184,7 @@ def _harm_result(harm: Harm, index: int) -> dict[str, Any]:
     }
 
 
-def _warned(warning: Diagnostic, index: int) -> dict[str, Any]:
+def _warning_result(warning: Diagnostic, index: int) -> dict[str, Any]:
     return {
         "ruleId": warning.code,
         "ruleIndex": index,
