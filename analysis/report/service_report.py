@@ -348,7 +348,7 @@ def add_to_picture(picture: Picture, services: Sequence[Explained]) -> Picture:
             )
             mode = word.capitalize() or "State"
             boxes.append(Box(id, name, shape, False, lane, lane, mode, shown, declared.span, word))
-            running = footprints.rules_of(name) if explanation else rules
+            running = footprints.operation_rules(name) if explanation else rules
             read = footprints.tables(atom.collection for rule in running for atom in atoms_of(rule))
             lines += (
                 Connector(_operation_id(services, service, table), id) for table in sorted(read)

@@ -62,7 +62,7 @@ class AggregateEncoder:
         """The totals of each rule, state by state."""
         self._first: dict[ir.Rule, _Total] = {}
 
-    def clause(
+    def encode_rule(
         self, rule: ir.Rule, moment: EvaluationContext, changed: Rows | None = None
     ) -> Clause:
         """Return the rows of any rule; raise Unsupported.
@@ -70,7 +70,7 @@ class AggregateEncoder:
         If the rule reads only one table, `changed` may have all rows in which that table differs
         from the first state.  Call this for the first state before any other state.
         """
-        if (summand := _summand(rule, moment)) is None:
+        if (summand := _aggregate_summand(rule, moment)) is None:
             return self.encoder.clause(rule, moment)
         theory = self.encoder.theory
         place, value = summand
@@ -81,7 +81,7 @@ class AggregateEncoder:
         gs = theory.variables(term.sort for term in group)
         amount = row[place]
         total = theory.function((term.sort for term in gs), amount.term.sort)
-        zero = _zero(amount)
+        zero = _zero_term(amount)
         adds = if_(and_(matches.condition, all_equal(group, gs)), amount.term, zero)
         # A row of a counter is the same match in all states, whatever its count is.
         ms = [variable for variable in matches.variables if variable not in self._counts]
@@ -93,26 +93,26 @@ class AggregateEncoder:
         weight = theory.define([*gs, *ms], let(counts, adds))
         there = theory.function((term.sort for term in gs), "Bool")
 
-        def law(holds: Term, *functions: Function) -> None:
+        def add_law(holds: Term, *functions: Function) -> None:
             # With these triggers, no law makes the solver instantiate another group.
             for function in functions:
                 theory.assume(forall(gs, holds, [function(*gs)]))
 
         some = equal(there(*gs), matches.exists_match(group, gs))
-        law(and_(some, or_(there(*gs), equal(total(*gs), zero))), total, there)
+        add_law(and_(some, or_(there(*gs), equal(total(*gs), zero))), total, there)
         for sign in "<>":
             has_sign = exists(ms, compare(sign, weight(*gs, *ms), zero))
-            law(or_(not_(compare(sign, total(*gs), zero)), has_sign), total)
+            add_law(or_(not_(compare(sign, total(*gs), zero)), has_sign), total)
         # In a state where a rule has no match, it has no variables either.  So totals are only
         # compared if they have the same number of variables.
         known = self.known.setdefault(replace(rule, name=f"{rule.name} {len(ms)}"), [])
         new = _Total(total, weight)
         first = self._first.get(rule)
         if changed and first and {*map(len, changed)} == {len(ms)}:
-            law(_changed_rows_axiom(new, first, gs, changed), total)
+            add_law(_changed_rows_axiom(new, first, gs, changed), total)
         else:
             for holds, *triggers in _comparison_axioms(new, known, gs, ms):
-                law(holds, *triggers)
+                add_law(holds, *triggers)
         known.append(new)
         if changed is not None and not changed and ms:
             self._first[rule] = new
@@ -152,7 +152,7 @@ def _changed_rows_axiom(new: _Total, first: _Total, gs: Sequence[Term], changed:
     return equal(new.value(*gs), total)
 
 
-def _zero(amount: SymbolicValue) -> Term:
+def _zero_term(amount: SymbolicValue) -> Term:
     return number(0, amount.term.sort)
 
 
@@ -160,7 +160,7 @@ def _equal_sums_formula(a: Term, b: Term, c: Term, d: Term) -> Term:
     return equal(apply("+", a, b, sort=a.sort), apply("+", c, d, sort=a.sort))
 
 
-def _summand(rule: ir.Rule, moment: EvaluationContext) -> tuple[int, ir.Expr] | None:
+def _aggregate_summand(rule: ir.Rule, moment: EvaluationContext) -> tuple[int, ir.Expr] | None:
     """Return the index of a rule's only aggregate, and the amount that each match adds.
 
     Return None unless the aggregate is a total that can be translated exactly.

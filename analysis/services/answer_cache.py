@@ -60,7 +60,7 @@ class AnswerCache:
             solver_version(),
             repr((self._shared, minted, footprints.invariants)),
             to_json(declared, spans=False),
-            self._definitions(footprints.written.invariants),
+            self._collection_definitions(footprints.written.invariants),
         )
 
     def _digest_of_operation(self, name: str) -> str:
@@ -72,9 +72,9 @@ class AnswerCache:
         names = (name, *parts, *read, *(rule.head for rule in rules))
         nameless = tuple(replace(rule, name="", origin="") for rule in rules)
         own = to_json((replace(operation, rules=()), nameless), spans=False)
-        return _digest(own, self._definitions(names))
+        return _digest(own, self._collection_definitions(names))
 
-    def _definitions(self, collections: Iterable[str]) -> str:
+    def _collection_definitions(self, collections: Iterable[str]) -> str:
         """Return the declarations, rules and facts of some collections, and of all below them."""
         footprints = self._footprints
         written = footprints.written

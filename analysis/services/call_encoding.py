@@ -59,36 +59,36 @@ class SymbolicWrites:
             for place in set_column_indices(change.rule):
                 self.setting.setdefault(place, []).append(change)
 
-    def clauses(self, kind: Write) -> list[Clause]:
+    def write_clauses(self, kind: Write) -> list[Clause]:
         """Return the rows of one kind of write."""
-        return [self._clause(change) for change in self.changes if change.kind == kind]
+        return [self._write_clause(change) for change in self.changes if change.kind == kind]
 
-    def _clause(self, change: WriteRule) -> Clause:
+    def _write_clause(self, change: WriteRule) -> Clause:
         machine = self.machine
         rule = change.rule
         if change.blind:
-            return machine.clause(rule, self.state)
+            return machine.encode_rule(rule, self.state)
         if change.kind == "add" and not has_one_match_per_key(machine.written, rule, self.size):
             *key, amount = rule.args
             if any(isinstance(arg, ir.Aggregate) for arg in rule.args):
                 raise UnsupportedRule("an aggregate is a part of a counter's key")
             assert not isinstance(amount, ir.Aggregate)
             rule = replace(rule, args=(*key, ir.Aggregate("sum", amount)))
-        clause = machine.clause(rule, self.state)
+        clause = machine.encode_rule(rule, self.state)
         if change.kind != "drop":
             return clause
-        there = machine.table(self.name, self.state).relation
+        there = machine.encode_table(self.name, self.state).relation
         plain = [clause.row[place].term for place in plain_column_indices(self.collection)]
         cells = (machine.values.same(clause.row[i], there.cells[i](*plain)) for i in there.cells)
         return clause.where(and_(there.has(*plain), *cells))
 
-    def _key(self, clause: Clause) -> list[Term]:
+    def _key_terms(self, clause: Clause) -> list[Term]:
         return [value.term for value in clause.row[: self.size]]
 
     def _written_key_predicate(self, clauses: Iterable[Clause]) -> Function:
         key = self.machine.fresh_key(self.name)
         return self.machine.theory.define(
-            key, or_(*(clause.exists_match(self._key(clause), key) for clause in clauses))
+            key, or_(*(clause.exists_match(self._key_terms(clause), key) for clause in clauses))
         )
 
     @cached_property
@@ -98,7 +98,7 @@ class SymbolicWrites:
         A put wins over a drop.
         """
         found = {
-            change.kind: self._written_key_predicate(self.clauses(change.kind))
+            change.kind: self._written_key_predicate(self.write_clauses(change.kind))
             for change in self.changes
         }
         if "put" in found and "drop" in found:
@@ -122,16 +122,16 @@ class SymbolicWrites:
         """
         places = [*range(self.size), *([] if value is None else [place])]
         given = [*key, *([] if value is None else [value])]
-        clauses = map(self._clause, self.setting.get(place, ()))
+        clauses = map(self._write_clause, self.setting.get(place, ()))
         return or_(*(clause.exists_match(clause.terms(places), given) for clause in clauses))
 
-    def _columns(self, table: SymbolicTable) -> Mapping[int, Function]:
+    def _column_functions(self, table: SymbolicTable) -> Mapping[int, Function]:
         """Return each column after the key as a function of the key."""
         if table.columns:
             return table.columns
         theory = self.machine.theory
         rows = self.machine.encoder.rows(self.collection, table.relation)
-        key = self._key(rows)
+        key = self._key_terms(rows)
         sorts = [term.sort for term in key]
         columns = {place: theory.function(sorts, rows.row[place].term.sort) for place in self.rest}
         chosen = table.relation.has(*key, *(column(*key) for column in columns.values()))
@@ -146,7 +146,7 @@ class SymbolicWrites:
         """
         theory = self.machine.theory
         key = self.machine.fresh_key(self.name)
-        columns = {**self._columns(before)}
+        columns = {**self._column_functions(before)}
         sorts = self.machine.encoder.sorts(self.collection)
         for place in self.setting:
             new = theory.function(sorts[: self.size], sorts[place])(*key)
@@ -167,7 +167,7 @@ class SymbolicWrites:
         for change in self.changes:
             if change.kind == "drop":
                 continue
-            writes, row = row_with_key(theory, self._clause(change), key)
+            writes, row = row_with_key(theory, self._write_clause(change), key)
             for place in set_column_indices(change.rule) or self.rest:
                 cells[place] = if_(writes, row[place], cells[place])
             has = or_(has, writes) if change.kind == "put" else has
@@ -180,12 +180,12 @@ class SymbolicWrites:
         theory = self.machine.theory
         key = self.machine.fresh_key(self.name)
         terms = [ZERO]
-        for clause in self.clauses("add"):
+        for clause in self.write_clauses("add"):
             # If a rule adds the same amount in two states, both states share one function.
             name = "amount", clause.condition, *(value.term for value in clause.row)
             amount = theory.function((term.sort for term in key), "Int", name)
             if theory.is_first_use(name):
-                agrees = equal(amount(*self._key(clause)), clause.row[-1].term)
+                agrees = equal(amount(*self._key_terms(clause)), clause.row[-1].term)
                 theory.assume(forall(clause.variables, implies(clause.condition, agrees)))
             terms.append(if_(self._written_key_predicate([clause])(*key), amount(*key), ZERO))
         return theory.define(key, apply("+", *terms, sort="Int") if terms[1:] else ZERO)
@@ -210,14 +210,14 @@ class SymbolicWrites:
             if change.kind != "drop" and machine.footprints.depends_on_stored_row(change)
         ]:
             old = machine.encoder.rows(
-                self.collection, machine.table(self.name, self.state).relation
+                self.collection, machine.encode_table(self.name, self.state).relation
             )
             gone = self._written_key_predicate(
-                self._clause(change) for change in self.changes if change.rule.op != "<+"
+                self._write_clause(change) for change in self.changes if change.rule.op != "<+"
             )
-            stays = old.where(not_(gone(*self._key(old))))
+            stays = old.where(not_(gone(*self._key_terms(old))))
             yield from (
-                machine.rows_differ_formula(self._clause(change), stays, self.size, plain)
+                machine.rows_differ_formula(self._write_clause(change), stays, self.size, plain)
                 for change in inserts
             )
 
@@ -235,7 +235,7 @@ class SymbolicWrites:
     def _build_table_after(self) -> SymbolicTable:
         machine = self.machine
         key = self.machine.fresh_key(self.name)
-        before = machine.table(self.name, self.state)
+        before = machine.encode_table(self.name, self.state)
         theory = machine.theory
         if machine.is_read_by_key(self.name):
             return self._after_by_key(before)
@@ -254,8 +254,8 @@ class SymbolicWrites:
             )
             return SymbolicTable(relation, has, count, changed=self._changed_rows())
         rows = machine.encoder.rows(self.collection, before.relation)
-        kept = rows.where(not_(self.writes_key_formula(["put", "drop"], self._key(rows))))
-        clauses = [kept, *self.clauses("put"), *self.clauses("merge")]
+        kept = rows.where(not_(self.writes_key_formula(["put", "drop"], self._key_terms(rows))))
+        clauses = [kept, *self.write_clauses("put"), *self.write_clauses("merge")]
         return SymbolicTable(
             machine.encoder.union(self.collection, clauses), has, changed=self._changed_rows()
         )
@@ -263,20 +263,20 @@ class SymbolicWrites:
     def _changed_rows(self) -> Rows | None:
         """Return the rows that may differ from the first state after the call, if known."""
         machine = self.machine
-        clauses = [*map(self._clause, self.changes)]
-        earlier = machine.table(self.name, self.state).changed
+        clauses = [*map(self._write_clause, self.changes)]
+        earlier = machine.encode_table(self.name, self.state).changed
         is_plain = not self.setting and not machine.written.merges(self.name)
         if earlier is None or not is_plain or any(clause.variables for clause in clauses):
             return None
-        keys = [*map(self._key, clauses)]
+        keys = [*map(self._key_terms, clauses)]
         if self.name in machine.written.counters:
             return [*earlier, *keys]
-        columns = machine.table(self.name, SymbolicState()).columns.values()
+        columns = machine.encode_table(self.name, SymbolicState()).columns.values()
         old = ([*key, *(column(*key) for column in columns)] for key in keys)
         return [
             *earlier,
             *old,
-            *([cell.term for cell in clause.row] for clause in self.clauses("put")),
+            *([cell.term for cell in clause.row] for clause in self.write_clauses("put")),
         ]
 
     def same_writes_formulas(self, other: SymbolicWrites) -> Iterator[Term]:
@@ -284,7 +284,7 @@ class SymbolicWrites:
         machine = self.machine
         key = self.machine.fresh_key(self.name)
         for kind in self.write_predicates:
-            mine, theirs = self.clauses(kind), other.clauses(kind)
+            mine, theirs = self.write_clauses(kind), other.write_clauses(kind)
             if kind in ("put", "merge") and mine != theirs:
                 relations = (
                     machine.encoder.union(self.collection, side) for side in (mine, theirs)
@@ -310,13 +310,13 @@ class SymbolicWrites:
         for kind, does in self.write_predicates.items():
             others = (other_kind for other_kind in other.write_predicates if other_kind != kind)
             yield exists(key, and_(does(*key), other.writes_key_formula(others, key)))
-        for mine in self.clauses("put"):
-            for theirs in other.clauses("put"):
+        for mine in self.write_clauses("put"):
+            for theirs in other.write_clauses("put"):
                 yield self.machine.rows_differ_formula(mine, theirs, self.size, self.rest)
         for place, changes in self.setting.items():
             for change, two in product(changes, other.setting.get(place, ())):
                 yield self.machine.rows_differ_formula(
-                    self._clause(change), other._clause(two), self.size, [place]
+                    self._write_clause(change), other._write_clause(two), self.size, [place]
                 )
 
 
@@ -352,19 +352,19 @@ class SymbolicOutcome:
 
         It is not refused, does not fail, and keeps all keys and invariants.
         """
-        return and_(*self.requirements())
+        return and_(*self.success_conditions())
 
-    def requirements(self) -> list[Term]:
+    def success_conditions(self) -> list[Term]:
         """Return the parts of `success_formula`."""
         machine = self.machine
         state = self.state
         name = self.call.operation
-        rules = machine.footprints.rules_of(name)
+        rules = machine.footprints.operation_rules(name)
         read = [atom.collection for rule in rules for atom in atoms_of(rule)]
         due = TRUE
         if machine.written.operations[name].kind == "timer":
             read.append(part_name(name, DUE))
-            due = machine.relation(part_name(name, DUE), state).has(
+            due = machine.encode_relation(part_name(name, DUE), state).has(
                 *(value.term for value in self.call.args)
             )
         invariants = self.footprint.invariants
@@ -414,7 +414,7 @@ class SymbolicOutcome:
             for term in mine.same_writes_formulas(other.writes[table])
         ]
         if name in machine.written.collections:
-            answers = (machine.relation(name, state) for state in (self.state, other.state))
+            answers = (machine.encode_relation(name, state) for state in (self.state, other.state))
             alike.append(machine.same_rows_formula(machine.written.collections[name], *answers))
         return and_(*alike)
 

@@ -26,13 +26,15 @@ class ConflictCause:
     unknown: tuple[str, ...]
 
 
-def cause_of(footprints: Footprints, question: PairQuestion, refusal: str | None) -> ConflictCause:
+def find_conflict_cause(
+    footprints: Footprints, question: PairQuestion, refusal: str | None
+) -> ConflictCause:
     """Return the rules and invariants that cause the conflict in a question.
 
     `refusal` is the reason that a replay has shown.  It is "" if the replay has shown something
     else, and None without a replay.
     """
-    condition, reader, writer = question.canonical()
+    condition, reader, writer = question.canonical_form()
     mine, theirs = footprints.of(reader), footprints.of(writer)
     changed = theirs.changes.keys() - {*mine.stale}
     writing = [
@@ -55,7 +57,7 @@ def cause_of(footprints: Footprints, question: PairQuestion, refusal: str | None
     else:
         rules = [
             rule
-            for rule in footprints.rules_of(reader)
+            for rule in footprints.operation_rules(reader)
             if _tables_read_by(footprints, rule) & changed
         ]
         rules += (change.rule for change in writing if footprints.depends_on_stored_row(change))
@@ -79,7 +81,7 @@ def cause_of(footprints: Footprints, question: PairQuestion, refusal: str | None
 def _may_explain_conflict(rule: ir.Rule, operation: str, refusal: str | None) -> bool:
     """Return whether a rule may have caused the conflict that a replay has shown.
 
-    `refusal` is as in `cause_of`.
+    `refusal` is as in `find_conflict_cause`.
     """
     if rule.head != part_name(operation, REFUSE):
         return not refusal

@@ -149,7 +149,7 @@ class OperationFixes:
                 f"of its own, but {COST}"
             )
 
-    def advice(self, explanation: OperationExplanation) -> str:
+    def ordered_operation_advice(self, explanation: OperationExplanation) -> str:
         """Return what to do about an ordered operation that has no fix."""
         if tables := ", ".join(stale_writes(self.written, explanation.operation.name)):
             return f"keep it ordered; the log must see each change of {tables} to bound its age"

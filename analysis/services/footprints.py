@@ -83,11 +83,11 @@ class Footprints:
         )
         self.program = replace(written.program, collections=(*written.program.collections, *drops))
         """The service, with the heads of its blind drops."""
-        self.below = cache(self._dependencies_of)
+        self.below = cache(self._collection_dependencies)
         self.of = cache(self._compute_footprint)
         self._signs = cache(self._collection_polarities)
 
-    def _dependencies_of(self, collection: str) -> frozenset[str]:
+    def _collection_dependencies(self, collection: str) -> frozenset[str]:
         """Return `collection` and every collection that it is derived from."""
         queue = [collection]
         for name in queue:
@@ -165,7 +165,7 @@ class Footprints:
             if table in mine.reads
         )
 
-    def commute(self, first: str, second: str) -> bool:
+    def operations_commute(self, first: str, second: str) -> bool:
         """Return whether calls of two operations write different keys, or write a key alike."""
         mine, theirs = self.of(first).changes, self.of(second).changes
         return all(
@@ -240,7 +240,7 @@ class Footprints:
             rule = replace(rule, head=part_name(table, "drop"), args=key, body=blind)
         return WriteRule(rule, table, kind, blind is not None, minted)
 
-    def rules_of(self, operation: str) -> list[ir.Rule]:
+    def operation_rules(self, operation: str) -> list[ir.Rule]:
         """Return the rules of an operation, with its blind drops as they run."""
         changes = self.of(operation).changes.values()
         running = {

@@ -43,7 +43,7 @@ def lock_file(program: ir.Program) -> Path | None:
     return source.with_suffix(".plan.json") if source.suffix == ".py" and source.is_file() else None
 
 
-def digest_of(service: Compiled) -> str:
+def service_digest(service: Compiled) -> str:
     """Return a digest of the declarations, rules and functions of a service."""
     return blake2b("\n".join(_digested_texts(service)).encode(), digest_size=16).hexdigest()
 
@@ -82,7 +82,7 @@ def read_locked_decisions(service: Compiled) -> tuple[dict[str, Decision], str] 
     file = lock_file(service.program)
     if file is None or (entry := _read_entries(file).get(program.name)) is None:
         return None
-    if entry.get("digest") != digest_of(service):
+    if entry.get("digest") != service_digest(service):
         raise _lock_file_error(file, f"is outdated: {program.name} has changed since")
     if entry.get("prover", 1) < PROVER and _was_misjudged(Written(program)):
         log.warning(
@@ -144,7 +144,7 @@ def save_lock_file(
 def lock_file_entry(service: Compiled, decisions: Mapping[str, Decision]) -> dict[str, Any]:
     """Return what a lock file says about one service."""
     return {
-        "digest": digest_of(service),
+        "digest": service_digest(service),
         "prover": PROVER,
         "z3": solver_version(),
         "operations": {

@@ -28,7 +28,7 @@ def explain_operations(service: Written) -> Explained:
     found = []
     for name, operation in service.operations.items():
         word, reason = _classify_operation(service, keys, name)
-        notes = tuple(_warnings(service, keys, name))
+        notes = tuple(_partition_warnings(service, keys, name))
         span = service.collections[name].span
         if operation.kind == "query":
             found.append(OperationExplanation(operation, "query", reason, span, notes=notes))
@@ -49,7 +49,7 @@ def _classify_operation(service: Written, keys: Partitioning, name: str) -> Deci
     return Decision("ordered", f"passes the log of the group of {texts[0]}")
 
 
-def _warnings(service: Written, keys: Partitioning, name: str) -> Iterator[str]:
+def _partition_warnings(service: Written, keys: Partitioning, name: str) -> Iterator[str]:
     reach = keys.reach[name]
     if UNSPLIT in reach.keys:
         tables = {access.table for access in table_accesses(service, name)}.difference(keys.split)

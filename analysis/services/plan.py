@@ -16,11 +16,11 @@ from bloomish.analysis.result_cache import cached_json
 from bloomish.analysis.services.escrow_bounds import escrow_counters
 from bloomish.analysis.services.lock_file import (
     Decision,
-    digest_of,
     lock_file,
     lock_file_entry,
     lock_file_text,
     read_locked_decisions,
+    service_digest,
 )
 from bloomish.analysis.services.stale_reads import stale_reads, stale_writes
 from bloomish.ir.service import Written, is_source
@@ -81,7 +81,7 @@ def proved_plan(service: Compiled, prover: Prover | None = None) -> ServicePlan:
 
         return ServicePlan(classify_operations(Written(service.program)))
 
-    def decisions() -> dict[str, Decision]:
+    def compute_decisions() -> dict[str, Decision]:
         # Imported late: most starts need no prover.
         from bloomish.analysis.services.prover import Prover
 
@@ -91,7 +91,7 @@ def proved_plan(service: Compiled, prover: Prover | None = None) -> ServicePlan:
             for name in iterate_with_progress("classing", proving.calls)
         }
 
-    known = cached_json(f"plan {digest_of(service)} {solver_version()}", decisions)
+    known = cached_json(f"plan {service_digest(service)} {solver_version()}", compute_decisions)
     return ServicePlan({name: Decision(*stored) for name, stored in known.items()})
 
 

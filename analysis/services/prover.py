@@ -67,7 +67,7 @@ class PairQuestion(NamedTuple):
     operation: str
     other: str
 
-    def canonical(self) -> PairQuestion:
+    def canonical_form(self) -> PairQuestion:
         """Return the canonical form of equivalent questions.  Its condition is never "harmless"."""
         if self.condition == "harmless":
             return PairQuestion("stable", self.other, self.operation)
@@ -193,14 +193,18 @@ class Prover:
         )
         commuting = (question for question in questions if question.condition == "commuting")
         doubtful = (
-            question for question in commuting if not self.footprints.commute(*question[1:])
+            question
+            for question in commuting
+            if not self.footprints.operations_commute(*question[1:])
         )
         races = (
-            question for question in islice(doubtful, RACES) if self._races(question.canonical())
+            question
+            for question in islice(doubtful, RACES)
+            if self._races(question.canonical_form())
         )
-        likely = islice(self._likeliest_first(questions), REPLAYS)
+        likely = islice(self._prioritise_solver_questions(questions), REPLAYS)
         shortcuts = chain(
-            (question for question in likely if self.is_refuted(question.canonical())), races
+            (question for question in likely if self.is_refuted(question.canonical_form())), races
         )
         shortcut = None
         for question in questions:
@@ -214,17 +218,21 @@ class Prover:
 
     def is_hard(self, question: PairQuestion) -> bool:
         """Return whether a quick try of the solver leaves a question open."""
-        return self._first_try(question.canonical())[0] == "unknown"
+        return self._first_try(question.canonical_form())[0] == "unknown"
 
-    def _likeliest_first(self, questions: Iterable[PairQuestion]) -> Iterator[PairQuestion]:
+    def _prioritise_solver_questions(
+        self, questions: Iterable[PairQuestion]
+    ) -> Iterator[PairQuestion]:
         """Yield the questions that need the solver, first those in which a call may be refused."""
         needed = (
             question
             for question in questions
-            if not self._is_proved_by_footprints(question.canonical())
+            if not self._is_proved_by_footprints(question.canonical_form())
         )
         pairs = (question for question in needed if question.condition != "independent")
-        yield from sorted(pairs, key=lambda question: not self._may_refuse(question.canonical()))
+        yield from sorted(
+            pairs, key=lambda question: not self._may_refuse(question.canonical_form())
+        )
 
     def _may_refuse(self, question: PairQuestion) -> bool:
         """Return whether one call changes a table that a `refuse` rule of the other call reads."""
@@ -238,13 +246,16 @@ class Prover:
         """Return whether the tables that two calls read and write prove a condition."""
         footprints = self.footprints
         condition, f, g = question
-        easy = {"stable": footprints.keeps_outcome_after, "commuting": footprints.commute}
+        easy = {
+            "stable": footprints.keeps_outcome_after,
+            "commuting": footprints.operations_commute,
+        }
         return easy.get(condition, footprints.reads_nothing_written_by)(f, g)
 
     def unproved_questions(self, questions: Iterable[PairQuestion]) -> Iterator[Obstacle]:
         """Yield the questions that have no proof."""
         for question in questions:
-            canonical = question.canonical()
+            canonical = question.canonical_form()
             if canonical not in self._results:
                 self._results[canonical] = self._solver_result(canonical)
             if self._results[canonical] != "unsat":
@@ -401,7 +412,7 @@ class Prover:
     ) -> bool:
         machine = ServiceEncoder(self.footprints, self._checker)
         start = SymbolicState()
-        outcome = SymbolicOutcome(machine, machine.call(name), start)
+        outcome = SymbolicOutcome(machine, machine.arbitrary_call(name), start)
         try:
             legal = machine.invariants_formula(self.footprints.constraining_invariants(name), start)
             goal = and_(legal, outcome.success_formula(), negation(machine, outcome))
@@ -416,7 +427,7 @@ class Prover:
 
         `other` returns a sample value for a type whose values the translation treats as opaque.
         """
-        question = question.canonical()
+        question = question.canonical_form()
         first = (ROWS, *self._refuting.get(question, (self, None)))
         tries = dict.fromkeys((first, (ROWS, self, None), (ROWS + 1, self, None)))
         for rows, prover, tables in tries:
@@ -437,7 +448,7 @@ class Prover:
         """
         footprints = self.footprints
         names = question[1:]
-        rules = [rule for name in names for rule in footprints.rules_of(name)]
+        rules = [rule for name in names for rule in footprints.operation_rules(name)]
         tables = footprints.tables(atom.collection for rule in rules for atom in atoms_of(rule))
         tables = tables.union(*(footprints.of(name).changes for name in names))
         all_tables = footprints.tables(
@@ -471,18 +482,18 @@ class Prover:
         With `lemmas`, an aggregate whose matches are proved to stay is translated only once.
         """
         start = SymbolicState()
-        calls = [machine.call(name) for name in question[1:]]
+        calls = [machine.arbitrary_call(name) for name in question[1:]]
         f, g = (SymbolicOutcome(machine, call, start) for call in calls)
         invariants = self.footprints.constraining_invariants(*question[1:], stale=machine.rows > 0)
         given = [
             *(machine.invariants_formula([invariant], start) for invariant in invariants),
-            *g.requirements(),
+            *g.success_conditions(),
         ]
         if question.condition == "commuting":
-            return [*given, *f.requirements()], [(not_(f.race_formula(g)), TRUE)]
+            return [*given, *f.success_conditions()], [(not_(f.race_formula(g)), TRUE)]
         later = SymbolicOutcome(machine, calls[0], g.state_after)
         known, asked = (f, later) if question.condition == "stable" else (later, f)
-        met = known.requirements()
+        met = known.success_conditions()
         given += met
 
         def twin(rule: ir.Rule, state: SymbolicState) -> SymbolicState | None:
@@ -494,7 +505,7 @@ class Prover:
         if lemmas:
             machine.twin = twin
         return given, [
-            *zip(asked.requirements(), met, strict=True),
+            *zip(asked.success_conditions(), met, strict=True),
             (f.same_outcome_formula(later), TRUE),
         ]
 

@@ -30,7 +30,7 @@ class SolverBudget:
     steps: float
 
     @contextmanager
-    def share(self, searches: int) -> Iterator[None]:
+    def allot_share(self, searches: int) -> Iterator[None]:
         """Give the `with` block an equal share of the remaining steps, among `searches` searches.
 
         A solver call in the block raises OutOfSteps once the share is used up.

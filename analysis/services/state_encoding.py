@@ -143,7 +143,7 @@ class ServiceEncoder:
 
     # ------------------------------------------------------------------ the first state
 
-    def call(self, operation: str) -> SymbolicInvocation:
+    def arbitrary_call(self, operation: str) -> SymbolicInvocation:
         """Return an arbitrary call of an operation, whose id differs from all other calls' ids."""
         theory = self.theory
         columns = self.written.collections[operation].columns
@@ -154,7 +154,7 @@ class ServiceEncoder:
         self.calls.append(call)
         return call
 
-    def table(self, name: str, state: SymbolicState) -> SymbolicTable:
+    def encode_table(self, name: str, state: SymbolicState) -> SymbolicTable:
         """Return a table in a state."""
         if name not in state.written and name not in self.first:
             self.first[name] = self._arbitrary_table(name)
@@ -163,7 +163,7 @@ class ServiceEncoder:
     def stale_table(self, name: str, call: SymbolicInvocation) -> SymbolicTable:
         """Return a table as one call reads it stale: any rows, the same in all states."""
         if self.rows:  # an example has only one state
-            return self.table(name, SymbolicState())
+            return self.encode_table(name, SymbolicState())
         if (name, call) not in self._stale:
             self._stale[name, call] = self._arbitrary_table(name, f"stale {call.tick}")
         return self._stale[name, call]
@@ -181,7 +181,7 @@ class ServiceEncoder:
 
         It has all rows of that state, and no lattice value or counter is lower.
         """
-        old = self.table(name, SymbolicState())
+        old = self.encode_table(name, SymbolicState())
         new = self._arbitrary_table(name, "grown")
         key = self.fresh_key(name)
         if name in self.written.counters:
@@ -306,13 +306,13 @@ class ServiceEncoder:
 
     # ------------------------------------------------------------------ rules in a state
 
-    def relation(self, name: str, state: SymbolicState) -> SymbolicRelation:
+    def encode_relation(self, name: str, state: SymbolicState) -> SymbolicRelation:
         """Return the rows of any collection."""
         collection = self.written.collections[name]
         if name in self.written.counters:
-            return self._counter_relation(self.table(name, state))
+            return self._counter_relation(self.encode_table(name, state))
         if collection.kind == "table":
-            return self.table(name, state).relation
+            return self.encode_table(name, state).relation
         key = name, self.cache_key([name], state)
         if key not in self._views:
             self._views[key] = self._derived_relation(collection, state, key)
@@ -363,7 +363,7 @@ class ServiceEncoder:
         ]
         if name in self.footprints.recursive or len(facts) > FACTS * (collection.kind == "const"):
             return self._arbitrary_relation(collection, key)
-        clauses = [self.clause(rule, state) for rule in self.footprints.rules[name]]
+        clauses = [self.encode_rule(rule, state) for rule in self.footprints.rules[name]]
         return self.encoder.union(
             collection, [*clauses, *(self.encoder.fact(collection, row) for row in facts)]
         )
@@ -378,25 +378,27 @@ class ServiceEncoder:
             has, {place: reader(place) for place in lattice_column_indices(collection)}
         )
 
-    def _moment(self, state: SymbolicState) -> EvaluationContext:
+    def _evaluation_context(self, state: SymbolicState) -> EvaluationContext:
         tick = state.call.tick if state.call else "no call"
         return EvaluationContext(
-            self.checker, lambda atom: self.relation(atom.collection, state), ZERO, tick
+            self.checker, lambda atom: self.encode_relation(atom.collection, state), ZERO, tick
         )
 
     def _rule_version(self, rule: ir.Rule, state: SymbolicState) -> Hashable:
         read = (atom.collection for atom in atoms_of(rule))
         return rule, self.cache_key(read, state, mentions(rule, ir.Now))
 
-    def clause(self, rule: ir.Rule, state: SymbolicState, copy: int = 0) -> Clause:
+    def encode_rule(self, rule: ir.Rule, state: SymbolicState, copy: int = 0) -> Clause:
         """Return the rows that a rule derives.  Each `copy` has variables of its own."""
         version = self._rule_version(rule, state)
         if (version, copy) not in self._clauses:
             try:
                 if mentions(rule, ir.Aggregate) and (twin := self.twin(rule, state)):
-                    return self._clauses.setdefault((version, copy), self.clause(rule, twin, copy))
-                clause = self._totals.clause(
-                    rule, self._moment(state), self._changed_rows(rule, state)
+                    return self._clauses.setdefault(
+                        (version, copy), self.encode_rule(rule, twin, copy)
+                    )
+                clause = self._totals.encode_rule(
+                    rule, self._evaluation_context(state), self._changed_rows(rule, state)
                 )
             except UnsupportedRule:
                 if rule.op != "<=":
@@ -409,7 +411,8 @@ class ServiceEncoder:
     def same_matches(self, rule: ir.Rule, first: SymbolicState, second: SymbolicState) -> Term:
         """Return the formula that a rule has the same matches, with equal values, in two states."""
         mine, theirs = (
-            self.encoder.encode_body(rule, self._moment(state)) for state in (first, second)
+            self.encoder.encode_body(rule, self._evaluation_context(state))
+            for state in (first, second)
         )
         if [variable.sort for variable in mine.variables] != [
             variable.sort for variable in theirs.variables
@@ -429,8 +432,8 @@ class ServiceEncoder:
         match [literal for literal in rule.body if not isinstance(literal, ir.Condition)]:
             case [ir.Atom(name, _, False)] if name in self.written.tables:
                 if mentions(rule, ir.Aggregate) and not mentions(rule, ir.Now):
-                    if changed := self.table(name, state).changed:
-                        self.clause(rule, SymbolicState())
+                    if changed := self.encode_table(name, state).changed:
+                        self.encode_rule(rule, SymbolicState())
                     return changed
         return None
 
@@ -479,7 +482,10 @@ class ServiceEncoder:
         return or_(
             *(
                 self.rows_differ_formula(
-                    self.clause(a, state), self.clause(b, state, int(a is b)), size, places
+                    self.encode_rule(a, state),
+                    self.encode_rule(b, state, int(a is b)),
+                    size,
+                    places,
                 )
                 for a, b in pairs
                 if a is not b or not has_one_row_per_key(self.written, a, size)
@@ -493,7 +499,9 @@ class ServiceEncoder:
         for rule in rules:
             if mentions(rule, ir.Binary, ir.Call, ir.Method, ir.Field):
                 try:
-                    found.append(failure_formula(self.encoder, rule, self._moment(state)))
+                    found.append(
+                        failure_formula(self.encoder, rule, self._evaluation_context(state))
+                    )
                 except UnsupportedRule:
                     key = "fails", self._rule_version(rule, state)
                     found.append(self.theory.unknown(key, (), "Bool"))
@@ -512,7 +520,7 @@ class ServiceEncoder:
     def non_empty_formula(self, name: str, state: SymbolicState) -> Term:
         """Return the formula that a derived collection has a row."""
         return self.encoder.rows(
-            self.written.collections[name], self.relation(name, state)
+            self.written.collections[name], self.encode_relation(name, state)
         ).exists_match()
 
     def invariants_formula(self, invariants: Sequence[str], state: SymbolicState) -> Term:

@@ -63,7 +63,7 @@ class TimestampColumns:
             for table_changes in footprint.changes.values()
             for change in table_changes
         }
-        own = self.footprints.rules_of(operation)
+        own = self.footprints.operation_rules(operation)
         read = [atom.collection for rule in own for atom in atoms_of(rule)] + [
             *footprint.invariants
         ]

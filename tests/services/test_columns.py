@@ -31,7 +31,7 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.services.lock_file import digest_of
+from bloomish.analysis.services.lock_file import service_digest
 from bloomish.analysis.services.plan import plan_of
 from bloomish.ir.json import from_json, to_json
 from bloomish.ir.service import Written
@@ -275,7 +275,7 @@ def test_a_set_is_another_version_than_the_copy_of_a_row():
             else:
                 t(k, 1, b) < +-f(k) & t(k, _, b)
 
-        return digest_of(compile(One))
+        return service_digest(compile(One))
 
     assert service(True) != service(False)
 

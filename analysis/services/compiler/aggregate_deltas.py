@@ -21,7 +21,7 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.analysis.services.compiler.base_and_pending_state import ChangeScratches
 from bloomish.analysis.services.compiler.builder import CALL, WILD, fresh_variables, negated_atom
-from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregates_of
+from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregate_names
 from bloomish.ir.service import Written
 from bloomish.ir.variable_binding import generated_variables, is_positive
 from bloomish.ir.walk import variables_of
@@ -32,7 +32,7 @@ _ADJUSTABLE = frozenset({"count", "sum", "avg", "min", "max", "argmin", "argmax"
 
 def is_incremental_aggregate(views: ViewProperties, rule: ir.Rule) -> bool:
     """Return whether a rule has aggregates, and the engine can keep their results."""
-    return frozenset() < aggregates_of(rule) <= _ADJUSTABLE and not views.recursive_component(
+    return frozenset() < aggregate_names(rule) <= _ADJUSTABLE and not views.recursive_component(
         rule.head
     )
 
@@ -56,7 +56,7 @@ def with_named_keys(service: Written, rule: ir.Rule) -> tuple[ir.Rule, frozenset
     return replace(rule, body=tuple(dict.fromkeys(body))), names
 
 
-def key_of(service: Written, literal: ir.Atom) -> tuple[ir.Expr, ...]:
+def key_arguments(service: Written, literal: ir.Atom) -> tuple[ir.Expr, ...]:
     """Return the arguments of an atom in the key of its table."""
     return literal.args[: service.key_size(literal.collection)]
 
@@ -66,7 +66,7 @@ def has_plain_key(service: Written, rule: ir.Rule, literal: ir.Atom) -> bool:
     stored = frozenset[str]().union(*map(generated_variables, rule.body))
     return not service.merges(literal.collection) and all(
         isinstance(arg, ir.Const) or (isinstance(arg, ir.Var) and arg.name in stored)
-        for arg in key_of(service, literal)
+        for arg in key_arguments(service, literal)
     )
 
 
@@ -74,7 +74,7 @@ def written_key_atoms(
     service: Written, changes: ChangeScratches, literal: ir.Atom
 ) -> list[ir.Atom]:
     """Return atoms of which one holds if the call writes the row that `literal` looks at."""
-    key = key_of(service, literal)
+    key = key_arguments(service, literal)
     found = [changes.masked(CALL, *key)] if changes.masked else []
     if changes.rows is not None:
         found.append(changes.rows(CALL, *key, *(WILD for _ in literal.args[len(key) :])))

@@ -18,10 +18,10 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.aggregate_deltas import is_incremental_aggregate
-from bloomish.analysis.services.compiler.builder import WILD, comparison
+from bloomish.analysis.services.compiler.builder import WILD, make_comparison
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
-    aggregates_of,
+    aggregate_names,
     has_fallible_computation,
 )
 from bloomish.analysis.services.key_determinism import has_one_match_per_key
@@ -57,7 +57,7 @@ def inline_into_aggregate(
         if isinstance(old, ir.Var) and new != WILD
     }
 
-    def renamed(expr: ir.Expr) -> ir.Expr | None:
+    def rename_variable(expr: ir.Expr) -> ir.Expr | None:
         return copied.get(expr, ir.Var(f"{expr.name}__row")) if isinstance(expr, ir.Var) else None
 
     given = frozenset[str]().union(*map(variables_of, calls))
@@ -67,23 +67,23 @@ def inline_into_aggregate(
     shown = frozenset[str]().union(*map(variables_of, rule.args))
     body = [
         *calls,
-        *(transform.transform_literal(view_literal, renamed) for view_literal in view.body),
+        *(transform.transform_literal(view_literal, rename_variable) for view_literal in view.body),
     ]
     values = {}
     for place, (old, new) in enumerate(zip(view.args, literal.args, strict=True)):
         assert not isinstance(old, ir.Aggregate)
-        value = transform.transform_expr(old, renamed)
+        value = transform.transform_expr(old, rename_variable)
         names = variables_of(new)
         if names & grouped and not views.can_push_down(view, place):
             return rule  # a call could no longer ask for one group
         if isinstance(old, ir.Var):
             continue
         if names & given:
-            body.append(comparison("==", new, value))
+            body.append(make_comparison("==", new, value))
         elif names & shown:
             values[new] = value
         elif has_fallible_computation(value):  # nothing reads the value, but it may fail
-            body.append(comparison("==", ir.Var(f"unread__{place}"), value))
+            body.append(make_comparison("==", ir.Var(f"unread__{place}"), value))
     args = tuple(transform.transform_head_arg(arg, values.get) for arg in rule.args)
     return replace(rule, args=args, body=tuple(body))
 
@@ -97,7 +97,7 @@ def _computing_rule(service: Written, views: ViewProperties, name: str) -> ir.Ru
     read = [atom.collection for atom in atoms_of(rule)]
     own_lattices = {lattice.name for lattice in service.program.lattices}
     is_simple = not (
-        aggregates_of(rule)
+        aggregate_names(rule)
         or mentions(rule, ir.Now, ir.Field)  # an item of an optional tuple may be None
         or any(views.is_view(read_name) or service.merges(read_name) for read_name in read)
         or any(facts.collection == name for facts in service.program.facts)
@@ -108,6 +108,6 @@ def _computing_rule(service: Written, views: ViewProperties, name: str) -> ir.Ru
     for arg, column in zip(rule.args, service.collections[name].columns, strict=True):
         # A method such as `min` may return an int, which a float or Decimal column would convert.
         may_convert = mentions(arg, ir.Method) and column.type in _CONVERTING
-        if may_convert or views.type_of(rule, arg) != column.type:
+        if may_convert or views.head_value_type(rule, arg) != column.type:
             return None
     return rule if has_one_match_per_key(service, rule, service.key_size(name)) else None

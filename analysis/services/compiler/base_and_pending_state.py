@@ -17,9 +17,9 @@ from bloomish.analysis.services.compiler.builder import (
     WILD,
     ProgramBuilder,
     Scratch,
-    atom,
-    comparison,
     fresh_variables,
+    make_atom,
+    make_comparison,
     negated_atom,
     serving_name,
     tuple_fields,
@@ -77,25 +77,25 @@ def add_apply_rules(
 ) -> None:
     """Add the rules that change a table of the base."""
     row = fresh_variables("v", len(service.collections[table].columns))
-    stored = atom(table, *row)
+    stored = make_atom(table, *row)
     key = row[: service.key_size(table)]
     has_feed = table in service.service.feed
-    noted_key = atom(feed_scratch_name(table, "going"), ALL, *key)
+    noted_key = make_atom(feed_scratch_name(table, "going"), ALL, *key)
     if (going := changes.dropped if changes.replaces else changes.masked) is not None:
-        out.rule(stored, going(tag, *key), *guard, stored, op="<-")
+        out.add_rule(stored, going(tag, *key), *guard, stored, op="<-")
         if has_feed:
-            out.rule(noted_key, going(tag, *key), *guard)
+            out.add_rule(noted_key, going(tag, *key), *guard)
     if changes.rows is not None:
         coming = (changes.rows(tag, *row), *guard)
-        out.rule(stored, *coming, op="<+-" if changes.replaces else "<+")
+        out.add_rule(stored, *coming, op="<+-" if changes.replaces else "<+")
         if has_feed:
-            out.rule(atom(feed_scratch_name(table, "coming"), ALL, *row), *coming)
+            out.add_rule(make_atom(feed_scratch_name(table, "coming"), ALL, *row), *coming)
         if has_feed and changes.replaces:
-            out.rule(noted_key, *coming)
+            out.add_rule(noted_key, *coming)
     name = ir.Const(table)
-    hidden = atom(HIDDEN_ROWS, name, ir.TupleExpr(key), *fresh_variables("hidden", 2))
+    hidden = make_atom(HIDDEN_ROWS, name, ir.TupleExpr(key), *fresh_variables("hidden", 2))
     for body in changes.ended:
-        out.rule(hidden, atom(HIDDEN_SHAPES, name, WILD), *body, *guard, hidden, op="<-")
+        out.add_rule(hidden, make_atom(HIDDEN_SHAPES, name, WILD), *body, *guard, hidden, op="<-")
 
 
 def replaces_rows(rules: Iterable[ir.Rule], table: str) -> bool:
@@ -121,8 +121,8 @@ def with_updated_columns(
     for place, values in cells.items():
         before, rows = rows, out.add_scratch(f"{path}.with_{columns[place + 1].name}", columns)
         old, new = before(tag, *row), rows(tag, *row[:place], _VALUE, *row[place + 1 :])
-        out.rule(new, old, values(tag, *row[:size], _VALUE))
-        out.rule(rows(tag, *row), old, negated_atom(values(tag, *row[:size], WILD)))
+        out.add_rule(new, old, values(tag, *row[:size], _VALUE))
+        out.add_rule(rows(tag, *row), old, negated_atom(values(tag, *row[:size], WILD)))
     return rows
 
 
@@ -153,11 +153,11 @@ def net_changes(
         own = without_keys(columns[:size] if kind in ("drop", "set") else columns)
         own = (*own, ir.Column("place", INT), ir.Column("value", ANY)) if kind == "set" else own
         found = out.add_scratch(f"{path}.{kind}", (number, *own))
-        out.rule(
+        out.add_rule(
             found(_NUMBER, *(without_set_marks if marks else tuple_fields)(_WRITE, own, 2)),
-            atom(writes, _NUMBER, _WRITE),
-            comparison("==", ir.Field(_WRITE, 0, STR), ir.Const(table)),
-            comparison("==", ir.Field(_WRITE, 1, STR), ir.Const(kind)),
+            make_atom(writes, _NUMBER, _WRITE),
+            make_comparison("==", ir.Field(_WRITE, 0, STR), ir.Const(table)),
+            make_comparison("==", ir.Field(_WRITE, 1, STR), ir.Const(kind)),
         )
         return found
 
@@ -170,11 +170,11 @@ def net_changes(
         any_value, this_value = (
             each["set"](_NUMBER, *key, ir.Const(place), value) for value in (WILD, _VALUE)
         )
-        out.rule(counting(ALL, *key, _NUMBER), any_value, never_reset)
-        out.rule(counting(ALL, *key, _NUMBER), any_value, *after_reset)
-        out.rule(latest(ALL, *key, ir.Aggregate("max", _NUMBER)), counting(ALL, *key, _NUMBER))
+        out.add_rule(counting(ALL, *key, _NUMBER), any_value, never_reset)
+        out.add_rule(counting(ALL, *key, _NUMBER), any_value, *after_reset)
+        out.add_rule(latest(ALL, *key, ir.Aggregate("max", _NUMBER)), counting(ALL, *key, _NUMBER))
         typed = ir.Field(ir.TupleExpr((_VALUE,)), 0, column.type)
-        out.rule(found(ALL, *key, typed), latest(ALL, *key, _NUMBER), this_value)
+        out.add_rule(found(ALL, *key, typed), latest(ALL, *key, _NUMBER), this_value)
         return found
 
     each = {kind: decoded(kind) for kind in sorted(kinds)}
@@ -185,40 +185,40 @@ def net_changes(
     elif "put" in each and values:
         # If a call drops a row and inserts another with the same key, that is one put.
         stored = fresh_variables("w", len(values))
-        differ = comparison("!=", ir.TupleExpr(values), ir.TupleExpr(stored))
-        ended.append([each["put"](WILD, *row), atom(table, *key, *stored), differ])
+        differ = make_comparison("!=", ir.TupleExpr(values), ir.TupleExpr(stored))
+        ended.append([each["put"](WILD, *row), make_atom(table, *key, *stored), differ])
     if kinds == {"merge"} or (kinds == {"put"} and not values):
-        out.rule(rows(ALL, *row), each[min(kinds)](WILD, *row))
+        out.add_rule(rows(ALL, *row), each[min(kinds)](WILD, *row))
         return ChangeScratches(None, rows, ended=ended)
 
     resets = out.add_scratch(f"{path}.resets", (*of_key, number))
     last = out.add_scratch(f"{path}.last", (*of_key, number))
     masked = out.add_scratch(f"{path}.masked", of_key)
-    out.rule(last(ALL, *key, ir.Aggregate("max", _NUMBER)), resets(ALL, *key, _NUMBER))
-    out.rule(masked(ALL, *key), resets(ALL, *key, WILD))
+    out.add_rule(last(ALL, *key, ir.Aggregate("max", _NUMBER)), resets(ALL, *key, _NUMBER))
+    out.add_rule(masked(ALL, *key), resets(ALL, *key, WILD))
     never_reset = negated_atom(resets(ALL, *key, WILD))
-    after_reset = (last(ALL, *key, _LAST), comparison(">", _NUMBER, _LAST))
+    after_reset = (last(ALL, *key, _LAST), make_comparison(">", _NUMBER, _LAST))
     if "drop" in each:
-        out.rule(resets(ALL, *key, _NUMBER), each["drop"](_NUMBER, *key))
+        out.add_rule(resets(ALL, *key, _NUMBER), each["drop"](_NUMBER, *key))
     if "put" in each:
-        out.rule(resets(ALL, *key, _NUMBER), each["put"](_NUMBER, *row))
-        out.rule(rows(ALL, *row), each["put"](_NUMBER, *row), last(ALL, *key, _NUMBER))
+        out.add_rule(resets(ALL, *key, _NUMBER), each["put"](_NUMBER, *row))
+        out.add_rule(rows(ALL, *row), each["put"](_NUMBER, *row), last(ALL, *key, _NUMBER))
     if "merge" in each:
-        out.rule(rows(ALL, *row), each["merge"](_NUMBER, *row), never_reset)
-        out.rule(rows(ALL, *row), each["merge"](_NUMBER, *row), *after_reset)
+        out.add_rule(rows(ALL, *row), each["merge"](_NUMBER, *row), never_reset)
+        out.add_rule(rows(ALL, *row), each["merge"](_NUMBER, *row), *after_reset)
     if "add" in each:
         terms = out.add_scratch(f"{path}.terms", (*of_row, number))
         added = each["add"](_NUMBER, *row)
         any_added = each["add"](WILD, *key, WILD)
-        out.rule(masked(ALL, *key), any_added)
-        out.rule(terms(ALL, *row, _NUMBER), added, never_reset)
-        out.rule(terms(ALL, *row, _NUMBER), added, *after_reset)
-        out.rule(terms(ALL, *row, ir.Const(0)), any_added, atom(table, *row), never_reset)
-        out.rule(rows(ALL, *key, ir.Aggregate("sum", _AMOUNT)), terms(ALL, *key, _AMOUNT, WILD))
+        out.add_rule(masked(ALL, *key), any_added)
+        out.add_rule(terms(ALL, *row, _NUMBER), added, never_reset)
+        out.add_rule(terms(ALL, *row, _NUMBER), added, *after_reset)
+        out.add_rule(terms(ALL, *row, ir.Const(0)), any_added, make_atom(table, *row), never_reset)
+        out.add_rule(rows(ALL, *key, ir.Aggregate("sum", _AMOUNT)), terms(ALL, *key, _AMOUNT, WILD))
     if "set" in each:
         any_set = each["set"](WILD, *key, WILD, WILD)
-        out.rule(masked(ALL, *key), any_set)
-        out.rule(rows(ALL, *row), any_set, atom(table, *row), never_reset)
+        out.add_rule(masked(ALL, *key), any_set)
+        out.add_rule(rows(ALL, *row), any_set, make_atom(table, *row), never_reset)
         cells = {place: last_set(place) for place in service.set_columns(table)}
         rows = with_updated_columns(out, path, ALL, rows, size, cells)
     return ChangeScratches(masked, rows, ended=ended)
@@ -261,7 +261,9 @@ class StateCollections:
 
     def _materialize_view(self, view: str) -> None:
         name = self._names[view] = view if self._base is None else serving_name(f"view.{view}")
-        self._out.declare(replace(self._service.collections[view], name=name, kind="scratch"))
+        self._out.declare_collection(
+            replace(self._service.collections[view], name=name, kind="scratch")
+        )
         self._add_view_rules(view, name)
 
     def materialized_sums(self, view: str, place: int) -> tuple[str, str]:
@@ -280,11 +282,13 @@ class StateCollections:
             columns = without_keys(service.collections[view].columns)
             optional = replace(columns[place], type=ir.Plain("Optional", columns[place].type))
             out.add_scratch(every, (*columns[:place], optional, *columns[place + 1 :]))
-            out.declare(replace(service.collections[view], name=known, kind="scratch"))
+            out.declare_collection(replace(service.collections[view], name=known, kind="scratch"))
             self._add_view_rules(view, every)
             row = fresh_variables("v", len(columns))
-            out.rule(
-                atom(known, *row), atom(every, *row), comparison("!=", row[place], ir.Const(None))
+            out.add_rule(
+                make_atom(known, *row),
+                make_atom(every, *row),
+                make_comparison("!=", row[place], ir.Const(None)),
             )
         return every, known
 
@@ -297,7 +301,7 @@ class StateCollections:
                 else literal
                 for literal in rule.body
             )
-            self._out.rule(ir.Atom(name, rule.args), *body, source=rule)  # type: ignore[arg-type]
+            self._out.add_rule(ir.Atom(name, rule.args), *body, source=rule)  # type: ignore[arg-type]
 
     def _overlay_pending_writes(self, table: str) -> None:
         out = self._out
@@ -311,6 +315,6 @@ class StateCollections:
         row = fresh_variables("v", len(view.order))
         key = row[: service.key_size(table)]
         stays = () if changes.masked is None else (negated_atom(changes.masked(ALL, *key)),)
-        out.rule(view(*row), atom(table, *row), *stays)
+        out.add_rule(view(*row), make_atom(table, *row), *stays)
         assert changes.rows is not None
-        out.rule(view(*row), changes.rows(ALL, *row))
+        out.add_rule(view(*row), changes.rows(ALL, *row))

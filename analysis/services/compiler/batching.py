@@ -16,7 +16,7 @@ from bloomish.analysis.services.compiler.builder import (
     CALL,
     STR,
     ProgramBuilder,
-    atom,
+    make_atom,
     serving_name,
 )
 from bloomish.checks.call_footprints import (
@@ -70,13 +70,15 @@ def add_conflict_key_rules(out: ProgramBuilder, service: Written) -> None:
 
 def declare_touched_keys(out: ProgramBuilder, operation: str, keys: Iterable[CallValue]) -> None:
     """Tell the log that each call of an operation touches `keys`, and the call's own id."""
-    entering = atom(serving_name("entering_call"), _COMMAND, CALL, ir.Const(operation), ARGUMENTS)
+    entering = make_atom(
+        serving_name("entering_call"), _COMMAND, CALL, ir.Const(operation), ARGUMENTS
+    )
     values: dict[tuple[ir.Each, ...], list[ir.Expr]] = {(): [CALL]}
     for key in keys:
         values.setdefault(key.ranging, []).append(key.value)
     for ranging, items in values.items():
-        head = atom(serving_name("order.touched"), _COMMAND, ir.TupleExpr(tuple(items)))
-        out.rule(head, entering, *ranging)
+        head = make_atom(serving_name("order.touched"), _COMMAND, ir.TupleExpr(tuple(items)))
+        out.add_rule(head, entering, *ranging)
 
 
 def _best_column(service: Written, table: str, calls: Iterable[Sequence[RowAccess]]) -> int | None:

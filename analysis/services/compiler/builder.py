@@ -37,7 +37,7 @@ def fresh_variables(stem: str, count: int) -> tuple[ir.Var, ...]:
     return tuple(ir.Var(f"{stem}{number}") for number in range(count))
 
 
-def atom(name: str, *args: ir.Expr) -> ir.Atom:
+def make_atom(name: str, *args: ir.Expr) -> ir.Atom:
     """Return the literal `name(args)`."""
     return ir.Atom(name, args)
 
@@ -47,7 +47,7 @@ def negated_atom(literal: ir.Atom) -> ir.Atom:
     return replace(literal, negated=True)
 
 
-def comparison(op: str, left: ir.Expr, right: ir.Expr) -> ir.Condition:
+def make_comparison(op: str, left: ir.Expr, right: ir.Expr) -> ir.Condition:
     """Return the comparison `left op right`."""
     return ir.Condition(ir.Binary(op, left, right))  # type: ignore[arg-type]
 
@@ -91,12 +91,12 @@ class ProgramBuilder:
         self.facts: list[ir.Facts] = []
 
     @property
-    def source(self) -> ir.Program:
+    def written_service(self) -> ir.Program:
         """The service as it was written."""
         assert self._start.service is not None and self._start.service.source is not None
         return self._start.service.source
 
-    def declare(self, collection: ir.Collection) -> None:
+    def declare_collection(self, collection: ir.Collection) -> None:
         """Add a collection as it is."""
         self.collections[collection.name] = collection
 
@@ -119,7 +119,7 @@ class ProgramBuilder:
                 label += "_"
             key = not merges[place] if any(merges) else column.key
             declared[label] = ir.Column(label, column.type, key)
-        self.declare(ir.Collection(name, "scratch", tuple(declared.values())))
+        self.declare_collection(ir.Collection(name, "scratch", tuple(declared.values())))
         return Scratch(name, tuple(order))
 
     def add_per_call_scratch(self, name: str, columns: Sequence[ir.Column]) -> Scratch:
@@ -127,7 +127,7 @@ class ProgramBuilder:
         call = ir.Column("call", STR, any(column.key for column in columns))
         return self.add_scratch(name, (call, *columns))
 
-    def rule(
+    def add_rule(
         self,
         head: ir.Atom,
         *body: ir.Literal,
@@ -147,12 +147,12 @@ class ProgramBuilder:
 
         Only this rule inherits the `stop_after` of `source`.  Its helper rules never stop early.
         """
-        self.rule(head, *body, source=source)
+        self.add_rule(head, *body, source=source)
         if ordered_atom_indices(body):  # a table that the call has changed is read from a scratch
             stop_after = with_head(source, head.collection).stop_after
             self.rules[-1] = replace(self.rules[-1], stop_after=stop_after)
 
-    def types(
+    def variable_types(
         self, body: Sequence[ir.Literal], others: Mapping[str, ir.Collection]
     ) -> dict[str, ir.Type]:
         """Return the types of the variables that a body binds.  It may also read `others`."""
@@ -166,7 +166,7 @@ class ProgramBuilder:
 
     def fits_column(self, value: ir.Expr, column: ir.Column, body: Sequence[ir.Literal]) -> bool:
         """Return whether a rule with this body could put a value into a column."""
-        self.declare(ir.Collection("", "scratch", (column,)))
+        self.declare_collection(ir.Collection("", "scratch", (column,)))
         rule = ir.Rule("", "", (value,), "<=", tuple(body))
         try:
             self._checker.check(rule)

@@ -15,9 +15,9 @@ from bloomish.analysis.services.compiler.builder import (
     STR,
     WILD,
     Scratch,
-    atom,
-    comparison,
     fresh_variables,
+    make_atom,
+    make_comparison,
     negated_atom,
     tuple_fields,
     without_keys,
@@ -84,10 +84,12 @@ class CallCompiler:
         }
         self._stage = self._out.add_per_call_scratch(f"{reader.path}.call", self._parameters)
         call = self._evaluation_atom("call", CALL, ir.Const(commit or name), ARGUMENTS)
-        needed = [atom(SECRET_KEY, WILD, WILD)] if self._service.makes_a_secret(name) else []
-        self._out.rule(self._stage(CALL, *tuple_fields(ARGUMENTS, self._parameters)), call, *needed)
+        needed = [make_atom(SECRET_KEY, WILD, WILD)] if self._service.makes_a_secret(name) else []
+        self._out.add_rule(
+            self._stage(CALL, *tuple_fields(ARGUMENTS, self._parameters)), call, *needed
+        )
         for key in needed:
-            self._out.rule(
+            self._out.add_rule(
                 self._evaluation_atom("postponement", CALL, ir.Const(NO_KEY)),
                 call,
                 negated_atom(key),
@@ -98,7 +100,7 @@ class CallCompiler:
         self._add_answer_rules()
         self.writes = self._add_write_rules(early, early or bool(commit))
         for scratch in self._own:
-            self._scratch(scratch)
+            self._operation_scratch(scratch)
 
     def _evaluation_atom(self, name: str, *args: ir.HeadArg) -> ir.Atom:
         return ir.Atom(f"{self._evaluation}.{name}", args)  # type: ignore[arg-type]
@@ -111,12 +113,12 @@ class CallCompiler:
         if literal.collection == name:
             return [current_call_atom(self._stage, literal)]
         if literal.collection == part_name(name, ID):
-            return [comparison("==", arg, CALL) for arg in literal.args if arg != WILD]
+            return [make_comparison("==", arg, CALL) for arg in literal.args if arg != WILD]
         if literal.collection in self._own:
-            return [current_call_atom(self._scratch(literal.collection), literal)]
+            return [current_call_atom(self._operation_scratch(literal.collection), literal)]
         return None
 
-    def _scratch(self, name: str) -> Scratch:
+    def _operation_scratch(self, name: str) -> Scratch:
         """Return a scratch of the operation.  It is computed in the first stage that reads it."""
         if name not in self._scratches:
             columns = self._service.collections[name].columns
@@ -138,8 +140,8 @@ class CallCompiler:
         secret = ir.Var("secret")
         call = self._stage(CALL, *(WILD for _ in self._parameters))
         hashed = ir.Call(secret_of_call._decl.name, (key, CALL))
-        self._out.rule(rows(CALL, hashed), call, atom(SECRET_KEY, WILD, key))
-        self._out.rule(atom(MADE_SECRET, CALL, secret), rows(CALL, secret))
+        self._out.add_rule(rows(CALL, hashed), call, make_atom(SECRET_KEY, WILD, key))
+        self._out.add_rule(make_atom(MADE_SECRET, CALL, secret), rows(CALL, secret))
 
     # --- refusals
 
@@ -158,7 +160,7 @@ class CallCompiler:
                 refused = None
             if refused is None:
                 refused = self._out.add_per_call_scratch(f"{self._reader.path}.refused", columns)
-                self._out.rule(
+                self._out.add_rule(
                     self._evaluation_atom("refusal", CALL, _RANK, _REASON),
                     refused(CALL, _RANK, _REASON),
                 )
@@ -181,14 +183,14 @@ class CallCompiler:
         ranks = self._out.add_per_call_scratch(f"{path}.refusal_ranks", (rank_column,))
         first = self._out.add_per_call_scratch(f"{path}.first_refusal", (rank_column,))
         for stage in dict.fromkeys(refused.collection for _, refused in self.refusals):
-            self._out.rule(ranks(CALL, _RANK), atom(stage, CALL, _RANK, WILD))
-        self._out.rule(first(CALL, ir.Aggregate("min", _RANK)), ranks(CALL, _RANK))
+            self._out.add_rule(ranks(CALL, _RANK), make_atom(stage, CALL, _RANK, WILD))
+        self._out.add_rule(first(CALL, ir.Aggregate("min", _RANK)), ranks(CALL, _RANK))
         for rank, (rule, refused) in enumerate(self.refusals):
             if rule.status:
-                self._out.rule(
+                self._out.add_rule(
                     self._evaluation_atom("evidence", CALL, _REASON, ir.Const(rule.status)),
                     first(CALL, ir.Const(rank)),
-                    atom(refused.collection, CALL, ir.Const(rank), _REASON),
+                    make_atom(refused.collection, CALL, ir.Const(rank), _REASON),
                 )
 
     def _implicit_refusals(self, head: str) -> list[ir.Rule]:
@@ -197,19 +199,21 @@ class CallCompiler:
         service = self._service
         row = fresh_variables("v", len(self._parameters))
         id_ = ir.Var("id")
-        call = atom(name, *row)
+        call = make_atom(name, *row)
         bodies: list[tuple[str, tuple[ir.Literal, ...]]] = []
         if self._operation.kind == "timer":
-            bodies.append((NOT_DUE, (call, negated_atom(atom(part_name(name, DUE), *row)))))
+            bodies.append((NOT_DUE, (call, negated_atom(make_atom(part_name(name, DUE), *row)))))
         for (table, place), prefixes in service.minted_key_columns().items():
             for prefix, minting in prefixes.items():
                 if name not in minting:
                     continue
-                source = atom(part_name(name, SECRET if prefix.endswith(HASHED) else ID), id_)
+                source = make_atom(part_name(name, SECRET if prefix.endswith(HASHED) else ID), id_)
                 text = prefix.removesuffix(HASHED)
                 key = ir.Binary("+", ir.Const(text), id_) if text else id_
                 width = len(service.collections[table].columns)
-                taken = atom(table, *(key if other == place else WILD for other in range(width)))
+                taken = make_atom(
+                    table, *(key if other == place else WILD for other in range(width))
+                )
                 bodies.append((REPEATED, (call, source, taken)))
         return [ir.Rule("", head, (ir.Const(reason),), "<=", body) for reason, body in bodies]
 
@@ -226,7 +230,7 @@ class CallCompiler:
         before = self._stage
         self._stage = self._out.add_per_call_scratch(f"{self._reader.path}.call", self._parameters)
         passed = negated_atom(refused(CALL, WILD, WILD))
-        self._out.rule(self._stage(CALL, *row), before(CALL, *row), passed)
+        self._out.add_rule(self._stage(CALL, *row), before(CALL, *row), passed)
 
     # --- the answer
 
@@ -247,7 +251,7 @@ class CallCompiler:
         whole = ir.TupleExpr(row)
         found = rows(CALL, *row)
         if not operation.first:
-            out.rule(self._evaluation_atom("answer", CALL, ir.Const(0), whole), found)
+            out.add_rule(self._evaluation_atom("answer", CALL, ir.Const(0), whole), found)
             return
         order = sort_places(sort_columns(operation), [column.name for column in declared.columns])
         columns = (ir.Column("rank", INT), ir.Column("row", ANY))
@@ -256,15 +260,15 @@ class CallCompiler:
         numbers = (_PLACE, *fresh_variables("place", len(order))[1:])
         signed: list[ir.Expr] = []
         for (column, descending), scratch, number in zip(order, places, numbers, strict=True):
-            out.rule(scratch(CALL, ir.Aggregate("index", row[column], CALL), whole), found)
+            out.add_rule(scratch(CALL, ir.Aggregate("index", row[column], CALL), whole), found)
             signed.append(ir.Unary("-", number) if descending else number)
         rank = ir.Aggregate("index", ir.TupleExpr((*signed, _ROW)), CALL)
         placed = (
             scratch(CALL, number, _ROW) for scratch, number in zip(places, numbers, strict=True)
         )
-        out.rule(ranks(CALL, rank, _ROW), *placed)
-        among_first = comparison("<", _RANK, ir.Const(operation.first - has_pages(operation)))
-        out.rule(
+        out.add_rule(ranks(CALL, rank, _ROW), *placed)
+        among_first = make_comparison("<", _RANK, ir.Const(operation.first - has_pages(operation)))
+        out.add_rule(
             self._evaluation_atom("answer", CALL, _RANK, _ROW),
             ranks(CALL, _RANK, _ROW),
             among_first,
@@ -285,8 +289,8 @@ class CallCompiler:
         )
         prefix = ir.Call(between._decl.name, (_ROW, following, ir.Const(by)))
         head = self._evaluation_atom("answer", CALL, ir.Binary("+", size, prefix), _ROW)
-        self._out.rule(head, last, ranks(CALL, size, following))
-        self._out.rule(
+        self._out.add_rule(head, last, ranks(CALL, size, following))
+        self._out.add_rule(
             self._evaluation_atom("answer", CALL, size, _ROW),
             last,
             negated_atom(ranks(CALL, size, WILD)),
@@ -323,22 +327,22 @@ class CallCompiler:
                 for body in new_violations(name, reader, after, *guard)
             ],
         )
-        has_sets = may_store_untyped_sets(reader.out.source)
+        has_sets = may_store_untyped_sets(reader.out.written_service)
         for table_writes in writes:
             message = ir.Const(f"the counter `{table_writes.table}` would go beyond 2**62")
             for body in table_writes.overflow_bodies(early):
-                out.rule(self._evaluation_atom("failure", CALL, message), *body)
+                out.add_rule(self._evaluation_atom("failure", CALL, message), *body)
             # Fail the early attempt, so that the call goes through the log instead.  The log
             # carries the call's arguments and not its writes, so the set keeps its type.
             if early and has_sets:
                 for body in table_writes.untyped_set_bodies():
-                    out.rule(
+                    out.add_rule(
                         self._evaluation_atom("failure", CALL, ir.Const("a set needs its type")),
                         *body,
                     )
             if reports:
                 for write, body in table_writes.packed_writes(marks=has_sets and not early):
-                    out.rule(self._evaluation_atom("write", CALL, write), *body)
+                    out.add_rule(self._evaluation_atom("write", CALL, write), *body)
             else:
                 add_apply_rules(
                     out,
@@ -362,11 +366,11 @@ class CallCompiler:
         columns = (ir.Column("reason", STR), ir.Column("row", ANY))
         rows = self._out.add_per_call_scratch(f"{self._reader.path}.{kind}", columns)
         for name, row, body in found:
-            self._out.rule(rows(CALL, ir.Const(name), ir.TupleExpr(row)), *body)
-        self._out.rule(
+            self._out.add_rule(rows(CALL, ir.Const(name), ir.TupleExpr(row)), *body)
+        self._out.add_rule(
             self._evaluation_atom("refusal", CALL, ir.Const(0), _REASON), rows(CALL, _REASON, WILD)
         )
-        self._out.rule(
+        self._out.add_rule(
             self._evaluation_atom("evidence", CALL, _REASON, _ROW), rows(CALL, _REASON, _ROW)
         )
         return [negated_atom(rows(CALL, WILD, WILD))]

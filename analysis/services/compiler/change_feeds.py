@@ -17,9 +17,9 @@ from bloomish.analysis.services.compiler.builder import (
     INT,
     WILD,
     ProgramBuilder,
-    atom,
-    comparison,
     fresh_variables,
+    make_atom,
+    make_comparison,
     negated_atom,
     serving_name,
     without_keys,
@@ -58,7 +58,7 @@ def add_feed(out: ProgramBuilder, service: Written) -> None:
         _add_ranks(out, service, cycles)
 
 
-def _references(service: Written) -> Iterator[tuple[ir.Atom, ir.Atom]]:
+def _table_references(service: Written) -> Iterator[tuple[ir.Atom, ir.Atom]]:
     """Yield the child and the parent of each reference between tables of the feed."""
     for name in service.invariants:
         for rule in service.views.get(name, ()):
@@ -74,7 +74,7 @@ def _topological_table_ranks(service: Written) -> dict[str, int]:
     Tables that refer to each other get the same number.
     """
     parents: dict[str, list[str]] = {table: [] for table in service.service.feed}
-    for child, parent in _references(service):
+    for child, parent in _table_references(service):
         parents[child.collection].append(parent.collection)
     numbers: dict[str, int] = {}
     if any(parents.values()):
@@ -88,7 +88,7 @@ def references_in_cycles(service: Written) -> list[tuple[ir.Atom, ir.Atom]]:
     numbers = _topological_table_ranks(service)
     return [
         (child, parent)
-        for child, parent in _references(service)
+        for child, parent in _table_references(service)
         if numbers[child.collection] == numbers[parent.collection]
         if all(
             isinstance(expr, (ir.Var, ir.Wild, ir.Const)) for expr in (*child.args, *parent.args)
@@ -117,30 +117,32 @@ def _add_ranks(
         parent = _with_named_key(service, parent, "parent")
         row = _row_identifier(service, child)
         other = _row_identifier(service, parent)
-        out.rule(
+        out.add_rule(
             links(row, other), _touched_row_atom(child, "after"), *only(parent, "after", "before")
         )
-        out.rule(
+        out.add_rule(
             links(other, row), *only(child, "before", "after"), *only(parent, "before", "after")
         )
     later, earlier, listed, pair = map(ir.Var, ("row", "earlier", "listed", "pair"))
     lists = out.add_scratch(serving_name("feeding.links"), (ir.Column("links", ANY),))
-    out.rule(lists(ir.Aggregate("collect", ir.TupleExpr((later, earlier)))), links(later, earlier))
+    out.add_rule(
+        lists(ir.Aggregate("collect", ir.TupleExpr((later, earlier)))), links(later, earlier)
+    )
     ranks = out.add_scratch(_RANKED, (ir.Column("row", ANY), ir.Column("rank", INT)))
     ranking = ir.Each((pair,), ir.Call(feed_ranks._decl.name, (listed,)))
-    out.rule(ranks(ir.Field(pair, 0, ANY), ir.Field(pair, 1, INT)), lists(listed), ranking)
+    out.add_rule(ranks(ir.Field(pair, 0, ANY), ir.Field(pair, 1, INT)), lists(listed), ranking)
 
 
 def _with_named_key(service: Written, row: ir.Atom, stem: str) -> ir.Atom:
     """Return a positive atom that has no `_` in the key."""
     key = fresh_variables(f"{stem}__", service.key_size(row.collection))
     named = (new if old == WILD else old for old, new in zip(row.args, key, strict=False))
-    return atom(row.collection, *named, *row.args[len(key) :])
+    return make_atom(row.collection, *named, *row.args[len(key) :])
 
 
 def _key_only_atom(service: Written, row: ir.Atom) -> ir.Atom:
     size = service.key_size(row.collection)
-    return atom(row.collection, *row.args[:size], *(WILD for _ in row.args[size:]))
+    return make_atom(row.collection, *row.args[:size], *(WILD for _ in row.args[size:]))
 
 
 def _row_identifier(service: Written, row: ir.Atom) -> ir.TupleExpr:
@@ -150,7 +152,7 @@ def _row_identifier(service: Written, row: ir.Atom) -> ir.TupleExpr:
 
 def _touched_row_atom(row: ir.Atom, when: str) -> ir.Atom:
     """Return an atom for a row whose key this round touches, "before" or "after" the round."""
-    return atom(feed_scratch_name(row.collection, when), ALL, *row.args)
+    return make_atom(feed_scratch_name(row.collection, when), ALL, *row.args)
 
 
 def _column_signature(columns: Sequence[ir.Column]) -> list[object]:
@@ -175,11 +177,11 @@ def _add_table(out: ProgramBuilder, service: Written, table: str) -> None:
     row = fresh_variables("v", len(columns))
     key = row[:size]
     rest = (WILD,) * (len(row) - size)
-    out.rule(before(ALL, *row), going(ALL, *key), atom(table, *row))
-    out.rule(before(ALL, *row), coming(ALL, *key, *rest), atom(table, *row))
-    out.rule(after(ALL, *row), coming(ALL, *row))
+    out.add_rule(before(ALL, *row), going(ALL, *key), make_atom(table, *row))
+    out.add_rule(before(ALL, *row), coming(ALL, *key, *rest), make_atom(table, *row))
+    out.add_rule(after(ALL, *row), coming(ALL, *row))
     if service.merges(table):
-        out.rule(after(ALL, *row), before(ALL, *row), negated_atom(going(ALL, *key)))
+        out.add_rule(after(ALL, *row), before(ALL, *row), negated_atom(going(ALL, *key)))
 
 
 def _add_changes(
@@ -190,7 +192,7 @@ def _add_changes(
     name = ir.Const(table)
     size = service.key_size(table)
     rank = ir.Var("rank")
-    stored = atom(table, *row)
+    stored = make_atom(table, *row)
     other = (*row[:size], *fresh_variables("w", len(row) - size))
     before = _touched_row_atom(stored, "before")
     after = _touched_row_atom(stored, "after")
@@ -202,19 +204,23 @@ def _add_changes(
     def report(stage: int, old: ir.Expr, new: ir.Expr, *body: ir.Literal) -> None:
         first = ir.Const(stage)
         key = _row_identifier(service, stored)
-        unranked = [negated_atom(atom(_RANKED, key, WILD))] * is_ranked
-        out.rule(atom(serving_name("new_change"), first, name, old, new), *body, *unranked)
+        unranked = [negated_atom(make_atom(_RANKED, key, WILD))] * is_ranked
+        out.add_rule(make_atom(serving_name("new_change"), first, name, old, new), *body, *unranked)
         if is_ranked:
-            head = atom(serving_name("new_change"), ir.Binary("+", first, rank), name, old, new)
-            out.rule(head, *body, atom(_RANKED, key, rank))
+            head = make_atom(
+                serving_name("new_change"), ir.Binary("+", first, rank), name, old, new
+            )
+            out.add_rule(head, *body, make_atom(_RANKED, key, rank))
 
     report(stages[0], _NONE, whole, after, negated_atom(any_before))
     report(stages[1], whole, _NONE, before, negated_atom(any_after))
     if other != row:
         new = ir.TupleExpr(other)
-        changed = _touched_row_atom(atom(table, *other), "after")
-        report(stages[0], whole, new, before, changed, comparison("!=", whole, new))
-    any_row = atom(table, *(WILD for _ in row))
-    out.rule(
-        atom(serving_name("filled_table"), name), atom(serving_name("new_origin"), WILD), any_row
+        changed = _touched_row_atom(make_atom(table, *other), "after")
+        report(stages[0], whole, new, before, changed, make_comparison("!=", whole, new))
+    any_row = make_atom(table, *(WILD for _ in row))
+    out.add_rule(
+        make_atom(serving_name("filled_table"), name),
+        make_atom(serving_name("new_origin"), WILD),
+        any_row,
     )

@@ -7,7 +7,12 @@ from collections.abc import Set as AbstractSet
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.services.compiler.builder import CALL, ProgramBuilder, atom, serving_name
+from bloomish.analysis.services.compiler.builder import (
+    CALL,
+    ProgramBuilder,
+    make_atom,
+    serving_name,
+)
 from bloomish.analysis.services.compiler.write_rules import WriteCompiler
 from bloomish.analysis.services.escrow_bounds import escrow_counters
 from bloomish.ir.service import Written
@@ -40,4 +45,4 @@ def add_spending_rules(
             amount, left, body = table_writes.counter_decrement()
             key = ir.TupleExpr((ir.Const(table_writes.table), *table_writes.key))
             name, value = ("wanted_amount", amount) if early else ("lowered_value", left)
-            out.rule(atom(serving_name(name), CALL, key, value), *body)
+            out.add_rule(make_atom(serving_name(name), CALL, key, value), *body)

@@ -7,11 +7,11 @@ from dataclasses import replace
 from datetime import timedelta
 
 from bloomish import ir
-from bloomish.analysis.services.compiler.builder import CALL, NOW, comparison
+from bloomish.analysis.services.compiler.builder import CALL, NOW, make_comparison
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
-    aggregates_of,
-    comparisons,
+    aggregate_names,
+    ordered_comparisons,
 )
 from bloomish.analysis.services.key_determinism import has_one_match_per_key, key_closure
 from bloomish.ir import transform
@@ -70,7 +70,7 @@ def _with_ordered_scan(
 
 def bounding_variables(rule: ir.Rule, value: ir.HeadArg) -> frozenset[str]:
     """Return the variables of the comparisons that have `value` on one side."""
-    compared = (variables_of(test) for *sides, test in comparisons(rule) if value in sides)
+    compared = (variables_of(test) for *sides, test in ordered_comparisons(rule) if value in sides)
     return frozenset[str]().union(*compared)
 
 
@@ -123,12 +123,12 @@ def with_top_k_scan(
     """
     after = call_variables(rule, filter(None, [start]))
     advice = ir.InOrder(0, after, operation.descending)
-    stop_after = ir.StopAfter(rule.head, rows_needed(operation), start)
+    stop_after = ir.StopAfter(rule.head, count_needed_rows(operation), start)
     kept = [atom.collection for atom in atoms_of(rule) if views.can_be_ranked(atom.collection)]
     return _with_ordered_scan(service, rule, by, advice, stop_after, kept=kept) or rule
 
 
-def rows_needed(operation: ir.Operation) -> int:
+def count_needed_rows(operation: ir.Operation) -> int:
     """Return how many rows a call with `first` must find.  A cursor depends on the next row."""
     return operation.first + (operation.kind == "query")
 
@@ -219,7 +219,7 @@ def _range_variables(rule: ir.Rule) -> list[ir.Var]:
     alone = {atom.args[0] for atom in atoms_of(rule) if len(atom.args) == 1}
     found = [
         ((value in alone, is_upper), value)
-        for low, high, _ in comparisons(rule)
+        for low, high, _ in ordered_comparisons(rule)
         for is_upper, value, bound in ((False, high, low), (True, low, high))
         if isinstance(value, ir.Var) and value.name not in variables_of(bound)
         if variables_of(bound) or mentions(bound, ir.Now)
@@ -229,15 +229,15 @@ def _range_variables(rule: ir.Rule) -> list[ir.Var]:
 
 def with_deadline_scan(service: Written, rule: ir.Rule) -> ir.Rule:
     """Return a `due` rule that reads only the rows whose time has come, if it can."""
-    for low, high, _ in comparisons(rule):
-        for time, implied in _deadlines(low, high):
+    for low, high, _ in ordered_comparisons(rule):
+        for time, implied in _deadline_variables(low, high):
             found = _with_ordered_scan(service, rule, time, ir.InOrder(0, (CALL.name, NOW.name)))
             if found is not None:
                 return replace(found, body=(*found.body, *implied))
     return rule
 
 
-def _deadlines(low: ir.Expr, high: ir.Expr) -> Iterator[tuple[ir.Var, list[ir.Condition]]]:
+def _deadline_variables(low: ir.Expr, high: ir.Expr) -> Iterator[tuple[ir.Var, list[ir.Condition]]]:
     """Yield a variable that has the current time as its upper bound.
 
     If the bound is indirect, as in `time + 60 <= now()`, also yield a condition that states it
@@ -251,12 +251,12 @@ def _deadlines(low: ir.Expr, high: ir.Expr) -> Iterator[tuple[ir.Var, list[ir.Co
             ir.Binary("-", ir.Now(), ir.Var() as time),
         ):
             # The extra second is more than any rounding error.
-            yield time, [comparison("<=", time, ir.Binary("-", ir.Now(), ir.Const(age - 1)))]
+            yield time, [make_comparison("<=", time, ir.Binary("-", ir.Now(), ir.Const(age - 1)))]
         case (ir.Binary("+", ir.Var() as time, ir.Const(timedelta()) as period), clock) | (
             ir.Const(timedelta()) as period,
             ir.Binary("-", clock, ir.Var() as time),
         ) if clock == ir.Method("to_datetime", ir.Now(), ()):
-            yield time, [comparison("<=", time, ir.Binary("-", clock, period))]
+            yield time, [make_comparison("<=", time, ir.Binary("-", clock, period))]
 
 
 def inline_view_binding(
@@ -285,7 +285,7 @@ def inline_view(
     come from only one match.  Otherwise return None.
     """
     adds = (service.write_of(rule) or ("", ""))[1] == "add"
-    counts = adds or bool(aggregates_of(rule) - {"min", "max"})
+    counts = adds or bool(aggregate_names(rule) - {"min", "max"})
     literal = rule.body[place]
     if not is_positive(literal) or not _is_select_join_view(service, views, literal):
         return None
@@ -294,12 +294,14 @@ def inline_view(
         return None
     names = {old: new for old, new in zip(view.args, literal.args, strict=True) if new != ir.Wild()}
 
-    def renamed(expr: ir.Expr) -> ir.Expr | None:
+    def rename_variable(expr: ir.Expr) -> ir.Expr | None:
         if isinstance(expr, ir.Var):
             return names.get(expr, ir.Var(f"{expr.name}__{suffix}"))
         return None
 
-    body = (transform.transform_literal(view_literal, renamed) for view_literal in view.body)
+    body = (
+        transform.transform_literal(view_literal, rename_variable) for view_literal in view.body
+    )
     return replace(rule, body=(*rule.body[:place], *body, *rule.body[place + 1 :]))
 
 

@@ -23,7 +23,7 @@ from bloomish.analysis.services.compiler.builder import (
     without_keys,
 )
 from bloomish.analysis.services.compiler.magic_sets import BodyRewriter
-from bloomish.analysis.services.compiler.view_materialization import aggregates_of
+from bloomish.analysis.services.compiler.view_materialization import aggregate_names
 from bloomish.ir.service import BEFORE, part_name
 from bloomish.ir.walk import atoms_of
 
@@ -68,7 +68,7 @@ class _ViolationDeltas:
         rules = self._views.rules(invariant)
         row = fresh_variables("v", len(columns))
         reads = ir.Rule("", "", (), "<=", (ir.Atom(invariant, row),))
-        if self._views.recursive_component(invariant) or any(map(aggregates_of, rules)):
+        if self._views.recursive_component(invariant) or any(map(aggregate_names, rules)):
             (seed,) = self._delta_atoms(ir.Atom(invariant, row), gains=True)
             found = self._after.rewrite_body(reads, seed)
         else:
@@ -80,7 +80,7 @@ class _ViolationDeltas:
             )
             for rule, seed in starts:
                 body = self._after.rewrite_body(rule, seed, *self._guard)
-                self._out.rule(rows(CALL, *rule.args), *body, source=rule)
+                self._out.add_rule(rows(CALL, *rule.args), *body, source=rule)
             found = [rows(CALL, *row)]
         excused = replace(reads, body=(negated_atom(ir.Atom(invariant, row)),))
         earlier = replace(self._before, path=part_name(self._before.path, BEFORE), keeps=False)
@@ -157,7 +157,7 @@ class _ViolationDeltas:
         row = fresh_variables("v", len(columns))
         key = row[: self._service.key_size(table)]
         stored = self._before.state.name(table)
-        self._out.rule(lost(CALL, *row), masked(CALL, *key), ir.Atom(stored, row))
+        self._out.add_rule(lost(CALL, *row), masked(CALL, *key), ir.Atom(stored, row))
         return lost
 
     def _changed_rows(self, view: str, places: list[int], gains: bool) -> Scratch | None:
@@ -177,7 +177,7 @@ class _ViolationDeltas:
             rows = self._out.add_per_call_scratch(f"{self._after.path}.{view}.changed", kept)
             self._changed[view, directions] = rows
             for values, body, source in found:
-                self._out.rule(rows(CALL, *values), *body, source=source)
+                self._out.add_rule(rows(CALL, *values), *body, source=source)
         return self._changed[view, directions]
 
     def _view_delta_rules(

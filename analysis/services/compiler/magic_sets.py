@@ -16,7 +16,7 @@ from bloomish import ir
 from bloomish.analysis.services.compiler.aggregate_deltas import (
     has_plain_key,
     is_incremental_aggregate,
-    key_of,
+    key_arguments,
     new_matches,
     with_named_keys,
     written_key_atoms,
@@ -32,8 +32,8 @@ from bloomish.analysis.services.compiler.builder import (
     WILD,
     ProgramBuilder,
     Scratch,
-    atom,
     fresh_variables,
+    make_atom,
     negated_atom,
     tuple_fields,
     without_keys,
@@ -47,7 +47,7 @@ from bloomish.analysis.services.compiler.multi_column_sort import VALUES
 from bloomish.analysis.services.compiler.predicate_pushdown import pushdown_conditions
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
-    aggregates_of,
+    aggregate_names,
     has_fallible_computation,
 )
 from bloomish.ir import transform
@@ -111,7 +111,7 @@ def _is_existence_test(
 ) -> bool:
     """Return whether a rule only asks if an atom has a row with the values in some `places`."""
     uses = Counter(expr for expr in walk(rule) if isinstance(expr, ir.Var))
-    return (literal.negated or not aggregates_of(rule)) and all(
+    return (literal.negated or not aggregate_names(rule)) and all(
         arg == WILD or (isinstance(arg, ir.Var) and uses[arg] == 1 and arg.name not in known)
         for place, arg in enumerate(literal.args)
         if place not in places
@@ -153,7 +153,7 @@ class BodyRewriter:
         self, rule: ir.Rule, *start: ir.Literal, own: Own = lambda literal: None
     ) -> list[ir.Literal]:
         """Return the body of a rule for one call.  `start` or `own` must bind the call's id."""
-        done = [*start, *([atom(self.clock, NOW)] if mentions(rule, ir.Now) else [])]
+        done = [*start, *([make_atom(self.clock, NOW)] if mentions(rule, ir.Now) else [])]
         recursive: list[ir.Literal] = []
         waiting: list[ir.Atom] = []
         written_before: dict[ir.Atom, list[ir.Literal]] = {}
@@ -310,7 +310,7 @@ class BodyRewriter:
         columns = self.service.collections[literal.collection].columns
         shown = without_keys(columns[place] for place in places)
         wanted = self.out.add_per_call_scratch(f"{self.path}.{literal.collection}.wanted", shown)
-        self.out.rule(
+        self.out.add_rule(
             wanted(CALL, *(literal.args[position] for position in places)), *before, source=rule
         )
         return wanted
@@ -324,7 +324,7 @@ class BodyRewriter:
         """
         name = literal.collection
         views = self.views
-        if not self.keeps or not (literal.order or "index" in aggregates_of(rule)):
+        if not self.keeps or not (literal.order or "index" in aggregate_names(rule)):
             return None
         if self.is_changed(name) or not views.can_be_ranked(name):
             return None
@@ -334,7 +334,7 @@ class BodyRewriter:
         args = [arg if position in places else WILD for position, arg in enumerate(literal.args)]
         args[place] = ir.Const(None)
         failing = replace(self, path=part_name(self.path, FAILING))
-        wanted = failing._demand_scratch(literal, places, [*before, atom(every, *args)], rule)
+        wanted = failing._demand_scratch(literal, places, [*before, make_atom(every, *args)], rule)
         failing._compute_view_on_demand(name, wanted, places)
         return replace(literal, collection=known)
 
@@ -376,8 +376,8 @@ class BodyRewriter:
             for position, (variable, arg) in enumerate(unnamed)
         ]
         tested = frozenset[str]().union(*map(variables_of, tests))
-        whole = self.out.types([*others, literal], service.collections)
-        types = self.out.types(before, service.collections)
+        whole = self.out.variable_types([*others, literal], service.collections)
+        types = self.out.variable_types(before, service.collections)
         passed = [ir.Column(variable, types[variable]) for variable in sorted(tested & known)]
         types |= {arg.name: column.type for arg, column in zip(row, columns, strict=True)}
         # Another literal may narrow the type of a variable, and a test may need that type.
@@ -390,7 +390,7 @@ class BodyRewriter:
         shown = (*(columns[place] for place in places), *passed)
         wanted = self.out.add_per_call_scratch(f"{self.path}.{name}.wanted", shown)
         head = wanted(CALL, *(literal.args[place] for place in places), *values)
-        self.out.rule(head, *before, source=rule)
+        self.out.add_rule(head, *before, source=rule)
         demand = wanted(CALL, *(row[place] for place in places), *values)
         return current_call_atom(self._table_after_call(name, row, demand, tests, rule), literal)
 
@@ -471,14 +471,14 @@ class BodyRewriter:
             written_atom
             for written_atom in written
             if all(isinstance(arg, LEAVES) for arg in written_atom.args)
-            and WILD not in (key := key_of(service, written_atom))
+            and WILD not in (key := key_arguments(service, written_atom))
             and variables_of(written_atom if written_atom.negated else ir.TupleExpr(key)) <= given
         ]
         changed = [written_atom for written_atom in written if written_atom not in single]
         if not changed or not self._can_split(rule, changed):
             return None
         row = [*map(ir.Var, sorted(keys.union(*map(variables_of, rule.args))))]
-        if (columns := self._columns_of(rule, row, demand)) is None:
+        if (columns := self._columns_of_variables(rule, row, demand)) is None:
             return None
         head = self.out.add_per_call_scratch(f"{self.path}.{rule.head}.{MATCHES}", columns)(
             CALL, *row
@@ -491,7 +491,7 @@ class BodyRewriter:
                 name = self.state.name(literal.collection) if literal in stored else None
                 return None if name is None else [replace(literal, collection=name)]
 
-            self.out.rule(head, *self.rewrite_body(rest, *writes, *start, own=own), source=rule)
+            self.out.add_rule(head, *self.rewrite_body(rest, *writes, *start, own=own), source=rule)
 
         touched = (
             written_key_atoms(service, self.changes[changed_atom.collection], changed_atom)
@@ -523,7 +523,7 @@ class BodyRewriter:
             and all(has_plain_key(self.service, rule, changed_atom) for changed_atom in changed)
         )
 
-    def _columns_of(
+    def _columns_of_variables(
         self, rule: ir.Rule, row: Sequence[ir.Var], demand: ir.Atom
     ) -> list[ir.Column] | None:
         """Return columns that take the values of some variables unchanged, or None."""
@@ -532,8 +532,8 @@ class BodyRewriter:
             for literal in rule.body
             if not (isinstance(literal, ir.Atom) and literal.negated)
         ]
-        types = self.out.types([demand, *rule.body], self.service.collections)
-        if types != self.out.types([demand, *stored], self.service.collections):
+        types = self.out.variable_types([demand, *rule.body], self.service.collections)
+        if types != self.out.variable_types([demand, *stored], self.service.collections):
             return None  # the type of a negated atom's column may exclude values, such as None
         columns = [ir.Column(variable.name, types[variable.name]) for variable in row]
         return None if any(isinstance(column.type, ir.Lattice) for column in columns) else columns
@@ -551,15 +551,15 @@ class BodyRewriter:
         demand = wanted(CALL, *values)
         some = [variable if variable in values else WILD for variable in row]
         if changes.masked is not None:  # only a count tells quickly whether a row is left
-            counting = ir.Rule("", table, values, "<=", (atom(table, *some),), span=rule.span)
+            counting = ir.Rule("", table, values, "<=", (make_atom(table, *some),), span=rule.span)
             matches = self._aggregate_matches_atom(counting, demand)
             assert matches is not None
-            self.out.rule(present(CALL, *values, ir.Aggregate("count")), matches, source=rule)
+            self.out.add_rule(present(CALL, *values, ir.Aggregate("count")), matches, source=rule)
             return present
         head = present(CALL, *values, ir.Const(1))
-        self.out.rule(head, demand, atom(self.state.name(table), *some), source=rule)
+        self.out.add_rule(head, demand, make_atom(self.state.name(table), *some), source=rule)
         if changes.rows is not None:
-            self.out.rule(head, demand, changes.rows(CALL, *some))
+            self.out.add_rule(head, demand, changes.rows(CALL, *some))
         return present
 
     def _demand_atom(self, wanted: Scratch, args: Sequence[ir.HeadArg]) -> ir.Atom:
@@ -581,7 +581,7 @@ class BodyRewriter:
         flat = self.out.add_per_call_scratch(
             f"{wanted.name}_items", [column for _, _, column in parts]
         )
-        self.out.rule(flat(CALL, *(value for _, value, _ in parts)), wanted(CALL, *row))
+        self.out.add_rule(flat(CALL, *(value for _, value, _ in parts)), wanted(CALL, *row))
         return flat(CALL, *(arg for arg, _, _ in parts))
 
     def _table_after_call(
@@ -598,8 +598,10 @@ class BodyRewriter:
         after = self.out.add_per_call_scratch(f"{self.path}.{table}", without_keys(columns))
         key = row[: self.service.key_size(table)]
         stays = () if changes.masked is None else (negated_atom(changes.masked(CALL, *key)),)
-        stored = atom(self.state.name(table), *row)
-        self.out.rule(after(CALL, *row), demand, stored, *stays, *tests, source=rule)
+        stored = make_atom(self.state.name(table), *row)
+        self.out.add_rule(after(CALL, *row), demand, stored, *stays, *tests, source=rule)
         if changes.rows is not None:
-            self.out.rule(after(CALL, *row), demand, changes.rows(CALL, *row), *tests, source=rule)
+            self.out.add_rule(
+                after(CALL, *row), demand, changes.rows(CALL, *row), *tests, source=rule
+            )
         return after

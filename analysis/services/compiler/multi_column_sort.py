@@ -24,9 +24,9 @@ from itertools import takewhile
 from bloomish import ir
 from bloomish.analysis.services.compiler.builder import (
     WILD,
-    atom,
-    comparison,
     fresh_variables,
+    make_atom,
+    make_comparison,
     serving_name,
     without_keys,
 )
@@ -141,7 +141,7 @@ def _nested_scan_rules(
         step = table
         if level < len(keys) - 1:
             name = f"{VALUES}{rule.name}.{level}"
-            source = atom(
+            source = make_atom(
                 table.collection,
                 *(
                     variable if position in places else WILD
@@ -150,12 +150,12 @@ def _nested_scan_rules(
             )
             head = tuple(row[position] for position in places)
             views.append(ir.Rule(name, name, head, "<=", (source,), span=rule.span))
-            step = atom(name, *(table.args[position] for position in places))
+            step = make_atom(name, *(table.args[position] for position in places))
         if _type_of(service, table, value) in SORTABLE:
             begin = f"start{level}__" if start else ""
             if start:
                 steps.append(
-                    comparison(
+                    make_comparison(
                         "==", ir.Var(begin), start([variable for variable, _ in keys[:level]])
                     )
                 )

@@ -17,9 +17,9 @@ from bloomish.analysis.services.compiler.builder import (
     WILD,
     ProgramBuilder,
     Scratch,
-    atom,
-    comparison,
     fresh_variables,
+    make_atom,
+    make_comparison,
     negated_atom,
     serving_name,
     tuple_fields,
@@ -52,23 +52,27 @@ def add_edits(reader: BodyRewriter) -> None:
     fault = out.add_per_call_scratch(f"{path}.fault", _FAULT)
     changes = {table: _edit_changes(reader, table, conflict) for table in service.tables}
     after = reader.for_state_after(changes)
-    out.rule(fault(CALL, _REASON, _ROW), conflict(CALL, _REASON, _ROW))
+    out.add_rule(fault(CALL, _REASON, _ROW), conflict(CALL, _REASON, _ROW))
     for name in service.invariants:
         row = ir.TupleExpr(fresh_variables("v", len(service.collections[name].columns)))
         for body in new_violations(name, reader, after, negated_atom(conflict(CALL, WILD, WILD))):
-            out.rule(fault(CALL, ir.Const(name), row), *body)
+            out.add_rule(fault(CALL, ir.Const(name), row), *body)
 
     ranked = out.add_per_call_scratch(f"{path}.ranked", (ir.Column("rank", INT), *_FAULT))
     rank = ir.Aggregate("index", ir.TupleExpr((_REASON, _ROW)), CALL)
-    out.rule(ranked(CALL, rank, _REASON, _ROW), fault(CALL, _REASON, _ROW))
-    out.rule(atom(f"{_LOGGED}.refusal", CALL, ir.Const(0), _REASON), fault(CALL, _REASON, WILD))
-    out.rule(
-        atom(f"{_LOGGED}.evidence", CALL, _REASON, _ROW),
+    out.add_rule(ranked(CALL, rank, _REASON, _ROW), fault(CALL, _REASON, _ROW))
+    out.add_rule(
+        make_atom(f"{_LOGGED}.refusal", CALL, ir.Const(0), _REASON), fault(CALL, _REASON, WILD)
+    )
+    out.add_rule(
+        make_atom(f"{_LOGGED}.evidence", CALL, _REASON, _ROW),
         ranked(CALL, _RANK, _REASON, _ROW),
-        comparison("<", _RANK, ir.Const(EVIDENCE)),
+        make_comparison("<", _RANK, ir.Const(EVIDENCE)),
     )
     for table, table_changes in changes.items():
-        add_apply_rules(out, service, table, table_changes, CALL, atom(f"{_LOGGED}.success", CALL))
+        add_apply_rules(
+            out, service, table, table_changes, CALL, make_atom(f"{_LOGGED}.success", CALL)
+        )
 
 
 def _edit_changes(reader: BodyRewriter, table: str, conflict: Scratch) -> ChangeScratches:
@@ -87,30 +91,32 @@ def _edit_changes(reader: BodyRewriter, table: str, conflict: Scratch) -> Change
     old, new = (out.add_per_call_scratch(f"{path}.{name}", columns) for name in ("old", "new"))
     found = out.add_per_call_scratch(f"{path}.found", columns[:size])
     for rows, sides in ((old, (_ROWS, WILD)), (new, (WILD, _ROWS))):
-        given = atom(serving_name("running_change"), CALL, ir.Const(table), *sides)
-        out.rule(rows(CALL, *tuple_fields(_ROW, columns)), given, ir.Each((_ROW,), _ROWS))
+        given = make_atom(serving_name("running_change"), CALL, ir.Const(table), *sides)
+        out.add_rule(rows(CALL, *tuple_fields(_ROW, columns)), given, ir.Each((_ROW,), _ROWS))
 
-    stored = atom(table, *other)
+    stored = make_atom(table, *other)
     stays = negated_atom(found(CALL, *key))
     values = ir.TupleExpr(row[size:]), ir.TupleExpr(other[size:])
-    out.rule(
-        found(CALL, *key), old(CALL, *row), stored, *[comparison("==", *values)] * (key != row)
+    out.add_rule(
+        found(CALL, *key), old(CALL, *row), stored, *[make_comparison("==", *values)] * (key != row)
     )
     changed = conflict(CALL, ir.Const(CHANGED + table), ir.TupleExpr(key))
-    out.rule(changed, old(CALL, *row), stays)
+    out.add_rule(changed, old(CALL, *row), stays)
     if key != row:
         taken = conflict(CALL, ir.Const(table), ir.TupleExpr(key))
-        differ = comparison("!=", *values)
-        out.rule(taken, new(CALL, *row), stored, differ, stays)
-        out.rule(taken, new(CALL, *row), new(CALL, *other), differ)
+        differ = make_comparison("!=", *values)
+        out.add_rule(taken, new(CALL, *row), stored, differ, stays)
+        out.add_rule(taken, new(CALL, *row), new(CALL, *other), differ)
     if table in service.counters:
         message = ir.Const(f"the counter `{table}` would go beyond 2**62")
         too_large = exceeds_limit_test(row[-1], LARGEST)
-        out.rule(atom(f"{_LOGGED}.failure", CALL, message), new(CALL, *row), too_large)
+        out.add_rule(make_atom(f"{_LOGGED}.failure", CALL, message), new(CALL, *row), too_large)
     is_deleted = negated_atom(new(CALL, *key, *(WILD for _ in row[size:])))
     anew = out.add_per_call_scratch(f"{path}.{ANEW}", columns[:size])
-    given = atom(serving_name("running_change"), CALL, ir.Const(f"{table} {ANEW}"), _ROWS, WILD)
-    out.rule(anew(CALL, *tuple_fields(_ROW, columns[:size])), given, ir.Each((_ROW,), _ROWS))
+    given = make_atom(
+        serving_name("running_change"), CALL, ir.Const(f"{table} {ANEW}"), _ROWS, WILD
+    )
+    out.add_rule(anew(CALL, *tuple_fields(_ROW, columns[:size])), given, ir.Each((_ROW,), _ROWS))
     return ChangeScratches(found, new, ended=[[found(CALL, *key), is_deleted], [anew(CALL, *key)]])
 
 
@@ -133,18 +139,20 @@ def add_edit_keys(out: ProgramBuilder, service: Written) -> None:
     for table in service.tables:
         first = tuple_fields(_ROW, service.collections[table].columns)[0]
         for sides in ((_ROWS, WILD), (WILD, _ROWS)):
-            out.rule(
+            out.add_rule(
                 keys(CALL, first if service.is_split(table) else UNSPLIT.value),
-                atom(serving_name("delivered_change"), CALL, ir.Const(table), *sides),
+                make_atom(serving_name("delivered_change"), CALL, ir.Const(table), *sides),
                 ir.Each((_ROW,), _ROWS),
             )
-    claiming = atom(serving_name("claimed.call"), CALL, WILD, ir.Const(EDIT), WILD)
-    out.rule(atom(serving_name("claimed.key"), CALL, _KEY), claiming, keys(CALL, _KEY))
+    claiming = make_atom(serving_name("claimed.call"), CALL, WILD, ir.Const(EDIT), WILD)
+    out.add_rule(make_atom(serving_name("claimed.key"), CALL, _KEY), claiming, keys(CALL, _KEY))
     groups, group = fresh_variables("g", 2)
-    out.rule(
-        atom(f"{_LOGGED}.refusal", CALL, ir.Const(-1), ir.Const("a row belongs to another group")),
+    out.add_rule(
+        make_atom(
+            f"{_LOGGED}.refusal", CALL, ir.Const(-1), ir.Const("a row belongs to another group")
+        ),
         keys(CALL, _KEY),
-        atom(serving_name("group_count"), groups),
-        atom(serving_name("own_group"), group),
-        comparison("!=", ir.Call("group_of_key", (_KEY, groups)), group),
+        make_atom(serving_name("group_count"), groups),
+        make_atom(serving_name("own_group"), group),
+        make_comparison("!=", ir.Call("group_of_key", (_KEY, groups)), group),
     )

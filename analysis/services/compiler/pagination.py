@@ -16,13 +16,13 @@ from bloomish.analysis.services.compiler.aggregate_inlining import inline_into_a
 from bloomish.analysis.services.compiler.builder import (
     ANY,
     WILD,
-    atom,
     fresh_variables,
+    make_atom,
     without_keys,
 )
 from bloomish.analysis.services.compiler.index_selection import (
+    count_needed_rows,
     has_ordered_scan,
-    rows_needed,
     with_index_scan,
     with_top_k_scan,
 )
@@ -32,7 +32,7 @@ from bloomish.analysis.services.compiler.multi_column_sort import (
     multi_column_top_k_rules,
 )
 from bloomish.analysis.services.compiler.untyped_sets import may_have_sets, with_sets_as_tuples
-from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregates_of
+from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregate_names
 from bloomish.ir.early_termination import with_head
 from bloomish.ir.service import ANSWER, Written, part_name, sort_columns, sort_places
 from bloomish.ir.variable_binding import is_positive
@@ -150,13 +150,13 @@ def _limit_answer_rule(
     if not (keys := [arg for place in places if isinstance(arg := rule.args[place], ir.Var)]):
         return
     by = keys[0]
-    if not aggregates_of(rule) and not service.merges(rule.head):
+    if not aggregate_names(rule) and not service.merges(rule.head):
         yield from _early_stopping_rules(service, views, operation, rule, keys, order)
         return
     reads_lattices = any(
         service.merges(body_atom.collection) for body_atom in filter(is_positive, rule.body)
     )
-    if aggregates_of(rule) - {"count", "sum", "collect"} or reads_lattices:
+    if aggregate_names(rule) - {"count", "sum", "collect"} or reads_lattices:
         return  # a group with matches may then have no row
     family, groups = _with_or_zero_rules(service, operation, rule, by)
     name = f"{rule.name}.window"
@@ -166,7 +166,7 @@ def _limit_answer_rule(
     window, *values = _early_stopping_rules(service, views, operation, window, keys, order)
     if has_ordered_scan(window):
         yield from (window, *values)
-        yield from (replace(other, body=(atom(name, *keys), *other.body)) for other in family)
+        yield from (replace(other, body=(make_atom(name, *keys), *other.body)) for other in family)
 
 
 def _early_stopping_rules(
@@ -190,7 +190,7 @@ def _early_stopping_rules(
     given = argument_variables(operation.name, rule)
     is_paged = has_pages(operation)
     found = multi_column_top_k_rules(
-        service, rule, directed, given, rows_needed(operation), start if is_paged else None
+        service, rule, directed, given, count_needed_rows(operation), start if is_paged else None
     )
     return found or [
         with_top_k_scan(service, views, operation, rule, keys[0], START.name * is_paged)
@@ -241,7 +241,7 @@ def _with_pages(
     )
     collections |= {found.name: found, call.name: replace(call, columns=(*call.columns, *PAGE))}
 
-    def widened(rule: ir.Rule) -> ir.Rule:
+    def widen_rule(rule: ir.Rule) -> ir.Rule:
         more = (
             START if has_ordered_scan(rule) else WILD,
             LAST if LAST.name in variables_of(rule) else WILD,
@@ -264,11 +264,11 @@ def _with_pages(
         follows = ir.Call(page_row_is_after._decl.name, (*given[:2], ir.Const(order)))
     is_wanted = ir.Binary("or", ir.Binary("==", LAST, ir.Const(None)), follows)
     body = (
-        atom(query.name, *(WILD for _ in call.columns), WILD, LAST),
-        atom(found.name, *row),
+        make_atom(query.name, *(WILD for _ in call.columns), WILD, LAST),
+        make_atom(found.name, *row),
         ir.Condition(is_wanted),
     )
-    paged = [*map(widened, rules)]
+    paged = [*map(widen_rule, rules)]
     if any(rule.head == found.name for rule in paged):
         sent = with_sets_as_tuples(row, answer.columns) if has_sets else row
         paged.append(ir.Rule(f"{answer.name}.page", answer.name, sent, "<=", body))

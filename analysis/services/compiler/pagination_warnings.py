@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.pagination import argument_variables
-from bloomish.analysis.services.compiler.view_materialization import comparisons
+from bloomish.analysis.services.compiler.view_materialization import ordered_comparisons
 from bloomish.analysis.services.key_determinism import has_one_row_per_key
 from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.service import ANSWER, Written, part_name
@@ -41,7 +41,7 @@ def _tie_skipping_test(service: Written, operation: ir.Operation, rule: ir.Rule)
     if has_one_row_per_key(service, replace(rule, args=(by, *rule.args)), 1):
         return None
     given = {ir.Var(name) for name in argument_variables(operation.name, rule)}
-    for low, high, test in comparisons(rule, ("<", ">")):
+    for low, high, test in ordered_comparisons(rule, ("<", ">")):
         later, bound = (low, high) if operation.descending else (high, low)
         if later == by and bound in given:
             return test

@@ -26,9 +26,9 @@ from bloomish.analysis.services.compiler.builder import (
     STR,
     WILD,
     ProgramBuilder,
-    atom,
-    comparison,
     fresh_variables,
+    make_atom,
+    make_comparison,
     serving_name,
     tuple_fields,
     without_keys,
@@ -64,12 +64,12 @@ _GROUPS = ir.Var("groups")
 def compile_groups(source: Compiled, role: str = "") -> dict[str, Compiled]:
     """Return the Program of each group, by its role: `bank0`, `bank1`, ... for the role `bank`."""
     service = Written(source.program)
-    protocol = protocol_binding.protocol_of(service, Partitions=True)
+    protocol = protocol_binding.select_protocol(service, Partitions=True)
     partition = service.service.partition
     assert partition is not None
     stem = role or source.program.name.lower()
     roles = tuple(f"{stem}{number}" for number in range(partition.groups))
-    externals = protocol_binding.externals_of(source, protocol)
+    externals = protocol_binding.replica_externals(source, protocol)
     start = protocol_binding.initial_program(service, protocol, frozenset(), "replica")
     out = ProgramBuilder(start, Values(start.lattices, externals.lattices))
     keys = Partitioning(service)
@@ -98,8 +98,11 @@ def _add_groups(out: ProgramBuilder, roles: tuple[str, ...]) -> None:
     for number, role in enumerate(roles):
         name = serving_name(f"nodes{number}")
         columns = (ir.Column("node", ir.Plain("Address")),)
-        out.declare(ir.Collection(name, "roster", columns, role=role))
-        out.rule(atom(serving_name("declared_node"), ir.Const(number), _NODE), atom(name, _NODE))
+        out.declare_collection(ir.Collection(name, "roster", columns, role=role))
+        out.add_rule(
+            make_atom(serving_name("declared_node"), ir.Const(number), _NODE),
+            make_atom(name, _NODE),
+        )
 
 
 def _specialise_for_group(
@@ -157,7 +160,7 @@ class _PartitionCompiler:
         self.marks = may_store_untyped_sets(service.program)
         self.shipped: dict[str, set[Write]] = {}
 
-    def reader(self, path: str, evaluation: str) -> BodyRewriter:
+    def body_rewriter(self, path: str, evaluation: str) -> BodyRewriter:
         clock = f"{evaluation}.now"
         return BodyRewriter(
             self.out, self.indexed, self.indexed_views, self.base, serving_name(path), clock
@@ -168,7 +171,7 @@ class _PartitionCompiler:
         service = self.service
         out.state("split_table", *((table,) for table in self.keys.split))
         declare_touched_keys(out, BARRIER, ())
-        add_edits(self.reader(f"ordered.{EDIT}", LOGGED))
+        add_edits(self.body_rewriter(f"ordered.{EDIT}", LOGGED))
         add_edit_keys(out, service)
         for name, operation in service.operations.items():
             reach = self.keys.reach[name]
@@ -177,13 +180,13 @@ class _PartitionCompiler:
                 out.state("may_take_long", (name,))
             if operation.kind == "query" and not reach.has_several_keys:
                 self.add_key_rules(name, reach, "read")
-                CallCompiler(self.reader(f"viewed.{name}", LOCAL), name, LOCAL, True)
+                CallCompiler(self.body_rewriter(f"viewed.{name}", LOCAL), name, LOCAL, True)
                 continue
             self.add_key_rules(name, reach, "claimed")
             declare_touched_keys(out, name, reach.keys)
-            CallCompiler(self.reader(f"ordered.{name}", LOGGED), name, LOGGED, False)
+            CallCompiler(self.body_rewriter(f"ordered.{name}", LOGGED), name, LOGGED, False)
             if is_tried:
-                CallCompiler(self.reader(f"viewed.{name}", LOCAL), name, LOCAL, True)
+                CallCompiler(self.body_rewriter(f"viewed.{name}", LOCAL), name, LOCAL, True)
             if reach.has_several_keys or operation.kind == "timer":
                 self.add_commit_rules(name, reach)
             if is_scheduled(operation):
@@ -197,12 +200,14 @@ class _PartitionCompiler:
 
     def add_key_rules(self, name: str, reach: CallKeys, where: str) -> None:
         """Add the rules of an operation to an embedded `Keys`."""
-        call = atom(serving_name(f"{where}.call"), _TAG, CALL, ir.Const(name), ARGUMENTS)
+        call = make_atom(serving_name(f"{where}.call"), _TAG, CALL, ir.Const(name), ARGUMENTS)
         for key in reach.keys:
-            self.out.rule(atom(serving_name(f"{where}.key"), _TAG, key.value), call, *key.ranging)
+            self.out.add_rule(
+                make_atom(serving_name(f"{where}.key"), _TAG, key.value), call, *key.ranging
+            )
         if where == "claimed" and reach.has_several_keys and reach.coordinator_key is not None:
-            self.out.rule(
-                atom(serving_name("claimed.anchor"), _TAG, reach.coordinator_key.value), call
+            self.out.add_rule(
+                make_atom(serving_name("claimed.anchor"), _TAG, reach.coordinator_key.value), call
             )
         if where == "route":
             self.out.state("routes", *((name, origin.route) for origin in reach.keys))
@@ -219,20 +224,20 @@ class _PartitionCompiler:
             copies[table] = out.add_scratch(
                 serving_name(f"commit.{name}.copy.{table}"), columns
             ).name
-            out.rule(
-                atom(
+            out.add_rule(
+                make_atom(
                     copies[table],
                     *(without_set_marks if self.marks else tuple_fields)(_ROW, columns, 1),
                 ),
-                atom(f"{LOGGED}.call", CALL, ir.Const(name + COMMIT), WILD),
-                atom(serving_name("cargo"), CALL, _ROW),
-                comparison("==", ir.Field(_ROW, 0, STR), ir.Const(table)),
+                make_atom(f"{LOGGED}.call", CALL, ir.Const(name + COMMIT), WILD),
+                make_atom(serving_name("cargo"), CALL, _ROW),
+                make_comparison("==", ir.Field(_ROW, 0, STR), ir.Const(table)),
             )
         for rows in reach.rows:
             if rows.table in copies:
                 self.add_gather_rules(name, rows)
         reader = replace(
-            self.reader(f"commit.{name}", LOGGED), state=_CommitState(copies), keeps=False
+            self.body_rewriter(f"commit.{name}", LOGGED), state=_CommitState(copies), keeps=False
         )
         CallCompiler(reader, name, LOGGED, False, name + COMMIT)
         for table, kind in filter(None, map(service.write_of, service.rules_of(name))):
@@ -243,12 +248,12 @@ class _PartitionCompiler:
 
         Each group contributes only the rows of its own keys.
         """
-        call = atom(serving_name("gathering_call"), CALL, ir.Const(name), ARGUMENTS)
+        call = make_atom(serving_name("gathering_call"), CALL, ir.Const(name), ARGUMENTS)
         row = fresh_variables("v", len(rows.columns))
         sent = (
             with_set_marks(row, self.service.collections[rows.table].columns) if self.marks else row
         )
-        head = atom(serving_name("cargo"), CALL, ir.TupleExpr((ir.Const(rows.table), *sent)))
+        head = make_atom(serving_name("cargo"), CALL, ir.TupleExpr((ir.Const(rows.table), *sent)))
         known = {
             place: origins for place, origins in enumerate(rows.columns) if origins is not None
         }
@@ -258,22 +263,22 @@ class _PartitionCompiler:
                 for place, origin in zip(known, origins, strict=True)
                 for literal in _origin_binding_literals(row[place], origin)
             )
-            self.out.rule(head, call, *tests, atom(rows.table, *row))
+            self.out.add_rule(head, call, *tests, make_atom(rows.table, *row))
 
     def add_due_scan(self, name: str) -> None:
         """Add the rule that finds the due rows of a timer or task whose keys are in this group."""
         due = part_name(name, DUE)
         path = self.keys.due[name]
-        row, body = view_scan_body(self.reader(f"scan.{name}", LOCAL), due, due)
+        row, body = view_scan_body(self.body_rewriter(f"scan.{name}", LOCAL), due, due)
         key: ir.Expr = row.items[path[0]] if path else ir.Const(())
         for place in path[1:]:
             key = ir.Field(key, place, ANY)
-        self.out.rule(
-            atom(serving_name("due"), ir.Const(name), row),
+        self.out.add_rule(
+            make_atom(serving_name("due"), ir.Const(name), row),
             *body,
-            atom(serving_name("group_count"), _GROUPS),
-            atom(serving_name("own_group"), _GROUP),
-            comparison("==", ir.Call("group_of_key", (key, _GROUPS)), _GROUP),
+            make_atom(serving_name("group_count"), _GROUPS),
+            make_atom(serving_name("own_group"), _GROUP),
+            make_comparison("==", ir.Call("group_of_key", (key, _GROUPS)), _GROUP),
         )
         self.out.state("schedule", (due, name))
 
@@ -287,4 +292,4 @@ def _origin_binding_literals(column: ir.Var, origin: CallValue) -> Iterator[ir.L
         return None
 
     yield from (transform.transform_literal(range_, renamed) for range_ in origin.ranging)
-    yield comparison("==", column, transform.transform_expr(origin.value, renamed))
+    yield make_comparison("==", column, transform.transform_expr(origin.value, renamed))

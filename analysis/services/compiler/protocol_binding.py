@@ -13,9 +13,9 @@ from bloomish.analysis.services.compiler.builder import (
     STR,
     WILD,
     ProgramBuilder,
-    atom,
-    comparison,
     fresh_variables,
+    make_atom,
+    make_comparison,
     serving_name,
     tuple_fields,
 )
@@ -30,7 +30,7 @@ from bloomish.analysis.services.compiler.pagination import (
 )
 from bloomish.analysis.services.compiler.slow_operations import may_take_long
 from bloomish.analysis.services.compiler.untyped_sets import may_store_untyped_sets
-from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregates_of
+from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregate_names
 from bloomish.ir import limits
 from bloomish.ir.embedding import embedded_program
 from bloomish.ir.errors import ProgramError
@@ -71,7 +71,7 @@ FUNCTIONS = (*PAGING, *SORTING, has_an_untyped_set, secret_of_call, feed_ranks)
 """The functions that compiled rules may call."""
 
 
-def protocol_of(service: Written, **more: object) -> type:
+def select_protocol(service: Written, **more: object) -> type:
     """Return the protocol with the features that a service uses, and those enabled in `more`."""
     operations = service.operations.values()
     views = ViewProperties(service)
@@ -126,7 +126,7 @@ def initial_program(service: Written, cls: type, free: AbstractSet[str], role: s
     )
 
 
-def externals_of(source: Compiled, protocol: type) -> Externals:
+def replica_externals(source: Compiled, protocol: type) -> Externals:
     """Return the Python functions and lattices that the replicas of a service use."""
     called = {function._decl.name: function.__wrapped__ for function in FUNCTIONS}
     functions = {**called, **compiled(protocol).externals.functions, **source.externals.functions}
@@ -202,22 +202,22 @@ def _add_input(
     arguments = ir.TupleExpr((*row, *fields[-1:] * has_caller, *page))
     if operation.kind == "query":
         call = ir.TupleExpr((_REQUEST, name, arguments, no, no))
-        head = atom(serving_name("new_query"), _REQUEST, call, _TOKEN, fields[0])
+        head = make_atom(serving_name("new_query"), _REQUEST, call, _TOKEN, fields[0])
     else:
         call = ir.TupleExpr((fields[0], name, arguments, *fields[1:3]))
-        head = atom(serving_name("new_request"), _REQUEST, call, _TOKEN)
+        head = make_atom(serving_name("new_request"), _REQUEST, call, _TOKEN)
     inputs = (ir.Column("request", STR), ir.Column("session", column_type(Token)), options)
     columns = (*inputs, *parameters, *more)
     # Without a key, all rows with a lattice column would merge, or conflict.
     merges = [isinstance(column.type, ir.Lattice) for column in columns]
     keys = merges.index(True) if any(merges) else 0
     keyed = (*(replace(column, key=True) for column in columns[:keys]), *columns[keys:])
-    out.declare(replace(declared, columns=keyed))
+    out.declare_collection(replace(declared, columns=keyed))
     ends = (
         ir.Var(column.name) if column.name in (START.name, LAST.name) else WILD for column in more
     )
-    given = atom(declared.name, _REQUEST, _TOKEN, _OPTIONS, *row, *ends)
-    out.rule(atom(routed, _REQUEST, call) if routed else head, given)
+    given = make_atom(declared.name, _REQUEST, _TOKEN, _OPTIONS, *row, *ends)
+    out.add_rule(make_atom(routed, _REQUEST, call) if routed else head, given)
 
 
 def _row_type(collection: ir.Collection) -> ir.TupleOf:
@@ -271,16 +271,16 @@ def add_row_limit(out: ProgramBuilder) -> None:
     """Add the limit on the rows of an ordered call.  `out` must have the rules of all calls."""
     # A call gets a third of a tick's limit.  The rest is for the copies of its writes: see
     # `runtime/evaluate/call_budget.py`.
-    out.declare(ir.Collection(BUDGET, "const", (ir.Column("values", INT),)))
+    out.declare_collection(ir.Collection(BUDGET, "const", (ir.Column("values", INT),)))
     out.facts.append(ir.Facts(BUDGET, ((max(limits.TICK_VALUES, limits.tick_values()) // 3,),)))
     rankings = [
         (rule.head,)
         for rule in out.rules
         if rule.head.startswith(METERED) and rule.span != ir.Span()
-        if "index" in aggregates_of(rule)
+        if "index" in aggregate_names(rule)
     ]
     if rankings:
-        out.declare(ir.Collection(FIRST_RANKS, "const", (ir.Column("ranking", STR),)))
+        out.declare_collection(ir.Collection(FIRST_RANKS, "const", (ir.Column("ranking", STR),)))
         out.facts.append(ir.Facts(FIRST_RANKS, tuple(dict.fromkeys(rankings))))
 
 
@@ -290,18 +290,20 @@ def add_snapshots(out: ProgramBuilder, service: Written, protocol: type) -> None
     saved = ir.Var("saved")
     for table in (*service.tables, *map(serving_name, base_tables(protocol))):
         columns = out.collections[table].columns
-        stored = atom(table, *fresh_variables("v", len(columns)))
+        stored = make_atom(table, *fresh_variables("v", len(columns)))
         name = ir.Const(table)
-        out.rule(
-            atom(serving_name("order.part"), ir.TupleExpr((name, *stored.args))),
-            atom(serving_name("order.imaged"), WILD),
+        out.add_rule(
+            make_atom(serving_name("order.part"), ir.TupleExpr((name, *stored.args))),
+            make_atom(serving_name("order.imaged"), WILD),
             stored,
         )
-        out.rule(stored, atom(serving_name("order.installed"), WILD, WILD), stored, op="<-")
-        out.rule(
-            atom(table, *tuple_fields(saved, columns, 1)),
-            atom(serving_name("order.installed"), WILD, parts),
+        out.add_rule(
+            stored, make_atom(serving_name("order.installed"), WILD, WILD), stored, op="<-"
+        )
+        out.add_rule(
+            make_atom(table, *tuple_fields(saved, columns, 1)),
+            make_atom(serving_name("order.installed"), WILD, parts),
             ir.Each((saved,), parts),
-            comparison("==", ir.Field(saved, 0, STR), name),
+            make_comparison("==", ir.Field(saved, 0, STR), name),
             op="<+",
         )

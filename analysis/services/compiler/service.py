@@ -21,8 +21,8 @@ from bloomish.analysis.services.compiler.builder import (
     STR,
     WILD,
     ProgramBuilder,
-    atom,
     fresh_variables,
+    make_atom,
     serving_name,
 )
 from bloomish.analysis.services.compiler.call_rules import CallCompiler
@@ -77,10 +77,10 @@ def compile_service(
     )
     bounds = [(name, min(read.values())) for name in early if (read := stale_reads(service, name))]
     final = [rule for name in free for rule in _refusals_of_arguments(service, name)]
-    protocol = protocol_binding.protocol_of(
+    protocol = protocol_binding.select_protocol(
         service, FreeCalls=free, Escrow=escrow, StaleReads=bounds, FinalRefusals=final
     )
-    externals = protocol_binding.externals_of(source, protocol)
+    externals = protocol_binding.replica_externals(source, protocol)
     start = protocol_binding.initial_program(
         service, protocol, free, role or source.program.name.lower()
     )
@@ -139,7 +139,9 @@ def compile_calls(source: Compiled) -> Compiled:
     for name, operation in service.operations.items():
         is_query = operation.kind == "query"
         path, evaluation = (f"viewed.{name}", LOCAL) if is_query else (f"ordered.{name}", LOGGED)
-        CallCompiler(compiler.reader(compiler.base, path, evaluation), name, evaluation, is_query)
+        CallCompiler(
+            compiler.body_rewriter(compiler.base, path, evaluation), name, evaluation, is_query
+        )
         if is_scheduled(operation):
             compiler.add_due_scan(name)
     protocol_binding.add_row_limit(out)  # it decides which rankings an ordered call may cut
@@ -195,7 +197,7 @@ class _ServiceCompiler:
         self.base = StateCollections(out, self.indexed, self.indexed_views, {})
         self.view = StateCollections(out, self.indexed, self.indexed_views, self.pending, self.base)
 
-    def reader(self, state: StateCollections, path: str, evaluation: str) -> BodyRewriter:
+    def body_rewriter(self, state: StateCollections, path: str, evaluation: str) -> BodyRewriter:
         return BodyRewriter(
             self.out,
             self.indexed,
@@ -211,7 +213,7 @@ class _ServiceCompiler:
         for name, operation in service.operations.items():
             if operation.kind != "query":
                 calls = CallCompiler(
-                    self.reader(self.base, f"ordered.{name}", LOGGED), name, LOGGED, False
+                    self.body_rewriter(self.base, f"ordered.{name}", LOGGED), name, LOGGED, False
                 )
                 add_spending_rules(out, calls.writes, self.escrowed, early=False)
                 if name in self.free:
@@ -220,17 +222,19 @@ class _ServiceCompiler:
                 out.state("may_take_long", (name,))
             if operation.kind == "query" or name in self.free:
                 calls = CallCompiler(
-                    self.reader(self.view, f"viewed.{name}", LOCAL), name, LOCAL, True
+                    self.body_rewriter(self.view, f"viewed.{name}", LOCAL), name, LOCAL, True
                 )
                 add_spending_rules(out, calls.writes, self.escrowed, early=True)
             elif is_tried:  # a trial reads the base; an overlay would cost memory
-                CallCompiler(self.reader(self.base, f"viewed.{name}", LOCAL), name, LOCAL, True)
+                CallCompiler(
+                    self.body_rewriter(self.base, f"viewed.{name}", LOCAL), name, LOCAL, True
+                )
             if operation.kind == "query" and self.reads_pending(name):
                 out.state("polling_query", (name,))
             if is_scheduled(operation):
                 self.add_due_scan(name)
         add_conflict_key_rules(out, service)
-        add_edits(self.reader(self.base, f"ordered.{EDIT}", LOGGED))
+        add_edits(self.body_rewriter(self.base, f"ordered.{EDIT}", LOGGED))
         out.state("early_table", *((table,) for table in tables_used_by(service, self.free)))
         for table, kinds in self.pending.items():
             path = serving_name(f"admitting.{table}")
@@ -245,7 +249,7 @@ class _ServiceCompiler:
         final = {rule.name for rule in _refusals_of_arguments(self.service, name)}
         for rule, refused in calls.refusals:
             if rule.name in final:
-                self.out.rule(atom(serving_name("hopeless_call"), CALL), refused)
+                self.out.add_rule(make_atom(serving_name("hopeless_call"), CALL), refused)
 
     def reads_pending(self, query: str) -> bool:
         return any(
@@ -257,15 +261,17 @@ class _ServiceCompiler:
     def add_due_scan(self, name: str) -> None:
         """Add the rule with which the leader finds the due rows of a timer or a task."""
         due = part_name(name, DUE)
-        row, body = view_scan_body(self.reader(self.base, f"scan.{name}", LOCAL), due, due)
-        self.out.rule(atom(serving_name("due"), ir.Const(name), row), *body)
+        row, body = view_scan_body(self.body_rewriter(self.base, f"scan.{name}", LOCAL), due, due)
+        self.out.add_rule(make_atom(serving_name("due"), ir.Const(name), row), *body)
         self.out.state("schedule", (due, name))
 
     def add_audit_rule(self, invariant: str) -> None:
         """Let the audit of a replica fail if an invariant has rows."""
-        reader = replace(self.reader(self.base, "audit", LOCAL), keeps=False)
+        reader = replace(self.body_rewriter(self.base, "audit", LOCAL), keeps=False)
         _, body = view_scan_body(reader, AUDIT, invariant)
-        self.out.rule(atom(f"{LOCAL}.refusal", CALL, ir.Const(0), ir.Const(invariant)), *body)
+        self.out.add_rule(
+            make_atom(f"{LOCAL}.refusal", CALL, ir.Const(0), ir.Const(invariant)), *body
+        )
 
 
 def view_scan_body(
@@ -276,7 +282,7 @@ def view_scan_body(
     The body runs when the protocol makes the internal call `call`.
     """
     row = fresh_variables("v", len(reader.service.collections[name].columns))
-    start = atom(f"{LOCAL}.call", CALL, ir.Const(call), WILD)
+    start = make_atom(f"{LOCAL}.call", CALL, ir.Const(call), WILD)
     return ir.TupleExpr(row), reader.rewrite_body(
-        ir.Rule("", "", (), "<=", (atom(name, *row),)), start
+        ir.Rule("", "", (), "<=", (make_atom(name, *row),)), start
     )

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.builder import ANY, tuple_fields
-from bloomish.analysis.services.compiler.view_materialization import aggregates_of
+from bloomish.analysis.services.compiler.view_materialization import aggregate_names
 from bloomish.ir.memoization import once_per_program
 from bloomish.ir.walk import mentions
 from bloomish.lattices.composed_types import leaf_types
@@ -37,7 +37,7 @@ def may_have_sets(program: ir.Program) -> bool:
     types = [column.type for collection in program.collections for column in collection.columns]
     return bool(
         any(isinstance(leaf, ir.Lattice) for type_ in types for leaf in leaf_types(type_))
-        or any("collect" in aggregates_of(rule) for rule in program.rules)
+        or any("collect" in aggregate_names(rule) for rule in program.rules)
         or any(mentions(rule, ir.SetExpr) for rule in program.rules)
         or any(has_an_untyped_set.__wrapped__(facts.rows) for facts in program.facts)
         or program.functions

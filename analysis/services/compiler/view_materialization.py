@@ -46,12 +46,12 @@ def has_fallible_computation(node: Node) -> bool:
     )
 
 
-def aggregates_of(rule: ir.Rule) -> set[str]:
+def aggregate_names(rule: ir.Rule) -> set[str]:
     """Return the names of the aggregates in a head."""
     return {arg.name for arg in rule.args if isinstance(arg, ir.Aggregate)}
 
 
-def comparisons(
+def ordered_comparisons(
     rule: ir.Rule, ops: Container[str] = ("<", "<=", ">", ">=")
 ) -> Iterator[tuple[ir.Expr, ir.Expr, ir.Expr]]:
     """Yield `(lesser side, greater side, comparison)` for each comparison that a rule requires."""
@@ -73,7 +73,7 @@ def _joins_by_range(rule: ir.Rule) -> bool:
     """
     return any(
         not any(variables_of(test) <= generated_variables(literal) for literal in rule.body)
-        for _, _, test in comparisons(rule)
+        for _, _, test in ordered_comparisons(rule)
     )
 
 
@@ -153,7 +153,7 @@ class ViewProperties:
             for place, arg in enumerate(rule.args)
             if isinstance(arg, ir.Aggregate) and arg.name in ("sum", "avg")
         ]
-        if len(sums) != 1 or not aggregates_of(rule) <= _INCREMENTAL | {"sum", "avg"}:
+        if len(sums) != 1 or not aggregate_names(rule) <= _INCREMENTAL | {"sum", "avg"}:
             return None
         ((place, total),) = sums
         others = (*rule.args[:place], *rule.args[place + 1 :], *rule.body)
@@ -179,7 +179,7 @@ class ViewProperties:
     def can_be_ranked(self, name: str) -> bool:
         """Return whether the replica keeps the totals of a view, once a call ranks them."""
         rules = self.rules(name)
-        if not rules or not all(map(aggregates_of, rules)) or any(map(_joins_by_range, rules)):
+        if not rules or not all(map(aggregate_names, rules)) or any(map(_joins_by_range, rules)):
             return False
         is_kept = self.is_safe(name) and self.is_worth_materializing(name)
         return is_kept or self.fallible_sum_column(name) is not None
@@ -187,7 +187,7 @@ class ViewProperties:
     def is_worth_materializing(self, name: str) -> bool:
         """Return whether updating a view on each write is cheaper than computing it on demand."""
         names = {
-            aggregate_name for rule in self.rules(name) for aggregate_name in aggregates_of(rule)
+            aggregate_name for rule in self.rules(name) for aggregate_name in aggregate_names(rule)
         }
         is_incremental = names <= _INCREMENTAL and not any(map(_joins_by_range, self.rules(name)))
         return bool(self.recursive_component(name)) or (bool(names) and is_incremental)
@@ -202,7 +202,7 @@ class ViewProperties:
                 if is_positive(literal) or isinstance(literal, ir.Each)
             ]
             match sources:
-                case [ir.Atom(read)] if not aggregates_of(rule):
+                case [ir.Atom(read)] if not aggregate_names(rule):
                     return not self.is_view(read) or self.is_small(read)
             return False
 
@@ -241,13 +241,13 @@ class ViewProperties:
                 for item, item_type in items
             )
         if has_fallible_computation(arg):
-            is_exact = type_ in _EXACT and self.type_of(rule, arg) == type_
+            is_exact = type_ in _EXACT and self.head_value_type(rule, arg) == type_
             return (
                 is_exact and not self.recursive_component(rule.head) and not mentions(arg, ir.Now)
             )
         return self._is_plain_copy(rule, arg, type_)
 
-    def type_of(self, rule: ir.Rule, arg: ir.HeadArg) -> ir.Type:
+    def head_value_type(self, rule: ir.Rule, arg: ir.HeadArg) -> ir.Type:
         """Return the type of a value in a rule's head, before its column converts it."""
         assert not isinstance(arg, ir.Aggregate)
         return self._checker.type_of(arg, self._checker.rule(rule))
@@ -278,7 +278,7 @@ class ViewProperties:
         if not values or not columns[0].key:
             return True
         return len(rules) == 1 and (
-            "index" not in aggregates_of(rules[0])
+            "index" not in aggregate_names(rules[0])
             and all(isinstance(rules[0].args[place], ir.Aggregate) for place in values)
             and not any(
                 isinstance(arg, ir.Aggregate) and column.key

@@ -19,15 +19,15 @@ from bloomish.analysis.services.compiler.builder import (
     STR,
     WILD,
     Scratch,
-    atom,
-    comparison,
     fresh_variables,
+    make_atom,
+    make_comparison,
     negated_atom,
     without_keys,
 )
 from bloomish.analysis.services.compiler.magic_sets import BodyRewriter, per_call_head
 from bloomish.analysis.services.compiler.untyped_sets import with_set_marks
-from bloomish.analysis.services.compiler.view_materialization import aggregates_of
+from bloomish.analysis.services.compiler.view_materialization import aggregate_names
 from bloomish.checks.blind_deletes import blind_delete_body
 from bloomish.ir.column_updates import set_column_indices
 from bloomish.ir.service import ID, Written, part_name
@@ -61,7 +61,7 @@ def exceeds_limit_test(value: ir.Expr, limit: int) -> ir.Condition:
 
 def _has_one_value(service: Written, rule: ir.Rule) -> bool:
     """Return whether the call and the key determine a rule's row, so its writes never conflict."""
-    if rule.head not in service.tables or aggregates_of(rule):
+    if rule.head not in service.tables or aggregate_names(rule):
         return False
     size = service.key_size(rule.head)
     before = -1
@@ -130,11 +130,11 @@ class WriteCompiler:
         return self._made[name]
 
     def _stored_row_atom(self, *row: ir.Expr) -> ir.Atom:
-        return atom(self._reader.state.name(self.table), *row)
+        return make_atom(self._reader.state.name(self.table), *row)
 
     def _row_and_body(self, rule: ir.Rule) -> tuple[tuple[ir.Expr, ...], Body]:
         """Return the row of a rule's head without aggregates, and the body that derives it."""
-        if not aggregates_of(rule):
+        if not aggregate_names(rule):
             return per_call_head(rule), self._body_of(rule)  # type: ignore[return-value]
         rows = self._out.add_per_call_scratch(
             f"{self._reader.path}.{self.table}.total", self._columns
@@ -150,15 +150,15 @@ class WriteCompiler:
             # Passing it through the head of a scratch converts it.
             variant = ir.TupleExpr(row[self._size :] if self._service.merges(self.table) else ())
             named = self._scratch("named", ir.Column("variant", ANY))
-            self._out.rule(named(CALL, *row, variant), *body, source=rule)
+            self._out.add_rule(named(CALL, *row, variant), *body, source=rule)
             row = self._row
             body = [named(CALL, *self._row, WILD), self._stored_row_atom(*self._row)]
         head = self._scratch("drop", keys=True)(CALL, *row[: self._size])
-        self._out.rule(head, *body, source=rule)
+        self._out.add_rule(head, *body, source=rule)
 
     def _compile_add(self, rule: ir.Rule, number: int) -> None:
         *key, amount = per_call_head(rule)
-        if not aggregates_of(rule):
+        if not aggregate_names(rule):
             amount = ir.Aggregate("sum", amount)  # type: ignore[arg-type]
         terms = self._scratch("terms", ir.Column("rule", INT))
         head = terms(CALL, *key, amount, ir.Const(number))
@@ -169,13 +169,13 @@ class WriteCompiler:
         path = f"{self._reader.path}.{self.table}"
         row, body = self._row_and_body(rule)
         wanted = out.add_per_call_scratch(f"{path}.wanted", self._columns)
-        out.rule(wanted(CALL, *row), *body, source=rule)
+        out.add_rule(wanted(CALL, *row), *body, source=rule)
         for place in set_column_indices(rule):
             column = self._columns[place]
             if place not in self._cells:
                 columns = (*self._columns[: self._size], column)
                 self._cells[place] = out.add_per_call_scratch(f"{path}.new_{column.name}", columns)
-            out.rule(
+            out.add_rule(
                 self._cells[place](CALL, *self.key, self._row[place]), wanted(CALL, *self._row)
             )
 
@@ -184,7 +184,7 @@ class WriteCompiler:
         path = f"{self._reader.path}.{self.table}"
         old = self._out.add_per_call_scratch(f"{path}.old", self._columns)
         for cells in self._cells.values():
-            self._out.rule(
+            self._out.add_rule(
                 old(CALL, *self._row),
                 cells(CALL, *self.key, WILD),
                 self._stored_row_atom(*self._row),
@@ -202,7 +202,7 @@ class WriteCompiler:
         else:
             inserts = rule.op == "<+" and len(row) > self._size
             head = self._scratch("insert" if inserts else "put")(CALL, *row)
-        self._out.rule(head, *body, source=rule)
+        self._out.add_rule(head, *body, source=rule)
 
     def _derive_changes(self, has_replacements: bool) -> ChangeScratches:
         """Derive the keys whose rows are removed, and the rows that are added."""
@@ -211,31 +211,31 @@ class WriteCompiler:
         row = self._row
         key = self.key
         if "variants" in made:
-            out.rule(self._scratch("put")(CALL, *row), made["variants"](CALL, *row, WILD))
+            out.add_rule(self._scratch("put")(CALL, *row), made["variants"](CALL, *row, WILD))
         if self._cells:
             made["set"] = self._set_rows()
         if "terms" in made:
             total = ir.Aggregate("sum", row[-1])
-            out.rule(self._scratch("add")(CALL, *key, total), made["terms"](CALL, *row, WILD))
+            out.add_rule(self._scratch("add")(CALL, *key, total), made["terms"](CALL, *row, WILD))
             before = ir.Var("before")
             added = made["add"](CALL, *row)
             sums = self._scratch("sum")
-            out.rule(sums(CALL, *row), added, negated_atom(self._stored_row_atom(*key, WILD)))
+            out.add_rule(sums(CALL, *row), added, negated_atom(self._stored_row_atom(*key, WILD)))
             after = ir.Binary("+", before, row[-1])
-            out.rule(sums(CALL, *key, after), added, self._stored_row_atom(*key, before))
+            out.add_rule(sums(CALL, *key, after), added, self._stored_row_atom(*key, before))
         masking = [name for name in ("put", "add", "set") if name in made and row != key]
         # Without a key column, as in a counter of one number, `<+-` would find no row to replace.
         replaces = bool(masking and self._size) and "merge" not in made
         if masking and (not replaces or "insert" in made or self._service.invariants):
             masked = self._scratch("masked", keys=True)(CALL, *key)
             for name in masking:
-                out.rule(masked, made[name](CALL, *row))
+                out.add_rule(masked, made[name](CALL, *row))
             if "drop" in made:
-                out.rule(masked, made["drop"](CALL, *key))
+                out.add_rule(masked, made["drop"](CALL, *key))
         coming = [made[name] for name in ("put", "insert", "merge", "sum", "set") if name in made]
         if len(coming) > 1:
             for rows in coming:
-                out.rule(self._scratch("rows")(CALL, *row), rows(CALL, *row))
+                out.add_rule(self._scratch("rows")(CALL, *row), rows(CALL, *row))
         rows_ = made.get("rows") or next(iter(coming), None)
         dropped = made.get("drop")
         ended = [[dropped(CALL, *key)]] if dropped else []
@@ -248,7 +248,7 @@ class WriteCompiler:
         row = self._row
         key = self.key
         other = (*key, *fresh_variables("w", len(row) - self._size))
-        differ = comparison(
+        differ = make_comparison(
             "!=", ir.TupleExpr(row[self._size :]), ir.TupleExpr(other[self._size :])
         )
         if "variants" in made:
@@ -283,14 +283,14 @@ class WriteCompiler:
             yield [
                 added,
                 sums,
-                comparison(">", total, ir.Const(LARGEST)),
-                comparison(">", amount, zero),
+                make_comparison(">", total, ir.Const(LARGEST)),
+                make_comparison(">", amount, zero),
             ]
             yield [
                 added,
                 sums,
-                comparison("<", total, ir.Const(-LARGEST)),
-                comparison("<", amount, zero),
+                make_comparison("<", total, ir.Const(-LARGEST)),
+                make_comparison("<", amount, zero),
             ]
 
     def untyped_set_bodies(self) -> Iterator[Body]:
@@ -317,7 +317,7 @@ class WriteCompiler:
         left = ir.Var("total")
         added = self._made["add"](CALL, *self._row)
         sums = self._made["sum"](CALL, *self.key, left)
-        return ir.Unary("-", amount), left, [added, comparison("<", amount, ir.Const(0)), sums]
+        return ir.Unary("-", amount), left, [added, make_comparison("<", amount, ir.Const(0)), sums]
 
     def packed_writes(self, marks: bool) -> Iterator[tuple[ir.Expr, Body]]:
         """Yield each write as the tuple that a pending call stores, with the body that derives it.

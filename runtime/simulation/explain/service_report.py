@@ -13,7 +13,7 @@ from bloomish import ir
 from bloomish.analysis.function_fingerprints import fingerprint
 from bloomish.analysis.progress import iterate_with_progress
 from bloomish.analysis.services.compiler.pagination_warnings import skipped_tie_warnings
-from bloomish.analysis.services.conflict_causes import cause_of
+from bloomish.analysis.services.conflict_causes import find_conflict_cause
 from bloomish.analysis.services.counterexamples import ConflictExample
 from bloomish.analysis.services.escrow_bounds import escrow_counters
 from bloomish.analysis.services.explanation import ConflictWitness, Explained, OperationExplanation
@@ -110,7 +110,7 @@ class ServiceExplainer:
             classify_operation(self.prover, name)
         budget = self._budget(EXAMPLE_STEPS)
         for done, name in enumerate(iterate_with_progress("explaining", names)):
-            share = partial(budget.share, len(names) - done)
+            share = partial(budget.allot_share, len(names) - done)
             found[name] = self._add_timestamp_reason(found[name]) or self._add_obstacle(
                 found[name], share
             )
@@ -130,16 +130,18 @@ class ServiceExplainer:
         names = [name for name in self._ordered_operations() if only is None or name in only]
         stamped = [name for name in names if self._add_timestamp_reason(found[name])]
         for done, name in enumerate(iterate_with_progress("explaining", stamped)):
-            share = partial(budget.share, len(stamped) - done)
+            share = partial(budget.allot_share, len(stamped) - done)
             found[name] = self._add_obstacle(replace(found[name], rule=None), share)
         budget = self._budget(FIX_STEPS)
         for done, name in enumerate(iterate_with_progress("seeking a fix for", names)):
-            found[name] = self._add_fixes(found[name], partial(budget.share, len(names) - done))
+            found[name] = self._add_fixes(
+                found[name], partial(budget.allot_share, len(names) - done)
+            )
         for name in iterate_with_progress(
             "trying again for", [name for name in names if found[name].advice == UNFINISHED]
         ):
             if budget.steps > 0:  # the other searches have left some steps
-                found[name] = self._add_fixes(found[name], partial(budget.share, 1))
+                found[name] = self._add_fixes(found[name], partial(budget.allot_share, 1))
         return replace(self._classes, operations=tuple(found.values()))
 
     def _ordered_operations(self) -> list[str]:
@@ -197,7 +199,7 @@ class ServiceExplainer:
                     return found
                 if operation.ordered:
                     found = self._add_obstacle(found, nullcontext)
-                return replace(found, advice=fixes.advice(found))
+                return replace(found, advice=fixes.ordered_operation_advice(found))
         except OutOfSteps:
             return replace(found, advice=UNFINISHED)
 
@@ -231,7 +233,7 @@ class ServiceExplainer:
                 obstacles_to_try = obstacles if limit is share else islice(obstacles, 1)
                 for question, _ in obstacles_to_try:
                     questions.append(question)
-                    if witness := self._witness(prover, question.canonical()):
+                    if witness := self._witness(prover, question.canonical_form()):
                         return _add_witness(found, prover, question, witness)
         for rule, _, _ in self.prover.stamps.faults(name):
             return replace(found, rule=rule)
@@ -311,8 +313,8 @@ def _with_wrong_results(service: Explained, written: Written) -> Explained:
 def _add_witness(
     found: OperationExplanation, prover: Prover, question: PairQuestion, witness: ConflictWitness
 ) -> OperationExplanation:
-    if witness.condition != question.canonical().condition:  # more than a race
-        is_own = question.canonical().operation == found.operation.name
+    if witness.condition != question.canonical_form().condition:  # more than a race
+        is_own = question.canonical_form().operation == found.operation.name
         question = question._replace(condition="stable" if is_own else "harmless")
     breaks = BREAKS[question.condition].format(other=question.other)
     reason = found.reason if found.operation.ordered else breaks
@@ -323,7 +325,7 @@ def _add_witness(
 def _add_cause(
     explanation: OperationExplanation, prover: Prover, question: PairQuestion
 ) -> OperationExplanation:
-    cause = cause_of(
+    cause = find_conflict_cause(
         prover.footprints, question, explanation.witness.refusal if explanation.witness else None
     )
     unknown = () if explanation.witness else cause.unknown

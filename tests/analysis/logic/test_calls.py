@@ -120,16 +120,16 @@ def ended(machine, outcome, before, real):
     """Yield that a call has its real outcome in a real state."""
     written, name = machine.written, outcome.call.operation
     for table in outcome.footprint.stale:  # one machine has the newest rows
-        stale = machine.table(table, outcome.state).relation
+        stale = machine.encode_table(table, outcome.state).relation
         yield exactly(machine, table, stale, before.tables[table].ordered())
     yield outcome.success_formula() if real.kind == "ok" else not_(outcome.success_formula())
     if real.kind != "ok":
         return
     if f"{name}.answer" in written.collections and not written.operations[name].first:
-        answer = machine.relation(f"{name}.answer", outcome.state)
+        answer = machine.encode_relation(f"{name}.answer", outcome.state)
         yield exactly(machine, f"{name}.answer", answer, real.rows)
     for table in outcome.writes:
-        after = machine.table(table, outcome.state_after).relation
+        after = machine.encode_table(table, outcome.state_after).relation
         yield exactly(machine, table, after, real.state.tables[table].ordered())
 
 
@@ -139,12 +139,14 @@ def totalled(machine, model, state, real):
         below = [*machine.written.transitive_view_rules([name])]
         if any(mentions(r, Aggregate) for r in rules) and not any(mentions(r, Now) for r in below):
             with suppress(TickFailed, KeyConflict, ValueTypeError):
-                yield exactly(machine, name, machine.relation(name, state), model.view(real, name))
+                yield exactly(
+                    machine, name, machine.encode_relation(name, state), model.view(real, name)
+                )
 
 
 def happened(machine, before, made):
     """Return what the model has computed, as formulas; and each state with the real one."""
-    unknown = [machine.call(call.operation) for call, _ in made]
+    unknown = [machine.arbitrary_call(call.operation) for call, _ in made]
     facts, reached = [], [(state_encoding.SymbolicState(), before)]
     for (call, real), any_call in zip(made, unknown, strict=True):
         state, stored = reached[-1]
@@ -246,7 +248,7 @@ FEATURES = {
         (
             call_encoding.SymbolicWrites,
             "table_after",
-            lambda self: self.machine.table(self.name, self.state),
+            lambda self: self.machine.encode_table(self.name, self.state),
         ),
     ),
     "set": (
@@ -285,7 +287,7 @@ FEATURES = {
         (
             call_encoding.SymbolicWrites,
             "table_after",
-            lambda self: self.machine.table(self.name, self.state),
+            lambda self: self.machine.encode_table(self.name, self.state),
         ),
     ),
     "computed stamp": (
