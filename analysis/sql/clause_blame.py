@@ -107,7 +107,7 @@ class ClauseBlame:
         found = {id: evidence.proved_mode(id) for id in asked if evidence}
         return {id: proof for id, proof in found.items() if proof and proof.mode is GROW}
 
-    def mode(self, collection: str) -> Mode:
+    def collection_mode(self, collection: str) -> Mode:
         """Return the mode of a collection."""
         return self.inference.modes[self._ids[collection]] if collection else CONST
 
@@ -149,7 +149,7 @@ class ClauseBlame:
                 taken = {clause.kind for clause in lost} & TAKES_BACK.keys() - write.keeps_keys
             else:  # only rows that arrive late change the aggregates
                 taken -= {"aggregate"}
-        if write.how == "once" and self.mode(item.collection) is not CONST:
+        if write.how == "once" and self.collection_mode(item.collection) is not CONST:
             what = "CREATE TABLE ... AS keeps the rows that exist when it runs"
             fix = "make it a view, which follows its query"
             found.append(BlamedClause("moment", what, item.span, fix))

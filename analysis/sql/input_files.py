@@ -33,12 +33,12 @@ def read_sql_files(targets: Sequence[str]) -> list[tuple[str, str]]:
         elif not path.exists():
             raise BloomishError(f"{target}: there is no such file")
         else:
-            files = _files_in(path) if path.is_dir() else [path]
+            files = _find_sql_files(path) if path.is_dir() else [path]
             found |= {str(file): read_text(file) for file in files}
     return list(found.items())
 
 
-def _files_in(folder: Path) -> list[Path]:
+def _find_sql_files(folder: Path) -> list[Path]:
     """Return the SQL files of a folder in the order of migrations, and the models of dbt in it.
 
     Leave out a dbt project's macros, tests and packages, and the files that dbt has written.

@@ -157,7 +157,7 @@ class SqlProject:
 
         A dbt source never stands for a model with the same name.
         """
-        meant = self.schema.names.resolve(name)
+        meant = self.schema.names.resolve_name(name)
         return name if name in self._sources and meant in self._models else meant
 
     def find_relation(self, name: str, node: exp.Expr, builder: RuleBuilder) -> SqlRelation:

@@ -55,7 +55,7 @@ class QualifiedNames:
             if f".{other_name}".endswith(f".{name}") or name.endswith(f".{other_name}")
         }
 
-    def resolve(self, name: str) -> str:
+    def resolve_name(self, name: str) -> str:
         """Return the known name that a name stands for, or the name itself."""
         alike = self.suffix_matches(name)
         return alike.pop() if len(alike) == 1 else name
@@ -85,7 +85,9 @@ class SqlSchema:
         tree = statement.tree
         found = statement.words
         defines = isinstance(tree, exp.Create) and isinstance(tree.expression, exp.Query)
-        name = model or (self.names.resolve(normalized_table_name(tree.this)) if defines else "")
+        name = model or (
+            self.names.resolve_name(normalized_table_name(tree.this)) if defines else ""
+        )
         if name or not found:
             self._note_readers(tree, name if model or tree.args.get("kind") == "VIEW" else "")
         if statement.table is not None:
@@ -93,12 +95,14 @@ class SqlSchema:
         elif name:
             self._define_view(name, statement)
         elif (altered := split_alter_table(found)) is not None:
-            self._alter(self.names.resolve(altered[0]), altered[1], statement)
+            self._apply_alter(self.names.resolve_name(altered[0]), altered[1], statement)
         elif (dropped := words_after(found, "DROP")) is not None:
-            self._drop(skip_phrases(dropped, "MATERIALIZED", "TEMPORARY", "FOREIGN", "EXTERNAL"))
+            self._apply_drop(
+                skip_phrases(dropped, "MATERIALIZED", "TEMPORARY", "FOREIGN", "EXTERNAL")
+            )
         for pair in split_at_commas(words_after(found, "RENAME TABLE") or ()):
             old, rest = split_leading_name(pair)
-            self._rename(self.names.resolve(old), split_leading_name(rest[1:])[0])
+            self._apply_rename(self.names.resolve_name(old), split_leading_name(rest[1:])[0])
 
     def is_read(self, name: str) -> bool:
         """Return whether `name` has been used by any statement other than a view's definition."""
@@ -142,7 +146,7 @@ class SqlSchema:
                 name, unique_name(f"{name} at line {old.span.line}", self._older), not replaces
             )
 
-    def _rename(self, old: str, new: str) -> None:
+    def _apply_rename(self, old: str, new: str) -> None:
         if old != new and (old in self.tables or old in self.views):
             schema, dot, _ = old.rpartition(".")
             new = new if "." in new else f"{schema}{dot}{new}"
@@ -178,17 +182,17 @@ class SqlSchema:
         return [
             candidate
             for candidate in found
-            if self.names.resolve(normalized_table_name(candidate[0])) == name
+            if self.names.resolve_name(normalized_table_name(candidate[0])) == name
         ]
 
-    def _drop(self, found: Words) -> None:
+    def _apply_drop(self, found: Words) -> None:
         names = [
             split_leading_name(item)[0] for item in split_at_commas(skip_phrases(found[1:], *IF))
         ]
         if words_after(found, "INDEX") is not None:
             on = keyword_index(found, "ON")
             tables = (
-                [self.names.resolve(split_leading_name(found[on + 1 :])[0])]
+                [self.names.resolve_name(split_leading_name(found[on + 1 :])[0])]
                 if on
                 else [*self.tables]
             )
@@ -196,7 +200,7 @@ class SqlSchema:
                 for name in names:
                     self._drop_key(table, name.split(".")[-1], guess=bool(on))
         elif words_after(found, "TABLE", "VIEW") is not None:
-            names = [*map(self.names.resolve, names)]
+            names = [*map(self.names.resolve_name, names)]
             for name in names:
                 self.remade.add(name)
                 if name not in self.dropped and keyword_index(found, "CASCADE"):
@@ -205,12 +209,12 @@ class SqlSchema:
 
     # ------------------------------------------------------------- ALTER TABLE
 
-    def _alter(self, name: str, found: Words, statement: SqlStatement) -> None:
+    def _apply_alter(self, name: str, found: Words, statement: SqlStatement) -> None:
         for action in split_at_commas(
             found if words_after(statement.words, "ALTER") is not None else ()
         ):
             if new := words_after(action, "RENAME TO", "RENAME AS"):
-                self._rename(name, split_leading_name(new)[0])
+                self._apply_rename(name, split_leading_name(new)[0])
             elif name not in self.tables:
                 continue
             elif gone := words_after(

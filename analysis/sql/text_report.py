@@ -28,14 +28,16 @@ def sql_text(report: SqlReport, explain: bool = False) -> str:
 
 
 def _report_lines(report: SqlReport, explain: bool) -> Iterator[str]:
-    wide = min(max((len(_label(verdict)) for verdict in report.verdicts), default=0), WIDEST_NAME)
+    wide = min(
+        max((len(_verdict_label(verdict)) for verdict in report.verdicts), default=0), WIDEST_NAME
+    )
     files: dict[str, list[SqlVerdict]] = {}
     named: dict[str, list[SqlVerdict]] = {}
     for verdict in sorted(report.verdicts, key=_start_position):
         files.setdefault(verdict.span.file, []).append(verdict)
         named.setdefault(verdict.name, []).append(verdict)
     for verdict in report.verdicts:
-        yield f"{_label(verdict):<{wide}}  {verdict_text(verdict)}"
+        yield f"{_verdict_label(verdict):<{wide}}  {verdict_text(verdict)}"
         own = [clause for clause in verdict.reasons if _is_own_clause(clause, verdict, files)]
         most = len(own) if explain else MOST_REASONS
         for reason in (*verdict.gaps, *own[:most]):
@@ -123,7 +125,7 @@ def _name_list_text(names: Sequence[str]) -> str:
     return " and ".join(shown) if len(shown) < 3 else f"{shown[0]}, {shown[1]} and {shown[2]}"
 
 
-def _label(verdict: SqlVerdict) -> str:
+def _verdict_label(verdict: SqlVerdict) -> str:
     words = {"insert": "INTO ", "merge": "INTO ", "delete": "FROM ", "update": ""}
     verb = f"{verdict.what.upper()} {words[verdict.what]}" if verdict.what in words else ""
     return f"{verb}{verdict.name}" if verdict.name else f"line {verdict.span.line}"

@@ -101,7 +101,7 @@ def check_sql_texts(texts: Iterable[tuple[str, str]], dialect: str = "") -> SqlR
             unread += [verdict] * (name not in unasked)
     project = SqlProject(scripts, unasked)
     reasons = ClauseBlame(project)
-    verdicts = (_verdict(item, reasons) for item in project.items if item.shown)
+    verdicts = (_make_verdict(item, reasons) for item in project.items if item.shown)
     assumed = tuple(project.assumed.items())
     functions = tuple(project.builder.functions)
     left_out += [(name, "dropped") for name in project.dropped]
@@ -137,7 +137,7 @@ def _require_single_query(script: SqlScript) -> SqlScript:
     return script
 
 
-def _verdict(item: JudgedStatement, reasons: ClauseBlame) -> SqlVerdict:
+def _make_verdict(item: JudgedStatement, reasons: ClauseBlame) -> SqlVerdict:
     found = reasons.found[id(item)]
     verdict: SqlVerdictWord = "retracting" if found else "append-only"
     if any(clause.kind in DEPENDS for clause in found):
@@ -146,7 +146,7 @@ def _verdict(item: JudgedStatement, reasons: ClauseBlame) -> SqlVerdict:
         verdict = "not analysed"
         found = ()
     modes = {"retracting": "Flux", "needs coordination": "Nondet", "not analysed": "unknown"}
-    mode = modes.get(verdict) or reasons.mode(item.collection).word
+    mode = modes.get(verdict) or reasons.collection_mode(item.collection).word
     assumes = item.write.assumes if item.write is not None else ()
     given = (assumes, reasons.undeclared_source_tables(item.collection), item.reads)
     return SqlVerdict(item.name, item.what, verdict, mode, item.span, found, item.gaps, *given)
