@@ -19,7 +19,7 @@ from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence
 from bloomish.checks.impure_functions import impure_warnings
 from bloomish.checks.lattice_laws import law_violations
 from bloomish.checks.monotone_recursion import non_monotone_warnings
-from bloomish.checks.stratification import strata
+from bloomish.checks.stratification import compute_strata
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.notation.cluster import CompiledCluster
@@ -44,7 +44,7 @@ def analyse(
     """Return the inference, which pictures and questions need, and the report."""
     source = load_for_analysis(target)
     for program, externals in source.programs:
-        strata(program)
+        compute_strata(program)
         if externals is not None and program.lattices:
             for broken in law_violations(program, externals):
                 raise broken.as_program_error()

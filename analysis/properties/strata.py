@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.checks.stratification import dependency_edges, strata
+from bloomish.checks.stratification import compute_strata, dependency_edges
 
 
 def stratum_numbers(system: AnalysisGraph) -> dict[str, int]:
@@ -17,7 +17,7 @@ def stratum_numbers(system: AnalysisGraph) -> dict[str, int]:
                 for edge in dependency_edges(program, rule):
                     negative.setdefault(rule.head, []).append((edge.source, edge.negative))
         local: dict[str, int] = {}
-        for component in strata(program):
+        for component in compute_strata(program):
             level = 0
             for member in component:
                 for source, is_negative in negative.get(member, ()):

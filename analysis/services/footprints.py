@@ -14,7 +14,7 @@ from bloomish import ir
 from bloomish.analysis.services.stale_reads import stale_reads
 from bloomish.checks.blind_deletes import blind_delete_body
 from bloomish.checks.expression_types import COMPARISONS
-from bloomish.checks.stratification import strata
+from bloomish.checks.stratification import compute_strata
 from bloomish.ir.service import DUE, REFUSE, Write, Written, part_name
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, walk
@@ -70,7 +70,7 @@ class Footprints:
                 self.rules[rule.head].append(rule)
         self.recursive = {
             name
-            for group in map(set, strata(written.program))
+            for group in map(set, compute_strata(written.program))
             for name in group
             if any(atom.collection in group for rule in self.rules[name] for atom in atoms_of(rule))
         }

@@ -58,7 +58,7 @@ def derives_keys(program: ir.Program, rule: ir.Rule) -> bool:
     checker = RuleChecker(replace(program, collections=(*program.collections, keys)))
     try:
         order_body(rule)
-        checker.check(rule)
+        checker.check_rule(rule)
         check_rule_narrowing(checker, rule)
     except ProgramError:
         return False

@@ -44,8 +44,8 @@ class CallValue:
     ranging: tuple[ir.Each, ...] = ()
 
     @property
-    def route(self) -> Route:
-        """The origin as plain data, which `values_at` can follow."""
+    def origin_route(self) -> Route:
+        """The origin as plain data, which `values_at_route` can follow."""
         return _route_from_call(self.value, self.ranging)
 
 
@@ -78,7 +78,7 @@ def exact_equality_type(type_: ir.Type, names: Mapping[str, str] = SPLITTING) ->
 
 def table_accesses(service: Written, operation: str) -> list[RowAccess]:
     """Return what the rules of an operation read and write, also through views."""
-    return list(dict.fromkeys(_AccessTracer(service, operation).accesses()))
+    return list(dict.fromkeys(_AccessTracer(service, operation).row_accesses()))
 
 
 def invariant_check_accesses(service: Written, operation: str) -> list[RowAccess]:
@@ -118,7 +118,7 @@ class _AccessTracer:
         new = self._column_origins(rule.head, rule.args, self._variable_origins(rule, {}))
         if rule.head == part_name(self._name, SECRET):  # no expression of the call alone gives it
             new = (None,)
-        self._own[rule.head] = tuple(map(_union, before, new))
+        self._own[rule.head] = tuple(map(_union_origins, before, new))
         return self._own[rule.head] != before
 
     def _column_origins(
@@ -132,7 +132,7 @@ class _AccessTracer:
         return tuple(
             None
             if isinstance(arg, ir.TupleExpr) and not isinstance(column.type, ir.TupleOf)
-            else _origins_of(arg, known)
+            else _value_origins(arg, known)
             for arg, column in zip(args, columns, strict=True)
         )
 
@@ -144,7 +144,7 @@ class _AccessTracer:
         for _ in body:
             for literal in body:
                 for arg, origins in self._literal_bindings(literal, known):
-                    _bind(arg, origins, known)
+                    _bind_pattern(arg, origins, known)
         return known
 
     def _literal_bindings(
@@ -154,14 +154,14 @@ class _AccessTracer:
             yield from zip(literal.args, self._own.get(literal.collection, ()), strict=False)
         elif isinstance(literal, ir.Condition):
             for name, value in assignments(literal.test):
-                yield ir.Var(name), _origins_of(value, known)
+                yield ir.Var(name), _value_origins(value, known)
         elif isinstance(literal, ir.Each):
             match literal:
                 case ir.Each((_, item), ir.Method(name, source)) if name == ENUMERATED:
                     literal = ir.Each((item,), source)
             yield literal.items[0], _element_origins(literal, known)
 
-    def accesses(self) -> Iterator[RowAccess]:
+    def row_accesses(self) -> Iterator[RowAccess]:
         service = self._service
         for rule in self._rules:
             known = self._variable_origins(rule, {})
@@ -226,7 +226,7 @@ class _AccessTracer:
             return  # a lost violation refuses no call
         given: dict[str, Origins] = {}
         for arg, origins in zip(atom.args, row, strict=True):
-            _bind(arg, origins, given)
+            _bind_pattern(arg, origins, given)
         known = self._variable_origins(rule, given)
         yield from self._read_accesses(rule, known)
         if combines or is_read:
@@ -262,7 +262,7 @@ class _AccessTracer:
             given: dict[str, Origins] = {}
             for place in group_by_columns(rule.args):
                 if not isinstance(columns[place].type, ir.Lattice):
-                    _bind(rule.args[place], wanted[place], given)
+                    _bind_pattern(rule.args[place], wanted[place], given)
             yield from self._read_accesses(rule, self._variable_origins(rule, given))
 
 
@@ -272,16 +272,16 @@ def _partitioning_columns(rule: ir.Rule, columns: Sequence[ir.Column]) -> list[i
     return [place for place in group_by_columns(rule.args) if columns[place].key or not keyed]
 
 
-def _union(first: Origins, second: Origins) -> Origins:
+def _union_origins(first: Origins, second: Origins) -> Origins:
     return None if first is None or second is None else tuple(dict.fromkeys((*first, *second)))
 
 
-def _bind(pattern: ir.HeadArg, origins: Origins, known: dict[str, Origins]) -> None:
+def _bind_pattern(pattern: ir.HeadArg, origins: Origins, known: dict[str, Origins]) -> None:
     if isinstance(pattern, ir.Var) and known.get(pattern.name) is None:
         known[pattern.name] = origins
     elif isinstance(pattern, ir.TupleExpr):
         for place, item in enumerate(pattern.items):
-            _bind(item, _item_origins(origins, place), known)
+            _bind_pattern(item, _item_origins(origins, place), known)
 
 
 def _item_origins(wholes: Origins, place: int) -> Origins:
@@ -296,21 +296,21 @@ def _item_origins(wholes: Origins, place: int) -> Origins:
     return None if wholes is None else tuple(found)
 
 
-def _origins_of(value: ir.HeadArg, known: Mapping[str, Origins]) -> Origins:
+def _value_origins(value: ir.HeadArg, known: Mapping[str, Origins]) -> Origins:
     match value:
         case ir.Var(name):
             return known.get(name)
         case ir.Const(tuple() as items):
-            return _origins_of(ir.TupleExpr(tuple(map(ir.Const, items))), known)
+            return _value_origins(ir.TupleExpr(tuple(map(ir.Const, items))), known)
         case ir.Const(constant):
             scalar = scalar_of(constant)
             return (CallValue(value, ir.Plain(scalar.name if scalar else type(constant).__name__)),)
         case ir.Field(whole, place, _):
-            return _item_origins(_origins_of(whole, known), place)
+            return _item_origins(_value_origins(whole, known), place)
         case ir.When(_, then, otherwise):
-            return _union(_origins_of(then, known), _origins_of(otherwise, known))
+            return _union_origins(_value_origins(then, known), _value_origins(otherwise, known))
         case ir.TupleExpr(items):
-            return _tuple_origins([_origins_of(item, known) for item in items])
+            return _tuple_origins([_value_origins(item, known) for item in items])
     return None
 
 
@@ -337,7 +337,7 @@ def _tuple_origins(items: Sequence[Origins]) -> Origins:
 
 def _element_origins(literal: ir.Each, known: Mapping[str, Origins]) -> Origins:
     """Return the elements of a tuple, a list or a set, or the keys of a map."""
-    sources = _origins_of(literal.source, known)
+    sources = _value_origins(literal.source, known)
     found = list[CallValue]()
     for source in sources or ():
         if isinstance(source.value, ir.TupleExpr) and isinstance(source.type, ir.TupleOf):
@@ -372,17 +372,17 @@ def _route_from_call(value: ir.Expr, ranging: tuple[ir.Each, ...]) -> Route:
     return ("id",) if value == CALL else ("arguments",)
 
 
-def values_at(route: Route, id: str, arguments: Sequence[object]) -> list[Any]:
+def values_at_route(route: Route, id: str, arguments: Sequence[object]) -> list[Any]:
     """Return the values of a call that a route leads to."""
     match route:
         case ("item", whole, place):
-            return [values[place] for values in values_at(whole, id, arguments)]
+            return [values[place] for values in values_at_route(whole, id, arguments)]
         case ("arguments",):
             return [arguments]
         case ("each", whole):
-            return [item for values in values_at(whole, id, arguments) for item in values]
+            return [item for values in values_at_route(whole, id, arguments) for item in values]
         case ("tuple", *items):
-            return [*product(*(values_at(item, id, arguments) for item in items))]
+            return [*product(*(values_at_route(item, id, arguments) for item in items))]
         case ("const", value):
             return [value]
     return [id]

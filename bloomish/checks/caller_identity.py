@@ -130,7 +130,7 @@ def _with_parameter(program: ir.Program, operation: ir.Operation, span: ir.Span)
     while any(other.name == column.name for other in declared.columns):
         column = replace(column, name=f"{column.name}_")
 
-    def widened(rule: ir.Rule) -> ir.Rule:
+    def widen_rule(rule: ir.Rule) -> ir.Rule:
         last = CALLER if CALLER in walk(rule) else ir.Wild()
         body = (
             replace(literal, args=(*literal.args, last))
@@ -157,6 +157,6 @@ def _with_parameter(program: ir.Program, operation: ir.Operation, span: ir.Span)
             else collection
             for collection in program.collections
         ),
-        rules=(refusal, *map(widened, program.rules)),
+        rules=(refusal, *map(widen_rule, program.rules)),
         service=replace(program.service, operations=operations),
     )

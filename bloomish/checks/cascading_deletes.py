@@ -46,7 +46,7 @@ def with_cascades(program: ir.Program, cascades: Sequence[Cascade]) -> ir.Progra
     rules = [*program.rules]
     operations = []
     for operation in service.service.operations:
-        added = _CascadeRuleBuilder(service, operation.name, collections).rules_for(cascades)
+        added = _CascadeRuleBuilder(service, operation.name, collections).cascade_rules(cascades)
         rules += added
         operations.append(
             replace(operation, rules=(*operation.rules, *(rule.name for rule in added)))
@@ -84,7 +84,7 @@ class _CascadeRuleBuilder:
         """`_dropped` maps a table to the scratch with the keys that the call drops from it.
         `_written` maps it to the scratch with the keys that the call writes."""
 
-    def rules_for(self, cascades: Sequence[Cascade]) -> list[ir.Rule]:
+    def cascade_rules(self, cascades: Sequence[Cascade]) -> list[ir.Rule]:
         """Return the rules that follow the cascades from the operation's own drops."""
         targets = dict.fromkeys(cascade.target for cascade in cascades)
         losing = [table for table in targets if self._write_rules(table, drops=True)]

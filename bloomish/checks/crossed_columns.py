@@ -23,7 +23,7 @@ def crossed_columns(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterator[D
     """Yield a warning for each such pair in these rules, unless the rules use both directions."""
     declared = {collection.name: collection for collection in program.collections}
     for rule in rules:
-        head, *body = _rows(rule, declared)
+        head, *body = _head_and_atoms(rule, declared)
         suspects = [(row, _named_after_columns(row), "the variable") for row in (head, *body)]
         if declared[rule.head].kind == "table" and rule.op != "<-":
             suspects += [
@@ -60,7 +60,7 @@ def _crossed_pair(variables: Mapping[str, str], expected: Mapping[str, str]) -> 
     return ()
 
 
-def _rows(rule: ir.Rule, declared: Mapping[str, ir.Collection]) -> Iterator[Row]:
+def _head_and_atoms(rule: ir.Rule, declared: Mapping[str, ir.Collection]) -> Iterator[Row]:
     """Yield the head and the atoms of a rule.  Names lose a final `_`, as in `id_`."""
     atoms = [(atom.collection, atom.args) for atom in atoms_of(rule)]
     for name, args in [(rule.head, rule.args), *atoms]:
@@ -83,13 +83,13 @@ def _is_meant(program: ir.Program, rule: ir.Rule, name: str, expected: Mapping[s
     declared = {collection.name: collection for collection in program.collections}
     if declared[name].kind == "channel" and declared[name].columns[0].name.rstrip("_") in expected:
         return True
-    twins = [other for other in program.rules if _shape(other) == _shape(rule)]
+    twins = [other for other in program.rules if _rule_shape(other) == _rule_shape(rule)]
     return any(
         other_name == name and expected.items() <= variables.items()
         for twin in twins
-        for other_name, variables in _rows(twin, declared)
+        for other_name, variables in _head_and_atoms(twin, declared)
     )
 
 
-def _shape(rule: ir.Rule) -> tuple[object, ...]:
+def _rule_shape(rule: ir.Rule) -> tuple[object, ...]:
     return rule.head, rule.op, {atom.collection for atom in atoms_of(rule)}

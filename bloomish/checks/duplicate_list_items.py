@@ -24,7 +24,9 @@ def merged_items(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterable[Diag
     for rule in rules:
         if total := "`add`" if rule.head in adds else _counting_aggregate(rule):
             for range_ in _list_iterations(program, rule):
-                found.setdefault((rule.span.file, rule.span.line), _warning(total, rule, range_))
+                found.setdefault(
+                    (rule.span.file, rule.span.line), _duplicate_items_warning(total, rule, range_)
+                )
     return found.values()
 
 
@@ -58,7 +60,7 @@ def _list_iterations(program: ir.Program, total: ir.Rule) -> Iterator[ir.Each]:
                     yield literal
 
 
-def _warning(total: str, rule: ir.Rule, each: ir.Each) -> Diagnostic:
+def _duplicate_items_warning(total: str, rule: ir.Rule, each: ir.Each) -> Diagnostic:
     written = literal_text(each)
     source = expr_text(each.source)
     what = f"{total} sees equal items of the list `{source}` only once"

@@ -33,7 +33,7 @@ def rules_needing_empty_tick(program: ir.Program) -> dict[str, frozenset[str] | 
             makers[rule.head].append(rule)
     unsure = ephemeral.difference(facts.collection for facts in program.facts)
 
-    def ending(*ops: str) -> set[str]:
+    def filled_only_by_arrivals(*ops: str) -> set[str]:
         """Return the collections that only arriving rows fill, through rules with the `ops`."""
         names: set[str] = set()
         while found := {
@@ -44,8 +44,8 @@ def rules_needing_empty_tick(program: ir.Program) -> dict[str, frozenset[str] | 
             names |= found
         return names
 
-    sudden = ending("<=")  # empty in each tick without arrivals
-    events = ending("<=", "<+")  # empty a few ticks after the last arrival
+    sudden = filled_only_by_arrivals("<=")  # empty in each tick without arrivals
+    events = filled_only_by_arrivals("<=", "<+")  # empty a few ticks after the last arrival
 
     def behind(names: list[str]) -> frozenset[str] | None:
         for name in names:

@@ -21,11 +21,11 @@ from bloomish.checks.type_relations import (
     STR,
     TEXTS,
     are_comparable,
-    choices_of,
+    enum_choices,
     is_assignable,
-    items_of,
-    join,
-    meet,
+    item_types,
+    join_types,
+    meet_types,
     plain_type,
     type_of_constant,
 )
@@ -137,7 +137,7 @@ class ExpressionChecker:
             return ANY
         common = types[0]
         for type_ in types[1:]:
-            common = join(common, type_)
+            common = join_types(common, type_)
         return common
 
     def _binary_type(
@@ -163,7 +163,7 @@ class ExpressionChecker:
                 )
             for side, type_ in ((left, two), (right, side_type)):
                 if op in ("==", "!=") and isinstance(side, ir.Const) and side.value is not None:
-                    if (choices := choices_of(type_)) and side.value not in choices:
+                    if (choices := enum_choices(type_)) and side.value not in choices:
                         what = f"`{text}`: {type_text(type_)} has no value {expr_text(side)}"
                         fix = f"its values are {', '.join(map(value_text, choices))}"
                         raise TypeMismatch("TYP04", what, fix)
@@ -177,7 +177,7 @@ class ExpressionChecker:
                 )
             return BOOL
         if op == "|":
-            met = meet(side_type, two)
+            met = meet_types(side_type, two)
             if met is None or not (
                 isinstance(side_type, ir.Lattice) or isinstance(two, ir.Lattice) or met == ANY
             ):
@@ -205,8 +205,8 @@ class ExpressionChecker:
             return ir.Plain(result)
         if op == "+":
             for listed, other in ((side_type, two), (two, side_type)):
-                if item_of(listed) and items_of(other) is not None:
-                    return listed if set(items_of(other) or ()) <= {item_of(listed)} else ANY
+                if item_of(listed) and item_types(other) is not None:
+                    return listed if set(item_types(other) or ()) <= {item_of(listed)} else ANY
             if side_type in TEXTS and two in TEXTS:
                 return STR
             if side_type == BYTES and two == BYTES:
@@ -260,7 +260,7 @@ class ExpressionChecker:
                     has_lattice = any(isinstance(part, ir.Lattice) for part in leaf_types(type_))
                     return ANY if has_lattice else ir.Plain("Optional", type_)
                 return type_
-        return join(side_type, two)
+        return join_types(side_type, two)
 
     def _call_type(
         self, name: str, args: tuple[ir.Expr, ...], variables: Mapping[str, ir.Type]
@@ -378,7 +378,7 @@ class ExpressionChecker:
                 f"items are counted from 0, so the last one is {count - 1}",
             )
         item = of.items[expr.place]
-        if not is_assignable(item, expr.type) and meet(item, expr.type) is None:
+        if not is_assignable(item, expr.type) and meet_types(item, expr.type) is None:
             raise TypeMismatch(
                 "TYP13",
                 f"`{expr_text(expr)}`: item {expr.place} of `{text}` is {type_text(item)}",
@@ -395,7 +395,7 @@ class ExpressionChecker:
         type_ = self.type_of(of, variables)
         if isinstance(type_, ir.Plain):
             type_ = plain_type(type_)
-        if type_ in (ANY, BYTES, *TEXTS) or items_of(type_) is not None:
+        if type_ in (ANY, BYTES, *TEXTS) or item_types(type_) is not None:
             return INT
         if isinstance(type_, ir.Lattice):
             core = expand(type_)
@@ -463,7 +463,7 @@ class ExpressionChecker:
             return None
         return type_text(self.type_of(expr, variables))
 
-    def aggregate(self, aggregate: ir.Aggregate, variables: Mapping[str, ir.Type]) -> ir.Type:
+    def aggregate_type(self, aggregate: ir.Aggregate, variables: Mapping[str, ir.Type]) -> ir.Type:
         """Return the type of an aggregate; raise Clash."""
         value = ANY if aggregate.value is None else self.type_of(aggregate.value, variables)
         if aggregate.by is not None:
@@ -508,11 +508,11 @@ class ExpressionChecker:
             return self.element_types(plain_type(type_), each)
         elif item := item_of(type_):
             pairs = len(each.items) == 2 and isinstance(item, ir.TupleOf)
-            items = (items_of(item) or ()) if pairs else (item,)
+            items = (item_types(item) or ()) if pairs else (item,)
         elif isinstance(type_, ir.TupleOf):
             first = type_.items[0] if type_.items else ANY
             for item in type_.items[1:]:
-                first = join(first, item)
+                first = join_types(first, item)
             items = (first,)
         elif type_ == ANY:
             items = (ANY,) * len(each.items)

@@ -76,20 +76,25 @@ def impure_reads(function: Any, seen: set[object]) -> Iterator[tuple[Source, ir.
     except OSError:
         return
 
-    def place(node: ast.expr | ast.stmt) -> ir.Span:
+    def node_span(node: ast.expr | ast.stmt) -> ir.Span:
         return ir.Span(function.__code__.co_filename, node.lineno)
 
     names = Names.in_function(function, tree)
-    calls = {node: names.of(node.func) for node in ast.walk(tree) if isinstance(node, ast.Call)}
+    calls = {
+        node: names.qualified_name(node.func)
+        for node in ast.walk(tree)
+        if isinstance(node, ast.Call)
+    }
     is_seeded = any(name == "random.seed" and call.args for call, name in calls.items())
     for call, name in calls.items():
         if source := source_of_call(call, name, is_seeded):
-            yield source, place(call)
+            yield source, node_span(call)
         elif package_of(called := inspect.unwrap(names.value(call.func))) == package_of(function):
             yield from impure_reads(called, seen)
     if not any(_last_name(call.func) in ("sorted", "sort") for call in calls):
         yield from (
-            (ORDER, place(node)) for node in _SetExpressionFinder(tree).order_dependent_nodes(tree)
+            (ORDER, node_span(node))
+            for node in _SetExpressionFinder(tree).order_dependent_nodes(tree)
         )
 
 
@@ -150,10 +155,10 @@ class Names:
             return vars(module).get(node.attr)
         return self._values.get(node.id) if isinstance(node, ast.Name) else None
 
-    def of(self, node: ast.expr) -> str:
+    def qualified_name(self, node: ast.expr) -> str:
         """Return the full name of what an expression names, such as `time.time`; "" if unknown."""
         if isinstance(node, ast.Attribute):
-            return f"{self.of(node.value)}.{node.attr}"
+            return f"{self.qualified_name(node.value)}.{node.attr}"
         if isinstance(node, ast.Name) and node.id in self._imported:
             return self._imported[node.id]
         value = self.value(node)

@@ -41,10 +41,10 @@ class ElementGenerator:
     def small_elements(self, type_: ir.Type) -> list[Any]:
         """Return a few different elements, the simplest first."""
         if type_ not in self._known:
-            self._known[type_] = self._distinct(self._enumerate(type_))
+            self._known[type_] = self._distinct_elements(self._enumerate_elements(type_))
         return self._known[type_]
 
-    def _distinct(self, elements: Iterable[Any]) -> list[Any]:
+    def _distinct_elements(self, elements: Iterable[Any]) -> list[Any]:
         different: dict[Any, Any] = {}
         for element in elements:
             different.setdefault(order_key(element), element)
@@ -52,12 +52,12 @@ class ElementGenerator:
                 break
         return list(different.values())
 
-    def _enumerate(self, type_: ir.Type) -> Iterator[Any]:
+    def _enumerate_elements(self, type_: ir.Type) -> Iterator[Any]:
         if isinstance(type_, ir.Plain):
             yield from self._plain_elements(type_)
             return
         if isinstance(type_, ir.TupleOf):
-            yield from _product(map(self.small_elements, type_.items), self._limit)
+            yield from _element_combinations(map(self.small_elements, type_.items), self._limit)
             return
         if type_.name not in ARITY:
             yield from self._user_lattice_elements(type_)
@@ -75,13 +75,13 @@ class ElementGenerator:
                 for chosen in _subsets(parts[0][:4]):
                     yield frozenset(chosen)
             case "MapUnion" | "Antichain":
-                pairs = list(_product([parts[0][:3], parts[1][:4]], 6))
+                pairs = list(_element_combinations([parts[0][:3], parts[1][:4]], 6))
                 conform = self._values.conform(type_)
                 for chosen in _subsets(pairs):
                     yield conform(chosen)
             case "Pair" | "Lex":
                 conform = self._values.conform(type_)
-                for pair in _product(parts, self._limit):
+                for pair in _element_combinations(parts, self._limit):
                     yield conform(pair)
 
     def _plain_elements(self, type_: ir.Plain) -> Iterable[Any]:
@@ -143,7 +143,7 @@ class ElementGenerator:
         return self.random_element(self._values.declaration(type_).carrier, rng)
 
 
-def _product(parts: Iterable[list[Any]], limit: int) -> Iterator[tuple[Any, ...]]:
+def _element_combinations(parts: Iterable[list[Any]], limit: int) -> Iterator[tuple[Any, ...]]:
     """Yield combinations of the parts' elements, beginning with combinations of early elements."""
     ranked = itertools.product(*(enumerate(part) for part in parts))
     nearest = sorted(ranked, key=lambda pairs: (sum(i for i, _ in pairs), [i for i, _ in pairs]))

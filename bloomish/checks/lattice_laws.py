@@ -107,29 +107,29 @@ def _check_merge_laws(
     merge = operations.merge
     bottom = operations.bottom
 
-    def broken(law: str, what: str, *used: Any) -> LawViolation:
+    def law_violation(law: str, what: str, *used: Any) -> LawViolation:
         return LawViolation(name, law, what, used, _MERGE_FIXES[law], span)
 
-    def idempotent(a: Any) -> LawViolation | None:
+    def check_idempotence(a: Any) -> LawViolation | None:
         if are_identical(merge(a, a), a):
             return None
         text = f"merge({a!r}, {a!r}) = {merge(a, a)!r}, not {a!r}"
-        return broken("idempotent", f"merge is not idempotent: {text}", a)
+        return law_violation("idempotent", f"merge is not idempotent: {text}", a)
 
     def has_bottom(a: Any) -> LawViolation | None:
         if are_identical(merge(bottom, a), a):
             return None
         text = f"merge(bottom, {a!r}) = merge({bottom!r}, {a!r}) = {merge(bottom, a)!r}"
-        return broken("bottom", f"bottom is not neutral: {text}, not {a!r}", a)
+        return law_violation("bottom", f"bottom is not neutral: {text}, not {a!r}", a)
 
-    def commutative(a: Any, b: Any) -> LawViolation | None:
+    def check_commutativity(a: Any, b: Any) -> LawViolation | None:
         first, second = merge(a, b), merge(b, a)
         if are_identical(first, second):
             return None
         text = f"merge({a!r}, {b!r}) = {first!r}, but merge({b!r}, {a!r}) = {second!r}"
-        return broken("commutative", f"merge is not commutative: {text}", a, b)
+        return law_violation("commutative", f"merge is not commutative: {text}", a, b)
 
-    def associative(a: Any, b: Any, c: Any) -> LawViolation | None:
+    def check_associativity(a: Any, b: Any, c: Any) -> LawViolation | None:
         first, second = merge(merge(a, b), c), merge(a, merge(b, c))
         if are_identical(first, second):
             return None
@@ -137,12 +137,12 @@ def _check_merge_laws(
             f"merge(merge({a!r}, {b!r}), {c!r}) = {first!r}, "
             f"but merge({a!r}, merge({b!r}, {c!r})) = {second!r}"
         )
-        return broken("associative", f"merge is not associative: {text}", a, b, c)
+        return law_violation("associative", f"merge is not associative: {text}", a, b, c)
 
     laws: tuple[tuple[int, Callable[..., LawViolation | None]], ...] = (
-        (1, idempotent),
-        (2, commutative),
-        (3, associative),
+        (1, check_idempotence),
+        (2, check_commutativity),
+        (3, check_associativity),
         (1, has_bottom),
     )
     for count, law in laws:
@@ -189,7 +189,7 @@ def _check_method_laws(
     conform = values.conform(result)
     function = method.bind(values, type_)
 
-    def apply(a: Any, args: tuple[Any, ...]) -> Any:
+    def apply_method(a: Any, args: tuple[Any, ...]) -> Any:
         try:
             return conform(function(a, *args))
         except OutOfDomain:
@@ -205,7 +205,7 @@ def _check_method_laws(
     def in_domain(args: tuple[Any, ...]) -> bool:
         try:
             for a in elements.small_elements(type_):
-                apply(a, args)
+                apply_method(a, args)
         except OutOfDomain:
             return False
         return True
@@ -213,9 +213,11 @@ def _check_method_laws(
     try:
         tried = [args for args in _sample_arguments(parameters, elements, rng) if in_domain(args)]
         for args in tried:
-            if method.kind == "morphism" and not into.is_bottom(apply(operations.bottom, args)):
+            if method.kind == "morphism" and not into.is_bottom(
+                apply_method(operations.bottom, args)
+            ):
                 given = _call_text(method, operations.bottom, args)
-                value = apply(operations.bottom, args)
+                value = apply_method(operations.bottom, args)
                 return broken(
                     f"{given} = {value!r}, but for bottom it must return bottom, {into.bottom!r}",
                     "mark it @monotone",
@@ -223,7 +225,7 @@ def _check_method_laws(
                 )
             for a, b in _test_inputs(elements, type_, 2, rng):
                 top = operations.merge(a, b)
-                low, high = apply(a, args), apply(top, args)
+                low, high = apply_method(a, args), apply_method(top, args)
                 if not into.leq(low, high):
                     return broken(
                         f"{a!r} is below {top!r}, but {_call_text(method, a, args)} = {low!r} "
@@ -233,7 +235,7 @@ def _check_method_laws(
                         top,
                     )
                 if method.kind == "morphism":
-                    apart = into.merge(low, apply(b, args))
+                    apart = into.merge(low, apply_method(b, args))
                     if not are_identical(apart, high):
                         return broken(
                             f"{_call_text(method, top, args)} = {high!r}, but merging the results "
@@ -242,7 +244,9 @@ def _check_method_laws(
                             a,
                             b,
                         )
-        return _check_argument_laws(type_, method, parameters, tried, into, apply, values, elements)
+        return _check_argument_laws(
+            type_, method, parameters, tried, into, apply_method, values, elements
+        )
     except _MethodRaised as raised:
         fix = "a marked method must return a value for every element"
         return [LawViolation(type_.name, method.kind, f"{method.name}: {raised}", (), fix, span)]

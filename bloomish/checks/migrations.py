@@ -133,13 +133,15 @@ class _MigrationChecker:
             for name in {rule.head, *_collections_read_by(rule)} - old:
                 if "." in name and self.declared[name].kind == "table":
                     what = f"uses `{name}`, which is a table of an embedded program"
-                    raise self.error(rule, what, "copy its rows with a timer")
+                    raise self.migration_error(rule, what, "copy its rows with a timer")
             self.check_body(rule)
             self.check_head(rule)
             if self.service.partition is not None:
-                self.partition(rule, self.service.partition.by)
+                self.check_partition_locality(rule, self.service.partition.by)
 
-    def error(self, rule: ir.Rule, what: str, fix: str, code: str = "SRV30") -> ProgramError:
+    def migration_error(
+        self, rule: ir.Rule, what: str, fix: str, code: str = "SRV30"
+    ) -> ProgramError:
         return ProgramError(
             rule.span, f"the migration `{self.migration.name}` {what}", fix, code=code
         )
@@ -151,21 +153,25 @@ class _MigrationChecker:
             words = ["caller()"]
         for word in words:
             what = f"reads `{word}`, but may depend only on stored rows"
-            raise self.error(rule, what, "write a constant")
+            raise self.migration_error(rule, what, "write a constant")
         for atom in atoms_of(rule):
             read = self.declared[atom.collection]
             if read.name == name:
                 first = min(self.own)
-                raise self.error(rule, "has no rows itself", f"read its tables, as `{first}(...)`")
+                raise self.migration_error(
+                    rule, "has no rows itself", f"read its tables, as `{first}(...)`"
+                )
             if read.kind == "input" or atom.at is not None:
                 what = f"reads `{read.name}`, but runs outside any call"
-                raise self.error(rule, what, "give the migration its own rules and scratches")
+                raise self.migration_error(
+                    rule, what, "give the migration its own rules and scratches"
+                )
             if read.name in self.earlier | self.later:
                 what = f"reads `{read.name}`, which belongs to another migration"
-                raise self.error(rule, what, "declare that table in this migration, too")
+                raise self.migration_error(rule, what, "declare that table in this migration, too")
             if read.kind == "table" and read.name in self.heads and read.name not in self.own:
                 fix = f"declare its old shape in the migration, and read `{name}.{read.name}`"
-                raise self.error(rule, f"both reads and writes `{read.name}`", fix)
+                raise self.migration_error(rule, f"both reads and writes `{read.name}`", fix)
 
     def check_head(self, rule: ir.Rule) -> None:
         name = written_table(self.service, rule.head)
@@ -178,23 +184,29 @@ class _MigrationChecker:
             is_read = any(name in _collections_read_by(other) for other in self.migration.rules)
             if is_part or rule.op != "<=" or (head.kind != "scratch" and not is_read):
                 what = f"cannot derive `{name}` with `{rule.op}`"
-                raise self.error(rule, what, "derive a table with `<+`, or a scratch with `<=`")
+                raise self.migration_error(
+                    rule, what, "derive a table with `<+`, or a scratch with `<=`"
+                )
         elif name in self.own | self.earlier:
             what = f"writes `{name}`, which is gone when it has run"
-            raise self.error(rule, what, "write a table of this version, or of a later migration")
+            raise self.migration_error(
+                rule, what, "write a table of this version, or of a later migration"
+            )
         elif is_counter and (name == rule.head or rule.op != "<+"):
             what = f"writes the counter `{name}` with `{rule.op}`"
-            raise self.error(rule, what, f"write `{name}.add(...) <+ ...`")
+            raise self.migration_error(rule, what, f"write `{name}.add(...) <+ ...`")
         elif rule.op != "<+":
             fix = f"declare the old `{name}` in the migration, and derive all its rows with `<+`"
-            raise self.error(rule, f"changes rows of `{name}`, but can only derive rows", fix)
+            raise self.migration_error(
+                rule, f"changes rows of `{name}`, but can only derive rows", fix
+            )
         elif name in self.later and any(
             other != name and stored_name(other) == stored_name(name) for other in self.heads
         ):
             what = f"writes `{stored_name(name)}` in two shapes"
-            raise self.error(rule, what, f"write only `{name}`")
+            raise self.migration_error(rule, what, f"write only `{name}`")
 
-    def partition(self, rule: ir.Rule, by: str) -> None:
+    def check_partition_locality(self, rule: ir.Rule, by: str) -> None:
         """Refuse a rule that would need, or make, a row of another group."""
 
         def key(name: str, args: tuple[ir.HeadArg, ...]) -> object:
@@ -204,7 +216,7 @@ class _MigrationChecker:
         atoms = [atom for atom in atoms_of(rule) if self.declared[atom.collection].kind != "const"]
         keys = {key(atom.collection, atom.args) for atom in atoms}
         if keys != {key(rule.head, rule.args)} or not any(map(is_positive, atoms)):
-            raise self.error(
+            raise self.migration_error(
                 rule,
                 f"must keep each row of `{rule.head}` under its `{by}`, because each group "
                 "migrates alone",

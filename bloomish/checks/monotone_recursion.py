@@ -16,7 +16,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from bloomish import ir
 from bloomish.checks.monotonicity import MonotonicityChecker, Uncertainty, lattice_positions
 from bloomish.checks.rule_types import RuleChecker
-from bloomish.checks.stratification import strata
+from bloomish.checks.stratification import compute_strata
 from bloomish.ir.diagnostics import Diagnostic, is_ignored
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.schema import Schema
@@ -48,7 +48,7 @@ def tolerated_non_monotone_rules(program: ir.Program) -> dict[str, str]:
     return {
         rule.name: f"{wrong} may change its answer while `{min(growing)}` still grows"
         for rule, wrong, growing in _non_monotone_rules(
-            typing.schema, typing, strata(typing.schema)
+            typing.schema, typing, compute_strata(typing.schema)
         )
     }
 

@@ -181,11 +181,11 @@ class MonotonicityChecker:
             literal = body[number]
             if (pair := as_assignment(literal, bound)) and pair[0] not in ranging:
                 binding.add(number)
-                if (motion := self._trend_of(pair[1])).cells:
+                if (motion := self._expression_trend(pair[1])).cells:
                     self._moving[pair[0]] = motion
             elif isinstance(literal, ir.Each):
                 *keys, last = literal.items
-                source = self._trend_of(literal.source)
+                source = self._expression_trend(literal.source)
                 value = _map_value_lattice(source.lattice)
                 is_new = isinstance(last, ir.Var) and last.name not in taken and last not in keys
                 if value and keys and is_new and isinstance(last, ir.Var):
@@ -223,7 +223,7 @@ class MonotonicityChecker:
 
     def _judge_each(self, each: ir.Each, binds_a_value: bool) -> None:
         """Judge whether `each` finds no fewer items in a greater set or map."""
-        source = self._trend_of(each.source)
+        source = self._expression_trend(each.source)
         if source.cells:
             self._is_tested = True
             name = expand(source.lattice).name if source.lattice else ""
@@ -313,7 +313,7 @@ class MonotonicityChecker:
             return _derived_trend(
                 _combined_direction(parts), None, parts, is_whole=all(part.cells for part in parts)
             )
-        motion = self._trend_of(expr)
+        motion = self._expression_trend(expr)
         if motion.lattice and _have_same_order(motion.lattice, type_):
             doubt = Uncertainty.NONE
         else:
@@ -321,7 +321,7 @@ class MonotonicityChecker:
         way = reverse_direction(motion.way) if type_.name == "Min" else motion.way
         return motion._replace(way=way, doubt=max(motion.doubt, doubt))
 
-    def _trend_of(self, expr: ir.Expr) -> ValueTrend:
+    def _expression_trend(self, expr: ir.Expr) -> ValueTrend:
         """Return how the value of an expression moves."""
         if self._is_fixed(expr):
             return ValueTrend()
@@ -329,11 +329,11 @@ class MonotonicityChecker:
             case ir.Var(name):
                 return self._moving[name]
             case ir.Unary(_, operand):
-                inner = _as_plain(self._trend_of(operand))
+                inner = _as_plain(self._expression_trend(operand))
                 return inner._replace(way=reverse_direction(inner.way))
             case ir.Binary("|", left, right):
-                parts = [part for part in map(self._trend_of, (left, right)) if part.cells]
-                used = self._type_of(expr)
+                parts = [part for part in map(self._expression_trend, (left, right)) if part.cells]
+                used = self._expression_type(expr)
                 is_same = isinstance(used, ir.Lattice) and all(
                     part.lattice and _have_same_order(part.lattice, used) for part in parts
                 )
@@ -342,7 +342,7 @@ class MonotonicityChecker:
             case ir.Binary():
                 return self._binary_trend(expr)
             case ir.Size(of) if not isinstance(of, str):
-                inner = self._trend_of(of)
+                inner = self._expression_trend(of)
                 if (size := self._method_trend(ir.Method("size", of))).way is not UNKNOWN:
                     return size
                 return _derived_trend(inner.way, None, [inner], Uncertainty.TYPES, is_whole=True)
@@ -358,8 +358,8 @@ class MonotonicityChecker:
     def _binary_trend(self, expr: ir.Binary) -> ValueTrend:
         """Return how the result of arithmetic, of a comparison, or of `and` and `or` moves."""
         op = expr.op
-        left = self._trend_of(expr.left)
-        right = self._trend_of(expr.right)
+        left = self._expression_trend(expr.left)
+        right = self._expression_trend(expr.right)
         parts = [part for part in (left, right) if part.cells]
         own = parts[0].lattice
         other = parts[-1].lattice
@@ -406,7 +406,7 @@ class MonotonicityChecker:
     def _method_trend(self, expr: ir.Method) -> ValueTrend:
         """Return how the result of a method moves, by the table of lattice methods."""
         marked = self._checker.schema.lattices
-        own = self._trend_of(expr.receiver).lattice or self._type_of(expr.receiver)
+        own = self._expression_trend(expr.receiver).lattice or self._expression_type(expr.receiver)
         if not isinstance(own, ir.Lattice):
             return self._unknown_trend(expr)
         try:
@@ -423,7 +423,7 @@ class MonotonicityChecker:
             if part and part.cells and (signs[i] == "-") != self._is_misread(arg, types[i]):
                 part = _derived_trend(reverse_direction(part.way), None, [part])
             parts.append(self._trend_in_type(arg, BOOL) if part is None else part)
-        result = method.result(own, tuple(map(self._type_of, expr.args)))
+        result = method.result(own, tuple(map(self._expression_type, expr.args)))
         is_whole = method.kind != "morphism" or sum(bool(part.cells) for part in parts) > 1
         doubt = (
             Uncertainty.NONE if parts[0].cells and method.kind != "plain" else Uncertainty.CORNER
@@ -434,13 +434,13 @@ class MonotonicityChecker:
         """Return whether `arg` is a Min that `misreads_min` treats as rising instead of falling."""
         if not self._misreads_min or isinstance(parameter, ir.Lattice):
             return False
-        return isinstance(own := self._type_of(arg), ir.Lattice) and own.name == "Min"
+        return isinstance(own := self._expression_type(arg), ir.Lattice) and own.name == "Min"
 
     def _argument_trend(self, arg: ir.Expr, parameter: ir.Type) -> ValueTrend:
         """Return how an argument moves: in the lattice of its parameter, or as a plain value."""
         if isinstance(parameter, ir.Lattice) or self._is_fixed(arg):
             return self._trend_in_type(arg, parameter)
-        return _as_plain(self._trend_of(arg))
+        return _as_plain(self._expression_trend(arg))
 
     def _unknown_trend(self, expr: ir.Expr) -> ValueTrend:
         """Return the motion of a value that may do anything."""
@@ -451,14 +451,14 @@ class MonotonicityChecker:
         """Return whether an expression depends on no cell."""
         return variables_of(expr).isdisjoint(self._moving)
 
-    def _type_of(self, expr: ir.Expr) -> ir.Type:
+    def _expression_type(self, expr: ir.Expr) -> ir.Type:
         """Return the type by which the evaluators choose how to merge and convert a value."""
         with suppress(TypeMismatch, ProgramError):
-            return self._checker.type_of(expr, self._types)
+            return self._checker.type_of(expr, self._variable_types)
         return ANY
 
     @cached_property
-    def _types(self) -> Mapping[str, ir.Type]:
+    def _variable_types(self) -> Mapping[str, ir.Type]:
         """The types of the rule's variables."""
         return self._checker.rule(self._rule)
 

@@ -235,7 +235,11 @@ class Partitioning:
     def _keyed_atoms(self, rule: ir.Rule) -> list[tuple[ir.Atom, ir.Expr | None]]:
         """Return the atoms that depend on tables, each with its key; None if that is unknown."""
         paths = ((atom, self._partition_key_path(atom.collection)) for atom in atoms_of(rule))
-        return [(atom, _key_at(rule, atom.args, path)) for atom, path in paths if path is not None]
+        return [
+            (atom, _canonical_row_key(rule, atom.args, path))
+            for atom, path in paths
+            if path is not None
+        ]
 
     def _key_paths_in_head(self, rule: ir.Rule, key: ir.Expr | None) -> Iterator[Path]:
         """Yield the paths at which the head of a rule has this partition key."""
@@ -244,7 +248,7 @@ class Partitioning:
         for place in group_by_columns(rule.args):
             type_ = self._service.collections[rule.head].columns[place].type
             for path in _paths_in(type_, (place,)):
-                if key is not None and _key_at(rule, rule.args, path) == key:
+                if key is not None and _canonical_row_key(rule, rule.args, path) == key:
                     yield path
 
     def _check_view(self, name: str, whose: str, seen: set[str]) -> None:
@@ -362,7 +366,7 @@ def _deciding_keys(reach: CallKeys, names: Sequence[str]) -> set[object]:
             for route_part in route
         )
 
-    return set() if UNSPLIT in reach.keys else {by_name(key.route) for key in reach.keys}
+    return set() if UNSPLIT in reach.keys else {by_name(key.origin_route) for key in reach.keys}
 
 
 def _paths_in(type_: ir.Type, path: Path) -> Iterator[Path]:
@@ -371,7 +375,7 @@ def _paths_in(type_: ir.Type, path: Path) -> Iterator[Path]:
         yield from _paths_in(item, (*path, place))
 
 
-def _key_at(rule: ir.Rule, row: tuple[ir.HeadArg, ...], path: Path) -> ir.Expr | None:
+def _canonical_row_key(rule: ir.Rule, row: tuple[ir.HeadArg, ...], path: Path) -> ir.Expr | None:
     """Return the key of a row in a canonical form, or None if it may be anything."""
     if not path:
         return UNSPLIT.value

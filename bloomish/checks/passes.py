@@ -11,7 +11,7 @@ from bloomish.checks.monotone_recursion import check_monotone_recursion
 from bloomish.checks.range_restriction import order_body
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.size_limits import check_rule_size, check_width
-from bloomish.checks.stratification import strata
+from bloomish.checks.stratification import compute_strata
 from bloomish.ir.errors import ProgramError, pluralize, with_article
 from bloomish.ir.schema import Schema
 from bloomish.ir.text import expr_text
@@ -153,7 +153,7 @@ def check_types(schema: Schema, values: Values) -> None:
     """Check the types of expressions and columns."""
     typing = RuleChecker(schema, values)
     for rule in schema.program.rules:
-        typing.check(rule)
+        typing.check_rule(rule)
 
 
 def check_facts(schema: Schema, values: Values) -> None:
@@ -208,7 +208,7 @@ def check_outputs(schema: Schema, values: Values) -> None:
 
 def check_recursion(schema: Schema, values: Values) -> None:
     """Check that no collection depends on its own absence, and that recursive lattices grow."""
-    check_monotone_recursion(schema, RuleChecker(schema, values), strata(schema))
+    check_monotone_recursion(schema, RuleChecker(schema, values), compute_strata(schema))
 
 
 Pass = Callable[[Schema, Values], None]

@@ -15,9 +15,9 @@ from bloomish.checks.expression_types import READ_JSON, ExpressionChecker, TypeM
 from bloomish.checks.type_relations import (
     NUMBERS,
     are_comparable,
-    choices_of,
+    enum_choices,
     is_assignable,
-    meet,
+    meet_types,
     plain_type,
 )
 from bloomish.ir.schema import Schema
@@ -37,13 +37,13 @@ class RuleChecker(ExpressionChecker):
         types: dict[str, ir.Type] = {}
         source: dict[str, str] = {}
 
-        def give(name: str, type_: ir.Type, where: str) -> None:
+        def assign_type(name: str, type_: ir.Type, where: str) -> None:
             known = types.get(name)
             if known is None:
                 types[name] = type_
                 source[name] = where
                 return
-            met = meet(known, type_)
+            met = meet_types(known, type_)
             if met is None:
                 raise TypeMismatch(
                     "TYP03",
@@ -59,12 +59,12 @@ class RuleChecker(ExpressionChecker):
             for literal in rule.body:
                 if is_positive(literal):
                     for name, type_, where in self._variable_columns(literal):
-                        give(name, type_, where)
-            self._type_bound_variables(rule, types, give)
+                        assign_type(name, type_, where)
+            self._type_bound_variables(rule, types, assign_type)
             for literal in rule.body:
                 if isinstance(literal, ir.Atom) and literal.negated:
                     for name, type_, where in self._variable_columns(literal):
-                        give(name, type_, where)
+                        assign_type(name, type_, where)
         except TypeMismatch as clash:
             raise clash.at(rule.span) from None
         return types
@@ -93,7 +93,7 @@ class RuleChecker(ExpressionChecker):
                     if isinstance(item, ir.Var):
                         give(item.name, type_, f"`each` over `{expr_text(literal.source)}`")
 
-    def check(self, rule: ir.Rule) -> dict[str, ir.Type]:
+    def check_rule(self, rule: ir.Rule) -> dict[str, ir.Type]:
         """Check a whole rule, and return the types of its variables."""
         variables = self.rule(rule)
         try:
@@ -145,7 +145,7 @@ class RuleChecker(ExpressionChecker):
         for column, arg in zip(self.schema.collections[rule.head].columns, rule.args, strict=True):
             problem: str | None
             if isinstance(arg, ir.Aggregate):
-                type_ = self.aggregate(arg, variables)
+                type_ = self.aggregate_type(arg, variables)
                 problem = None if is_assignable(type_, column.type) else type_text(type_)
                 if problem is not None and arg.name == "collect":
                     raise TypeMismatch(
@@ -167,7 +167,7 @@ class RuleChecker(ExpressionChecker):
 
 
 def _allowed_values_text(column: ir.Column) -> str:
-    choices = ", ".join(map(value_text, choices_of(column.type)))
+    choices = ", ".join(map(value_text, enum_choices(column.type)))
     return choices and f"its values are {choices}"
 
 

@@ -51,7 +51,7 @@ def may_fail_on_type(
         if not _fits_without_conversion(arg, column.type, sources):
             if any(map(item_of, inside)):
                 return True
-            if any(isinstance(type_, ir.Lattice) for type_ in _types_in(arg, sources)):
+            if any(isinstance(type_, ir.Lattice) for type_ in _variable_types(arg, sources)):
                 return True  # an empty `Max` is None, which a plain column or a tuple may refuse
             used.append(arg)
     read = (sources.get(ir.Var(name), ()) for node in used for name in variables_of(node))
@@ -60,7 +60,7 @@ def may_fail_on_type(
     )
 
 
-def _types_in(arg: ir.HeadArg, sources: _Sources) -> Iterator[ir.Type]:
+def _variable_types(arg: ir.HeadArg, sources: _Sources) -> Iterator[ir.Type]:
     """Yield the types of the variables in an argument."""
     for name in variables_of(arg):
         yield from sources.get(ir.Var(name), ())

@@ -75,7 +75,7 @@ def log_dependents(program: ir.Program) -> Mapping[str, LogDependents]:
     if not paths:
         return {}
     flow = _LogDataflow(program, paths)
-    return {path: flow.dependents_of(path) for path in paths}
+    return {path: flow.log_dependents(path) for path in paths}
 
 
 def without_node_local_snapshots(program: ir.Program) -> ir.Program:
@@ -118,11 +118,11 @@ class _LogDataflow:
                 self._readers[atom.collection].append(rule)
         self._causes = self._node_dependence_causes()
 
-    def dependents_of(self, path: str) -> LogDependents:
+    def log_dependents(self, path: str) -> LogDependents:
         """Return the collections that depend on the log at `path`, as a `LogDependents`."""
         program = self._program
         declared = self._declared
-        fed = self._reachable_from([f"{path}.deliver"])
+        fed = self._downstream_collections([f"{path}.deliver"])
         views = [rule for rule in self._readers[f"{path}.deliver"] if ORDERED in rule.head]
         # The shared state is built to tolerate snapshots.  Its clients are told that an answer may
         # be lost.  Its in-memory tables only hold what waits for an answer or for a time.
@@ -155,7 +155,7 @@ class _LogDataflow:
             tuple(name for name in own if name in restored),
         )
 
-    def _reachable_from(self, starts: Iterable[str]) -> set[str]:
+    def _downstream_collections(self, starts: Iterable[str]) -> set[str]:
         """Return the given collections, and all collections that they feed at the same node."""
         found = [*dict.fromkeys(starts)]
         seen = set(found)
@@ -165,7 +165,9 @@ class _LogDataflow:
             found += heads
         return seen
 
-    def _heads_reading(self, names: set[str], wanted: Callable[[ir.Rule], bool]) -> Iterator[str]:
+    def _heads_of_reading_rules(
+        self, names: set[str], wanted: Callable[[ir.Rule], bool]
+    ) -> Iterator[str]:
         """Yield the head of each rule that `wanted` accepts and that reads one of `names`."""
         for rule in filter(wanted, self._program.rules):
             if any(atom.collection in names for atom in atoms_of(rule)):
@@ -186,8 +188,10 @@ class _LogDataflow:
                 return True
             return rule.op == "<~" and self._declared[rule.head].durable
 
-        handed = {*self._heads_reading(fed, lambda rule: rule.head.startswith(self._logs))}
-        return self._heads_reading(fed | {name for name in handed if ".sent_" in name}, is_durable)
+        handed = {*self._heads_of_reading_rules(fed, lambda rule: rule.head.startswith(self._logs))}
+        return self._heads_of_reading_rules(
+            fed | {name for name in handed if ".sent_" in name}, is_durable
+        )
 
     def _reply_events(self, path: str, views: Iterable[ir.Rule]) -> Iterator[str]:
         """Yield the events that follow from a replica's own commands.  `views` read the log."""
@@ -203,9 +207,9 @@ class _LogDataflow:
             for rule in views
             if self._causes[rule.head] or submitted.intersection(_string_constants(rule))
         )
-        events = self._reachable_from(own) & ephemeral_collections(self._program)
+        events = self._downstream_collections(own) & ephemeral_collections(self._program)
         yield from (name for name in events if self._declared[name].kind == "output")
-        sends = self._heads_reading(events, lambda rule: rule.op == "<~")
+        sends = self._heads_of_reading_rules(events, lambda rule: rule.op == "<~")
         yield from (name for name in sends if not name.startswith(self._protocols))
 
     # -- what depends on its node
@@ -226,7 +230,7 @@ class _LogDataflow:
         )
         causes = defaultdict[str, set[str]](set)
         for start in starts:
-            for name in self._reachable_from([start]):
+            for name in self._downstream_collections([start]):
                 causes[name].add(start)
         return causes
 

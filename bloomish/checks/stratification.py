@@ -98,7 +98,7 @@ def strongly_connected_components(
     return complete
 
 
-def strata(program: ir.Program | Schema) -> list[list[str]]:
+def compute_strata(program: ir.Program | Schema) -> list[list[str]]:
     """Return the collections in the order in which a tick completes them.
 
     Each list holds collections that depend on each other through `<=` rules.  If such a

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from bloomish import ir
 from bloomish.checks.expression_types import COMPARISONS, TypeMismatch
 from bloomish.checks.rule_types import RuleChecker
-from bloomish.checks.type_relations import BOOL, choices_of, items_of, plain_type
+from bloomish.checks.type_relations import BOOL, enum_choices, item_types, plain_type
 from bloomish.ir.schema import Schema
 from bloomish.ir.text import expr_text, type_text
 from bloomish.ir.variable_binding import assignments, is_positive
@@ -42,7 +42,7 @@ def check_narrowing(program: ir.Program, rules: Iterable[ir.Rule]) -> None:
 def check_rule_narrowing(checker: RuleChecker, rule: ir.Rule) -> None:
     """Raise a ProgramError if a rule puts a possible None, or any text, where it must not go."""
     try:
-        _NarrowingChecker(checker, rule).check()
+        _NarrowingChecker(checker, rule).check_rule()
     except TypeMismatch as clash:
         raise clash.at(rule.span) from None
 
@@ -66,11 +66,11 @@ def _parts_fit(value: ir.Type, column: ir.Type) -> bool:
     An item does not fit if it may be None, or a value outside an Enum, where the column forbids
     that.
     """
-    mine = items_of(plain_type(value)) or ()
-    wanted = items_of(plain_type(column)) or ()
+    mine = item_types(plain_type(value)) or ()
+    wanted = item_types(plain_type(column)) or ()
     for type_, other in zip(mine, wanted * len(mine), strict=False):
-        own = choices_of(type_)
-        choices = set(choices_of(other))
+        own = enum_choices(type_)
+        choices = set(enum_choices(other))
         if is_optional(type_) and not takes_none(other):
             return False
         if (choices and not (own and choices.issuperset(own))) or not _parts_fit(type_, other):
@@ -129,30 +129,36 @@ class _NarrowingChecker:
             if ir.Var(name) not in self.columns and not isinstance(value, ir.Var)
         }
 
-    def check(self) -> None:
+    def check_rule(self) -> None:
         known = {expr for test in self.tests for expr in _non_null_expressions(test)}
         known |= {expr for expr, types in self.columns.items() if not all(map(is_optional, types))}
         for part in (*self.rule.body, *self.rule.args):
-            self.calls(part, frozenset(known))
+            self.check_call_arguments(part, frozenset(known))
         head = self.checker.schema.collections[self.rule.head]
         for arg, column in zip(self.rule.args, head.columns, strict=True):
             where = f"the column `{column.name}` of `{head.name}`"
             if not isinstance(arg, ir.Aggregate):
                 self.check_assignable(arg, column.type, frozenset(known), where)
-            elif arg.value and choices_of(column.type):
+            elif arg.value and enum_choices(column.type):
                 self.check_assignable(arg.value, column.type, frozenset({arg.value}), where)
 
-    def calls(self, node: ir.HeadArg | ir.Literal, known: NonNullExpressions) -> None:
+    def check_call_arguments(
+        self, node: ir.HeadArg | ir.Literal, known: NonNullExpressions
+    ) -> None:
         """Check the arguments of all functions and methods in an expression."""
         match node:
             case ir.When(test, then, otherwise):
-                self.calls(test, known)
-                self.calls(then, known.union(_non_null_expressions(test)))
-                self.calls(otherwise, known.union(_non_null_expressions(test, False)))
+                self.check_call_arguments(test, known)
+                self.check_call_arguments(then, known.union(_non_null_expressions(test)))
+                self.check_call_arguments(
+                    otherwise, known.union(_non_null_expressions(test, False))
+                )
                 return
             case ir.Binary("and" | "or" as op, left, right):
-                self.calls(left, known)
-                self.calls(right, known.union(_non_null_expressions(left, op == "and")))
+                self.check_call_arguments(left, known)
+                self.check_call_arguments(
+                    right, known.union(_non_null_expressions(left, op == "and"))
+                )
                 return
             case ir.Call(name, args):
                 params = self.checker.schema.functions[name].params
@@ -163,7 +169,7 @@ class _NarrowingChecker:
                     for arg, param in zip(args, method.parameters, strict=False):
                         self.check_assignable(arg, param, known, f"a parameter of `{name}`")
         for part in child_expressions(node):
-            self.calls(part, known)
+            self.check_call_arguments(part, known)
 
     def type_of(self, expr: ir.Expr) -> ir.Type:
         return self.checker.type_of(expr, self.types)
@@ -195,7 +201,7 @@ class _NarrowingChecker:
                 if element := inner.args[0] if is_set else item_of(inner):  # type: ignore[union-attr]
                     for item in items:
                         self.check_assignable(item, element, known, f"an item of {where}")
-            case _ if choices_of(type_) and not self.is_among(expr, set(choices_of(type_))):
+            case _ if enum_choices(type_) and not self.is_among(expr, set(enum_choices(type_))):
                 raise TypeMismatch(
                     "TYP18",
                     f"{where} is {type_text(type_)}, but `{text}` may be another value",
@@ -233,7 +239,7 @@ class _NarrowingChecker:
             return expr.value is None or expr.value in choices
         if isinstance(expr, ir.When):
             return self.is_among(expr.then, choices) and self.is_among(expr.otherwise, choices)
-        own = (choices_of(type_) for type_ in (*self.columns.get(expr, ()), self.type_of(expr)))
+        own = (enum_choices(type_) for type_ in (*self.columns.get(expr, ()), self.type_of(expr)))
         if any(own_choices and choices.issuperset(own_choices) for own_choices in own):
             return True
         value = self.assigned.get(expr)

@@ -43,13 +43,13 @@ def _without_optional(type_: ir.Type) -> ir.Type:
     return type_.of if isinstance(type_, ir.Plain) and is_optional(type_) and type_.of else type_
 
 
-def choices_of(type_: ir.Type) -> tuple[str | int, ...]:
+def enum_choices(type_: ir.Type) -> tuple[str | int, ...]:
     """Return the values of an Enum or a Literal, which may be optional; () for any other type."""
     inner = _without_optional(type_)
     return inner.choices if isinstance(inner, ir.Plain) else ()
 
 
-def items_of(type_: ir.Type) -> tuple[ir.Type, ...] | None:
+def item_types(type_: ir.Type) -> tuple[ir.Type, ...] | None:
     """Return the types that the items of a tuple or list have; None for any other type."""
     if isinstance(type_, ir.TupleOf):
         return type_.items
@@ -57,7 +57,7 @@ def items_of(type_: ir.Type) -> tuple[ir.Type, ...] | None:
     return (item,) if item else None
 
 
-def meet(type_: ir.Type, two: ir.Type) -> ir.Type | None:
+def meet_types(type_: ir.Type, two: ir.Type) -> ir.Type | None:
     """Return the type of a variable that is used in columns of both types, or None."""
     if two == ANY or (type_ == two and not isinstance(type_, ir.TupleOf)):
         return type_
@@ -66,23 +66,23 @@ def meet(type_: ir.Type, two: ir.Type) -> ir.Type | None:
     if type_ in TEXTS and two in TEXTS:
         return ADDRESS
     if isinstance(type_, ir.Lattice) and plain_type(type_) != type_:
-        return type_ if meet(plain_type(type_), plain_type(two)) is not None else None
+        return type_ if meet_types(plain_type(type_), plain_type(two)) is not None else None
     if isinstance(two, ir.Lattice) and plain_type(two) != two:
-        return two if meet(type_, plain_type(two)) is not None else None
+        return two if meet_types(type_, plain_type(two)) is not None else None
     if is_optional(type_) or is_optional(two):
-        inner = meet(_without_optional(type_), _without_optional(two))
+        inner = meet_types(_without_optional(type_), _without_optional(two))
         return inner and ir.Plain("Optional", inner)
     if plain_type(type_) != type_ or plain_type(two) != two:
-        mine, theirs = choices_of(type_), choices_of(two)
+        mine, theirs = enum_choices(type_), enum_choices(two)
         apart = mine and theirs and set(mine).isdisjoint(theirs)
-        return None if apart else meet(plain_type(type_), plain_type(two))
+        return None if apart else meet_types(plain_type(type_), plain_type(two))
     for listed, other in ((type_, two), (two, type_)):
-        if (item := item_of(listed)) and (others := items_of(other)) is not None:
-            return listed if all(meet(item, part) for part in others) else None
+        if (item := item_of(listed)) and (others := item_types(other)) is not None:
+            return listed if all(meet_types(item, part) for part in others) else None
     if isinstance(type_, ir.TupleOf) and isinstance(two, ir.TupleOf):
         if len(type_.items) != len(two.items):
             return None
-        items = [meet(a, b) for a, b in zip(type_.items, two.items, strict=True)]
+        items = [meet_types(a, b) for a, b in zip(type_.items, two.items, strict=True)]
         met = tuple(item for item in items if item is not None)
         return (
             replace(type_ if type_.record else two, items=met) if len(met) == len(items) else None
@@ -90,12 +90,14 @@ def meet(type_: ir.Type, two: ir.Type) -> ir.Type | None:
     if isinstance(type_, ir.Lattice) and isinstance(two, ir.Lattice):
         left, right = expand(type_), expand(two)
         if left.name == right.name and len(left.args) == len(right.args):
-            if all(meet(a, b) is not None for a, b in zip(left.args, right.args, strict=True)):
+            if all(
+                meet_types(a, b) is not None for a, b in zip(left.args, right.args, strict=True)
+            ):
                 return type_
     return None
 
 
-def join(type_: ir.Type, two: ir.Type) -> ir.Type:
+def join_types(type_: ir.Type, two: ir.Type) -> ir.Type:
     """Return a type for values of both types: `Any`, unless a better one exists."""
     if type_ == two:
         return type_
@@ -125,7 +127,7 @@ def are_comparable(type_: ir.Type, two: ir.Type) -> bool:
         )
     if {type_, two} == {INT, DECIMAL}:
         return True
-    return meet(type_, two) is not None
+    return meet_types(type_, two) is not None
 
 
 def is_assignable(value: ir.Type, column: ir.Type) -> bool:
@@ -143,7 +145,7 @@ def is_assignable(value: ir.Type, column: ir.Type) -> bool:
         # Items of an unknown type, and those of a set or a map, are checked when the rule runs.
         if value == ANY or isinstance(value, ir.Lattice):
             return True
-        items = items_of(value)
+        items = item_types(value)
         return items is not None and all(
             item_type == ANY or is_assignable(item_type, item) for item_type in items
         )

@@ -16,7 +16,7 @@ def unknown_codes(program: ir.Program) -> Iterator[Diagnostic]:
     """Yield a warning for each such code in the files of a program."""
     for file, number, line in ignore_comments(program):
         for code in ignored_codes(line):
-            if code in CODES or code not in ignored_codes(_comment_at(file, number)):
+            if code in CODES or code not in ignored_codes(_comment_in_line(file, number)):
                 continue
             similar = difflib.get_close_matches(code, CODES, n=1)
             yield Diagnostic(
@@ -27,7 +27,7 @@ def unknown_codes(program: ir.Program) -> Iterator[Diagnostic]:
             )
 
 
-def _comment_at(file: str, number: int) -> str:
+def _comment_in_line(file: str, number: int) -> str:
     """Return the comment in a line of a file.  Text inside a string is no comment."""
     lines = iter(linecache.getlines(file))
     with suppress(tokenize.TokenError, SyntaxError):  # the file has changed since it was loaded

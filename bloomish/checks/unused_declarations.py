@@ -21,7 +21,7 @@ def unused_in_service(service: Written) -> Iterator[Diagnostic]:
     for operation in service.operations.values():
         declared = service.collections[operation.name]
         rules = [rule for rule in service.rules_of(operation.name) if rule.origin != "caller"]
-        if lack := _lack(service, operation, rules, derived):
+        if lack := _describe_missing_rules(service, operation, rules, derived):
             yield Diagnostic("no-rules", declared.span, *lack)
         elif operation.kind == "timer":
             yield from _stays_due(service, operation.name)
@@ -30,7 +30,7 @@ def unused_in_service(service: Written) -> Iterator[Diagnostic]:
             parameters = declared.columns[: len(declared.columns) - operation.has_caller]
             for name in _unread_columns(declared, parameters, rules):
                 if partition is None or name != partition.by:
-                    yield _unread(declared, name, "parameter")
+                    yield _unread_column_warning(declared, name, "parameter")
     read = {atom.collection for rule in service.program.rules for atom in atoms_of(rule)}
     for name, declared in service.collections.items():
         is_needed = declared.kind == "invariant" or declared.kind == "scratch" and name in read
@@ -43,7 +43,7 @@ def unused_in_service(service: Written) -> Iterator[Diagnostic]:
             )
 
 
-def _lack(
+def _describe_missing_rules(
     service: Written, operation: ir.Operation, rules: Sequence[ir.Rule], derived: set[str]
 ) -> tuple[str, str] | None:
     """Return which rules an operation lacks and how to write them, or None."""
@@ -123,7 +123,7 @@ def unused_inputs(program: ir.Program, own: Iterable[str]) -> Iterator[Diagnosti
             )
         for column in _unread_columns(declared, declared.columns, rules):
             if any(_seems_to_want(program, rule, name, column) for rule in rules):
-                yield _unread(declared, column, "column")
+                yield _unread_column_warning(declared, column, "column")
 
 
 def _seems_to_want(program: ir.Program, rule: ir.Rule, input_name: str, column: str) -> bool:
@@ -157,7 +157,7 @@ def _unread_columns(
     return [column.name for column in columns if column.name not in read]
 
 
-def _unread(declared: ir.Collection, column: str, noun: str) -> Diagnostic:
+def _unread_column_warning(declared: ir.Collection, column: str, noun: str) -> Diagnostic:
     return Diagnostic(
         "unread-parameter",
         declared.span,

@@ -15,7 +15,7 @@ from bloomish import ir
 from bloomish.checks.expression_types import COMPARISONS, TypeMismatch
 from bloomish.checks.range_restriction import order_body
 from bloomish.checks.rule_types import RuleChecker
-from bloomish.checks.type_relations import ANY, STR, choices_of, plain_type
+from bloomish.checks.type_relations import ANY, STR, enum_choices, plain_type
 from bloomish.ir import transform
 from bloomish.ir.json_documents import DOCUMENT, JSON, has_json, is_document
 from bloomish.ir.scalars import BY_NAME
@@ -185,7 +185,7 @@ class _FieldNameChecker(RuleChecker):
                     of = value
             return ir.Field(of, place, type_.items[place])
         if isinstance(written, ir.Plain) and isinstance(type_, ir.Plain):
-            if name == "value" and choices_of(written):
+            if name == "value" and enum_choices(written):
                 return of
             scalar = BY_NAME.get(type_.name)
             if scalar and name in scalar.methods and not callable(getattr(scalar.cls, name)):

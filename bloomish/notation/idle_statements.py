@@ -53,7 +53,7 @@ def _is_term(source: ClassSource, node: ast.expr) -> bool:
             value = source.names.value(function)
             if inspect.isfunction(value):
                 return value.__module__ in _TERM_BUILDERS
-            if source.names.of(function) in ("builtins.abs", "builtins.round"):
+            if source.names.qualified_name(function) in ("builtins.abs", "builtins.round"):
                 return any(_is_term(source, argument) for argument in arguments)
             return isinstance(value, Function) or _is_term(source, function)
     return isinstance(source.names.value(node), (Term, Body))

@@ -94,7 +94,7 @@ class _Finder:
                 case ast.AnnAssign(target, _, ast.expr() as value):
                     self._assign(target, value)
                 case ast.Expr(ast.Call(function, [_, *_])):
-                    self._is_seeded |= source.names.of(function) == "random.seed"
+                    self._is_seeded |= source.names.qualified_name(function) == "random.seed"
 
     def _assign(self, target: ast.expr, value: ast.expr) -> None:
         match target, value:
@@ -124,7 +124,7 @@ class _Finder:
         names = self._source.names
         if isinstance(names.value(call.func), DeclaredCollection):
             return None
-        reads = [source_of_call(call, names.of(call.func), self._is_seeded)]
+        reads = [source_of_call(call, names.qualified_name(call.func), self._is_seeded)]
         if _is_helper(self._source, call.func):
             reads += [read for read, _ in impure_reads(names.value(call.func), set())]
         return next((read for read in reads if read in (CLOCK, CHANCE)), None)

@@ -14,7 +14,7 @@ from dataclasses import replace
 from itertools import count
 
 from bloomish import ir
-from bloomish.checks.type_relations import meet
+from bloomish.checks.type_relations import meet_types
 from bloomish.ir import transform
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.text import expr_text, type_text
@@ -175,7 +175,7 @@ def _record_type(record: type) -> ir.TupleOf:
 def _record_type_in_column(column: ir.Column, record: type, span: ir.Span) -> ir.TupleOf:
     """Return the type of a record that is matched with a column."""
     type_ = _record_type(record)
-    if meet(type_, column.type) is None:
+    if meet_types(type_, column.type) is None:
         raise ProgramError(
             span,
             f"the column `{column.name}` is {type_text(column.type)}, not {type_.record}",

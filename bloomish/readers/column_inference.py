@@ -158,7 +158,7 @@ def _type_of(
 ) -> set[ir.Type]:
     try:
         if isinstance(value, ir.Aggregate):
-            return {checker.aggregate(value, variables)}
+            return {checker.aggregate_type(value, variables)}
         if isinstance(value, ir.Each):
             return {*checker.element_types(checker.type_of(value.source, variables), value)}
         return {checker.type_of(value, variables)}

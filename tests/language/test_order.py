@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 import bloomish
 from bloomish import ir
-from bloomish.checks.stratification import strata
+from bloomish.checks.stratification import compute_strata
 from bloomish.ir.text import rule_text
 from tests.language import examples
 
@@ -57,7 +57,7 @@ def unordered(program: ir.Program) -> tuple[object, ...]:
         Counter(row for facts in program.facts for row in facts.rows),
         Counter(program.collections),
         sorted(rule.name for rule in program.rules),
-        [sorted(group) for group in sorted(strata(program))],
+        [sorted(group) for group in sorted(compute_strata(program))],
     )
 
 

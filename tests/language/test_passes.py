@@ -38,7 +38,7 @@ from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephe
 from bloomish.checks.expression_types import ExpressionChecker, TypeMismatch
 from bloomish.checks.range_restriction import order_body
 from bloomish.checks.rule_types import rule_types
-from bloomish.checks.stratification import dependency_edges, strata
+from bloomish.checks.stratification import compute_strata, dependency_edges
 from bloomish.ir.schema import Schema
 from bloomish.ir.text import literal_text
 from tests.language.examples import Closure, Expressions
@@ -79,7 +79,7 @@ def test_variables_have_types() -> None:
     }
     typing = ExpressionChecker(Typed.ir)
     assert typing.type_of(ir.Binary("+", ir.Var("n"), ir.Const(1)), types) == INT
-    assert typing.aggregate(ir.Aggregate("avg", ir.Var("n")), types) == FLOAT
+    assert typing.aggregate_type(ir.Aggregate("avg", ir.Var("n")), types) == FLOAT
     with pytest.raises(TypeMismatch):
         typing.type_of(ir.Binary("+", ir.Var("n"), ir.Const("a")), types)
 
@@ -99,7 +99,7 @@ def test_an_int_goes_into_a_float_column_and_not_the_other_way() -> None:
 
 
 def test_strata_come_in_order() -> None:
-    order = strata(Closure.ir)
+    order = compute_strata(Closure.ir)
     names = [name for group in order for name in group]
     assert sorted(names) == sorted(c.name for c in Closure.ir.collections)
     assert names.index("link") < names.index("path") < names.index("far")
@@ -112,7 +112,7 @@ def test_strata_come_in_order() -> None:
         b(x) <= a(x)
         c(x) <= a(x) & notin(b(x))
 
-    assert strata(Mutual.ir) == [["a", "b"], ["c"]]
+    assert compute_strata(Mutual.ir) == [["a", "b"], ["c"]]
 
 
 def test_negative_cycles_through_time_are_state_machines() -> None:
@@ -123,7 +123,7 @@ def test_negative_cycles_through_time_are_state_machines() -> None:
         on(x) <- on(x)
         asked("a", x) <~ on(x) & notin(asked(_, x))
 
-    assert all(len(group) == 1 for group in strata(Toggle.ir))
+    assert all(len(group) == 1 for group in compute_strata(Toggle.ir))
 
 
 def test_edges_say_what_must_be_complete() -> None:
@@ -244,6 +244,6 @@ def test_every_expression_has_a_type() -> None:
         types = rule_types(Expressions.ir, rule)
         for arg in rule.args:
             if isinstance(arg, ir.Aggregate):
-                typing.aggregate(arg, types)
+                typing.aggregate_type(arg, types)
             else:
                 typing.type_of(arg, types)

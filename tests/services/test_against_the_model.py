@@ -4,7 +4,11 @@ import pytest
 
 from bloomish import compile
 from bloomish.analysis.services.footprints import Footprints
-from bloomish.checks.call_footprints import invariant_check_accesses, table_accesses, values_at
+from bloomish.checks.call_footprints import (
+    invariant_check_accesses,
+    table_accesses,
+    values_at_route,
+)
 from bloomish.ir.service import Written
 from bloomish.programs.serving.functions import secret_of_call
 from bloomish.runtime.inspect.why.backward_matching import SourceRules
@@ -49,7 +53,8 @@ def why_agrees(seed):
 def covers(access, call, row):
     """Return whether an access of a call names a row."""
     return all(
-        origins is None or any(value in values_at(o.route, call.id, call.args) for o in origins)
+        origins is None
+        or any(value in values_at_route(o.route, call.id, call.args) for o in origins)
         for origins, value in zip(access.columns, row, strict=True)
     )
 

@@ -169,7 +169,7 @@ class ProgramBuilder:
         self.declare_collection(ir.Collection("", "scratch", (column,)))
         rule = ir.Rule("", "", (value,), "<=", tuple(body))
         try:
-            self._checker.check(rule)
+            self._checker.check_rule(rule)
             # A None would only derive no row, but a text that is not among the choices would fail
             # the tick.
             if has_choices(column.type):

@@ -210,7 +210,7 @@ class _PartitionCompiler:
                 make_atom(serving_name("claimed.anchor"), _TAG, reach.coordinator_key.value), call
             )
         if where == "route":
-            self.out.state("routes", *((name, origin.route) for origin in reach.keys))
+            self.out.state("routes", *((name, origin.origin_route) for origin in reach.keys))
 
     def add_commit_rules(self, name: str, reach: CallKeys) -> None:
         """Add the rules that gather the rows of a commit, and those that run it."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from bloomish.checks.call_footprints import values_at
+from bloomish.checks.call_footprints import values_at_route
 from bloomish.ir.service import SERVING
 from bloomish.programs.serving.partitions.keys import group_of_key
 
@@ -30,7 +30,7 @@ class Routes:
         """Return the role of the lowest-numbered group that owns one of the call's keys."""
         try:
             routes = self._routes.get(operation, ())
-            keys = [key for route in routes for key in values_at(route, id, arguments)]
+            keys = [key for route in routes for key in values_at_route(route, id, arguments)]
         except (TypeError, LookupError):  # the routes belong to another version
             keys = []
         return self.roles[min([_group_of(key, len(self.roles)) for key in keys], default=0)]

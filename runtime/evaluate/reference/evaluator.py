@@ -26,7 +26,7 @@ from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephe
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.checks.infinite_recursion import endless_rules
 from bloomish.checks.rule_types import RuleChecker
-from bloomish.checks.stratification import strata
+from bloomish.checks.stratification import compute_strata
 from bloomish.ir import limits
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
@@ -171,7 +171,7 @@ class ReferenceEvaluator:
             rule.name for rule in program.rules if is_ephemeral(program, rule, ephemeral)
         }
         self._waking = events_forcing_tick(program)
-        self._strata = [self._stratum_rules(group) for group in strata(program)]
+        self._strata = [self._stratum_rules(group) for group in compute_strata(program)]
         self._empty = {name: Relation(schema) for name, schema in self._schemas.items()}
         self._last_rules: dict[ir.Operator, list[RuleEvaluator]] = {}
         """The rules that run on the result of the fixpoint, by operator."""

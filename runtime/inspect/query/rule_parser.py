@@ -173,7 +173,7 @@ def _infer_head_types(
     for name, arg in zip(names, rule.args, strict=True):
         try:
             if isinstance(arg, ir.Aggregate):
-                type_ = checker.aggregate(arg, known)
+                type_ = checker.aggregate_type(arg, known)
             elif isinstance(type_ := checker.type_of(arg, known), ir.Lattice):
                 type_ = ir.TupleOf((type_,), ANSWER)
                 arg = ir.TupleExpr((arg,))

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple, Protocol
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import SOURCES
 from bloomish.checks.rule_types import RuleChecker
-from bloomish.checks.stratification import strata
+from bloomish.checks.stratification import compute_strata
 from bloomish.checks.type_relations import TEXTS
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
@@ -133,7 +133,7 @@ class SourceRules:
             self._writers.setdefault(self.target_collection(matcher.rule), []).append(matcher)
         self.cycles: dict[str, frozenset[str]] = {}
         """For each recursive collection: the collections that are mutually recursive with it."""
-        for group in map(frozenset, strata(program)):
+        for group in map(frozenset, compute_strata(program)):
             rules = (matcher.rule for name in group for matcher in self.writers(name, "<="))
             if any(atom.collection in group for rule in rules for atom in atoms_of(rule)):
                 self.cycles |= dict.fromkeys(group, group)

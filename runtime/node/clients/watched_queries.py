@@ -17,7 +17,7 @@ from bloomish.checks.call_footprints import (
     Route,
     exact_equality_type,
     table_accesses,
-    values_at,
+    values_at_route,
 )
 from bloomish.ir.service import LAPSED, SERVING, Written
 from bloomish.ir.walk import atoms_of, mentions
@@ -79,7 +79,7 @@ class WatchedQueries:
         self._interests[waiter] = interests = {
             WatchedRows(table, place, value)
             for table, place, route in routes
-            for value in values_at(route, "", arguments)
+            for value in values_at_route(route, "", arguments)
         }
         self._weights[waiter] = weight
         self._held[client] += weight
@@ -174,7 +174,7 @@ class WatchedQueries:
                     and type_
                     and all(exact_equality_type(origin.type, EXACT) == type_ for origin in origins)
                 ):
-                    found += [(access.table, place, origin.route) for origin in origins]
+                    found += [(access.table, place, origin.origin_route) for origin in origins]
                     break
             else:
                 found.append((access.table, WHOLE, ("const", None)))

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from bloomish import ir
-from bloomish.checks.stratification import strata
+from bloomish.checks.stratification import compute_strata
 from bloomish.readers.dedalus.translate import is_arrival_rule, is_clock_rule
 from bloomish.runtime.simulation.ldfi.rule_compiler import CompiledRule, Row, compile_rule
 
@@ -83,7 +83,7 @@ def compile_program(program: ir.Program) -> CompiledProgram:
 
 def _strata(program: ir.Program, rules: Sequence[CompiledRule]) -> Iterator[Stratum]:
     """Yield the rules of one tick in the order in which they must run."""
-    for group in strata(program):
+    for group in compute_strata(program):
         inside = tuple(rule for rule in rules if rule.rule.head in group)
         recursive = any(atom.collection in group for rule in inside for atom in rule.positive)
         if inside:

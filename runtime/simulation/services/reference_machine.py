@@ -17,7 +17,7 @@ from typing import Any, Literal, NamedTuple, cast
 from bloomish import ir
 from bloomish.checks.blind_deletes import derives_keys
 from bloomish.checks.rule_types import RuleChecker
-from bloomish.checks.stratification import strata
+from bloomish.checks.stratification import compute_strata
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
 from bloomish.ir.service import HASHED, REFUSED_STATUS
@@ -178,7 +178,7 @@ class Machine:
                 rule, keys, self.schemas, types.rule(rule), expressions
             )
         self.strata: dict[str, _Stratum] = {}
-        for names in strata(program):
+        for names in compute_strata(program):
             rules = [rule for rule in self.rules.values() if rule.rule.head in names]
             read = {
                 literal.collection

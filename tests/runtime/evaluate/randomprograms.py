@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 
 from bloomish import Bool, Lattice, ir, morphism
 from bloomish.checks.passes import check
-from bloomish.checks.stratification import dependency_edges, strata
+from bloomish.checks.stratification import compute_strata, dependency_edges
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.externals import Externals
 from bloomish.runtime.evaluate.evaluator import Row
@@ -683,7 +683,7 @@ def _loops(program: ir.Program, rule: ir.Rule) -> set[str]:
     """Return the collections of the rule's body that its head feeds within the tick."""
     if rule.op != "<=":
         return set()
-    group = next(set(group) for group in strata(program) if rule.head in group)
+    group = next(set(group) for group in compute_strata(program) if rule.head in group)
     return {edge.source for edge in dependency_edges(program, rule) if edge.source in group}
 
 
