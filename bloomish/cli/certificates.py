@@ -36,7 +36,7 @@ def certificates(folder: Path, names: Sequence[str], cluster: str | None, renew:
     `client`. Without `--renew`, no file is overwritten: run it again after adding a node. Nodes
     read renewed files without a restart.
     """
-    nodes = [*names, *(_nodes_of(cluster) if cluster else ())]
+    nodes = [*names, *(_node_names(cluster) if cluster else ())]
     if not nodes:
         raise BloomishError("for which nodes?", cure="name them, or add `--cluster cluster.toml`")
     if AUTHORITY in nodes:
@@ -55,7 +55,7 @@ def certificates(folder: Path, names: Sequence[str], cluster: str | None, renew:
         click.echo(f"{folder} is complete already")
 
 
-def _nodes_of(cluster: str) -> Sequence[str]:
+def _node_names(cluster: str) -> Sequence[str]:
     """Return the nodes of a cluster file, or else those that its program declares."""
     file = ClusterFile.read(cluster, needs_nodes=False)
     if file.nodes:

@@ -177,7 +177,9 @@ def check(
     asked = CheckOptions(
         target.text, form, replicas, explain, explore, thorough, why or "", (), strict
     )
-    if (witness or page is not None) and not _has_a_service(program := _load(target.text)):
+    if (witness or page is not None) and not _has_a_service(
+        program := _load_without_warnings(target.text)
+    ):
         from bloomish.cli.counterexample_output import check_with_page, check_with_witness
 
         if page is not None and not witness and form == "text":
@@ -194,7 +196,7 @@ def check(
             return _check_sql((target.text, *more), explain or bool(why), form, dialect)
     if dialect or more:
         raise BloomishError("--dialect and several targets are for SQL")
-    program = _load(target.text)
+    program = _load_without_warnings(target.text)
     if not any(compiled.program.collections for compiled in program.programs):
         raise BloomishError(
             f"{target.text}: the program is empty, so nothing was checked",
@@ -217,7 +219,7 @@ def check(
     return 1 if strict and any(program.diagnostics.values()) else status
 
 
-def _load(target: str) -> Target:
+def _load_without_warnings(target: str) -> Target:
     """Load a target without Python's warnings about it, because the report has these."""
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", ProgramWarning)

@@ -86,7 +86,7 @@ def data(
             if cluster_file is not None and is_format_2(store):
                 file = ClusterFile.read(cluster_file)
                 running = load_node_program(file, store.stem, store.parent)[1].program
-            with _readable(store, missing, accept_loss) as source:
+            with _open_store_or_copy(store, missing, accept_loss) as source:
                 _write_lines(
                     map(
                         escape_control_characters,
@@ -105,7 +105,7 @@ def data(
         require_replaceable(store, "store of a node", _is_store)
         file = ClusterFile.read(cluster_file)
         with closing(SpooledLines(input_lines(), store.parent)) as lines:
-            version = _version_for(file, store.stem, lines)
+            version = _version_for_import(file, store.stem, lines)
             require_own_rows(lines, store, version.program, allow_empty)
             count = import_rows(
                 store, version.program, TABLES, lines, adoption_rewrites(version), allow_empty
@@ -119,7 +119,7 @@ def data(
 
 
 @contextmanager
-def _readable(store: Path, missing: Sequence[str], accepts_loss: bool) -> Iterator[Path]:
+def _open_store_or_copy(store: Path, missing: Sequence[str], accepts_loss: bool) -> Iterator[Path]:
     """Yield a store, or a copy if it may lack commits.  Once opened, it would look complete."""
     if (gap := gap_in(store, store, missing)) is None:
         yield store
@@ -145,7 +145,7 @@ def _is_store(path: Path) -> bool:
     return path.with_suffix(".mark").exists() or is_backup(path) or is_format_2(path)
 
 
-def _version_for(file: ClusterFile, node: str, lines: Iterable[str]) -> Version:
+def _version_for_import(file: ClusterFile, node: str, lines: Iterable[str]) -> Version:
     """Return the program that takes the lines of an export.
 
     An export may have the tables of a log that a new cluster would not get.  The node keeps it.

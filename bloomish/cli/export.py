@@ -129,7 +129,7 @@ def export(
         for name, content in written.items()
     }
     _check_overwrites_only_exports(folder, contents)
-    _write(folder, contents)
+    _write_export_files(folder, contents)
     if engine == "systemd":
         return
     if gone := sorted(before - _exported_nodes(folder)):
@@ -148,7 +148,7 @@ def export(
         click.echo("a new cluster with a log then needs `bloomish found`, in any pod", err=True)
 
 
-def _write(folder: Path, contents: Mapping[str, bytes]) -> None:
+def _write_export_files(folder: Path, contents: Mapping[str, bytes]) -> None:
     """Write all files of an export or none, and print their paths."""
     make_folder(folder)
     files = []

@@ -169,14 +169,14 @@ def _print_notice(text: str) -> None:
 
 
 def _file_stamps(files: Iterable[str]) -> Stamps:
-    def stamp(file: str) -> tuple[int, int] | None:
+    def file_stamp(file: str) -> tuple[int, int] | None:
         try:
             status = Path(file).stat()
         except OSError:
             return None
         return status.st_mtime_ns, status.st_size
 
-    return {file: stamp(file) for file in files}
+    return {file: file_stamp(file) for file in files}
 
 
 # --- the child process that checks a new version
@@ -225,11 +225,11 @@ def _main(question: str) -> None:
     target = TargetSpec(*spec)
     compiled = set[str]()
 
-    def note(event: str, details: tuple[object, ...]) -> None:
+    def note_event(event: str, details: tuple[object, ...]) -> None:
         if event == "compile":  # a file with an error becomes no module
             compiled.add(str(details[1]))
 
-    sys.addaudithook(note)
+    sys.addaudithook(note_event)
     sys.setrecursionlimit(3_000)  # walking an expression takes several frames per level
     found = _why_cannot_start(target, data, cluster_file)
     imported = (getattr(module, "__file__", None) or "" for module in list(sys.modules.values()))

@@ -63,7 +63,9 @@ def lost_calls(cluster_file: str | None, store: Path | None, forget: bool, form:
     columns = {
         table.name: [column.name for column in table.columns] for table in program.collections
     }
-    _print(node, [*lost.lost_calls(tables), *lost.pending_calls(tables)], columns, as_json)
+    _print_lost_calls(
+        node, [*lost.lost_calls(tables), *lost.pending_calls(tables)], columns, as_json
+    )
     return 0
 
 
@@ -104,7 +106,7 @@ async def _of_replica(
         ids = {call.id for call in calls}
         pending = [call for call in pending if call.id not in ids]
         columns = {table: about.names for table, about in node.collections.items()}
-        _print(name, [*calls, *pending], columns, as_json)
+        _print_lost_calls(name, [*calls, *pending], columns, as_json)
         if forgets and calls:
             sys.stdout.flush()  # if the output fails, nothing is forgotten
             await lost.forget(node, calls)
@@ -116,7 +118,9 @@ async def _of_replica(
             )
 
 
-def _print(node: str, calls: Sequence[lost.LostCall], columns: Columns, as_json: bool) -> None:
+def _print_lost_calls(
+    node: str, calls: Sequence[lost.LostCall], columns: Columns, as_json: bool
+) -> None:
     for call in calls:
         time = None if call.time is None else datetime.fromtimestamp(call.time, UTC).isoformat()
         writes = [*lost.named_writes(call, columns)]

@@ -55,10 +55,10 @@ def serve(
     server = web_server("--api", api, *options, origins=origins, error_details=api_error_details)
     from bloomish.runtime.web.api.standalone import serve_apis
 
-    async def serving() -> int:
+    async def run_server() -> int:
         async with serve_apis(server, file, roles) as urls:
             for url in urls:
                 click.echo(f"the API: {url}", err=True)
             return await wait_for_signal()
 
-    return asyncio.run(serving())
+    return asyncio.run(run_server())

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from bloomish import connect, join
-from bloomish.cli.data import _version_for
+from bloomish.cli.data import _version_for_import
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.stored_plan import stored_mechanisms
 from bloomish.runtime.node.startup import load_node_program
@@ -207,7 +207,7 @@ async def update_bosses(released, tmp_path):
     for name in ("boss-0", "board-0"):
         store = tmp_path / f"{name}.sqlite"
         lines = export_rows(store, TABLES)
-        imported = _version_for(ClusterFile.read(file), name, lines).program
+        imported = _version_for_import(ClusterFile.read(file), name, lines).program
         assert durable_tables(imported).keys() == durable_tables(saved_program(store)).keys()
 
     stated = OWNERS.replace("# a line", 'assume("copies", chosen)')

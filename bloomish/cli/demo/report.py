@@ -19,7 +19,7 @@ EXAMPLES = 2
 """Maximum number of differing items in a conclusion."""
 
 
-def _title(number: int, text: str) -> str:
+def _section_title(number: int, text: str) -> str:
     return f"[bold]{number}. {text}[/bold]"
 
 
@@ -27,7 +27,7 @@ def introduction_text(actions: int) -> str:
     """Introduce the cart whose replicas disagree."""
     return "\n".join(
         [
-            _title(1, f"A shopping cart on three replicas: {DESTRUCTIVE.target}"),
+            _section_title(1, f"A shopping cart on three replicas: {DESTRUCTIVE.target}"),
             f"{actions:,} recorded actions of a dozen households, replayed on six processes.",
             "Each change replaces the quantity of an item, which never falls below zero.",
             "",
@@ -95,7 +95,7 @@ def _differing_item_lines(outcome: CartRun, what: str) -> list[str]:
 
 def blamed_rules_text(checked: Report) -> str:
     """Name the rules to blame."""
-    lines = [_title(2, f"Why: bloomish check {DESTRUCTIVE.target}")]
+    lines = [_section_title(2, f"Why: bloomish check {DESTRUCTIVE.target}")]
     for checked_verdict in checked.verdicts:
         lines.append(f"{checked_verdict.collection}  [red]{checked_verdict.word}[/red]")
     for point in checked.points:
@@ -125,7 +125,9 @@ def _schedule_lines(schedule: TickSchedule) -> list[str]:
 def insertion_text(plan: CoordinationPlan) -> str:
     """Say what is inserted, and what it costs."""
     lines = [
-        _title(3, f"The same program, coordinated: bloomish run {COORDINATED.target} --coordinate")
+        _section_title(
+            3, f"The same program, coordinated: bloomish run {COORDINATED.target} --coordinate"
+        )
     ]
     for inserted in plan.insertions:
         costs = (
@@ -144,7 +146,7 @@ def coordination_free_introduction() -> str:
     """Introduce the cart that needs no coordination."""
     return "\n".join(
         [
-            _title(4, f"A cart that needs no coordination: {LATTICE.target}"),
+            _section_title(4, f"A cart that needs no coordination: {LATTICE.target}"),
             "It keeps requests and checkouts, which only grow. A receipt waits until all requests",
             "that its checkout lists have arrived.",
             "",
@@ -155,7 +157,7 @@ def coordination_free_introduction() -> str:
 def message_cost_text(outcomes: Sequence[CartRun]) -> str:
     """Compare the messages of the runs.  A run is too short to say how fast a cart is."""
     head = f"{'':30}{'messages per action':>21}   replicas"
-    lines = [_title(5, "The price"), head]
+    lines = [_section_title(5, "The price"), head]
     for outcome in outcomes:
         word = "[green]agree[/green]" if outcome.agrees else "[red]disagree[/red]"
         lines.append(f"{outcome.cart.name:30}{outcome.sent / outcome.actions:>21.1f}   {word}")

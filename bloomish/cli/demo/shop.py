@@ -48,7 +48,7 @@ class _ShopDemo:
         self.say = say
         self.story = ShopStory()
 
-    async def call(
+    async def call_and_print(
         self, replica: str, name: str, *values: object, key: str | None = None, timeout: float = 60
     ) -> str:
         """Make a call, print it with its answer, and return the answer."""
@@ -72,7 +72,7 @@ class _ShopDemo:
             self.story.contradictions.append(what)
 
     async def run(self, network: ProxyNetwork) -> ShopStory:
-        call = self.call
+        call = self.call_and_print
         say = self.say
         first, second, alone = REPLICAS
         say("\n2. Three replicas run the shop. It has one teapot, and 60 cups.\n")
