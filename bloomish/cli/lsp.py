@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from bloomish.cli.options import IntegerType
-from bloomish.editor.trust import distrust, trust, trust_file
+from bloomish.editor.trust import distrust_folder, trust_file, trust_folder
 from bloomish.ir.errors import BloomishError
 
 
@@ -50,10 +50,10 @@ def lsp(trusted: Path | None, distrusted: Path | None, timeout: int) -> None:
     folders that you have trusted. It needs the extra `lsp`.
     """
     if distrusted is not None:
-        distrust(distrusted)
+        distrust_folder(distrusted)
         click.echo(f"{distrusted.resolve()} is not trusted; the list is in {trust_file()}")
     if trusted is not None:
-        trust(trusted)
+        trust_folder(trusted)
         click.echo(f"{trusted.resolve()} is trusted; the list is in {trust_file()}")
     if trusted is not None or distrusted is not None:
         return
@@ -62,6 +62,6 @@ def lsp(trusted: Path | None, distrusted: Path | None, timeout: int) -> None:
             "the language server needs the package pygls",
             cure="in the clone of bloomish, run `pip install '.[lsp]'`",
         )
-    from bloomish.editor.server import serve
+    from bloomish.editor.server import serve_editor
 
-    serve(timeout)
+    serve_editor(timeout)

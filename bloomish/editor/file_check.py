@@ -40,9 +40,9 @@ def check_file(path: Path) -> Iterator[Findings]:
         module = run_file(path)
         targets = all_targets(str(path), module)
         problems = [problem for target in targets for problem in _load_warnings(target, path)]
-        schema = _schema(module)
+        schema = _module_schema(module)
     except BloomishError as error:
-        yield Findings(tuple(_errors(error, path)))
+        yield Findings(tuple(_find_errors(error, path)))
         return
     files = (getattr(sys.modules[name], "__file__", None) for name in set(sys.modules) - preloaded)
     imported = frozenset(os.path.realpath(file) for file in files if isinstance(file, str))
@@ -52,12 +52,12 @@ def check_file(path: Path) -> Iterator[Findings]:
     explanations: list[Explanation] = []
     for target in targets:
         try:
-            report = _report(target)
+            report = _quick_check_report(target)
         except BloomishError as error:
-            problems += _errors(error, path)
+            problems += _find_errors(error, path)
         else:
-            problems += _warnings(report.warnings, target, path)
-            explanations += _explanations(report, target, path)
+            problems += _find_warnings(report.warnings, target, path)
+            explanations += _verdict_explanations(report, target, path)
     yield replace(
         loaded,
         problems=tuple(dict.fromkeys(problems)),
@@ -81,15 +81,15 @@ def _enter_project(path: Path) -> None:
     warnings.simplefilter("ignore", ProgramWarning)
 
 
-def _schema(module: ModuleType) -> Schema:
+def _module_schema(module: ModuleType) -> Schema:
     return {
-        name: _collections(value.ir)
+        name: _columns_by_collection(value.ir)
         for name, value in vars(module).items()
         if isinstance(value, ProgramMeta)
     }
 
 
-def _collections(program: ir.Program) -> dict[str, Columns]:
+def _columns_by_collection(program: ir.Program) -> dict[str, Columns]:
     """Return the columns that rules can name.  The parameter behind `caller()` is none of them."""
     collections = {
         collection.name: {column.name: type_text(column.type) for column in collection.columns}
@@ -111,11 +111,11 @@ def _is_in(span: ir.Span, path: Path) -> bool:
     return span.line > 0 and os.path.realpath(span.file) == str(path)
 
 
-def _lines(span: ir.Span) -> range:
+def _span_lines(span: ir.Span) -> range:
     return range(span.line - 1, span.line + span.text.count("\n"))
 
 
-def _errors(error: BloomishError, path: Path) -> Iterator[Problem]:
+def _find_errors(error: BloomishError, path: Path) -> Iterator[Problem]:
     """Yield each mistake at its line.  One in another file is at the line that led there."""
     frames = traceback.extract_tb((error.__context__ or error).__traceback__)
     frames += traceback.extract_tb(error.__traceback__)
@@ -127,7 +127,7 @@ def _errors(error: BloomishError, path: Path) -> Iterator[Problem]:
     for mistake in (error, *error.more):
         message = str(Message("\n".join((mistake.what, *mistake.notes)), mistake.cure))
         if _is_in(mistake.span, path):
-            yield Problem("error", message, _lines(mistake.span), mistake.code)
+            yield Problem("error", message, _span_lines(mistake.span), mistake.code)
         else:
             located = ": ".join(filter(None, (location_text(mistake.span), message)))
             yield Problem("error", located, entry, mistake.code)
@@ -136,28 +136,28 @@ def _errors(error: BloomishError, path: Path) -> Iterator[Problem]:
 def _load_warnings(target: Target, path: Path) -> Iterator[Problem]:
     loaded = load_for_analysis(target)
     texts = (*loaded.all_diagnostics, *loaded.warnings, *unfilled_roster_warnings(target))
-    return _warnings(texts, target, path)
+    return _find_warnings(texts, target, path)
 
 
-def _warnings(texts: Iterable[str], target: Target, path: Path) -> Iterator[Problem]:
+def _find_warnings(texts: Iterable[str], target: Target, path: Path) -> Iterator[Problem]:
     """Yield each warning at its line.  One about another file is at the class that has it."""
     classes = [compiled.program.span for compiled in target.programs]
-    class_lines = next((_lines(span) for span in classes if _is_in(span, path)), range(1))
+    class_lines = next((_span_lines(span) for span in classes if _is_in(span, path)), range(1))
     for text in texts:
         if not isinstance(text, Diagnostic):
             place = re.match(r"(.+?):(\d+): ", text)
             if place and _is_in(span := ir.Span(place[1], int(place[2])), path):
-                yield Problem("warning", text[place.end() :], _lines(span))
+                yield Problem("warning", text[place.end() :], _span_lines(span))
             else:
                 yield Problem("warning", str(text), class_lines)
         elif _is_in(text.span, path):
             message = f"{Message(text.what, text.cure)}\n{text.how_to_ignore}"
-            yield Problem("warning", message, _lines(text.span), text.code)
+            yield Problem("warning", message, _span_lines(text.span), text.code)
         else:
             yield Problem("warning", str(text), class_lines, text.code)
 
 
-def _report(target: Target) -> Report:
+def _quick_check_report(target: Target) -> Report:
     """Return what `check` finds, without the slow trials of fixes."""
     parts = split_target(target)
     if parts is None:
@@ -167,7 +167,7 @@ def _report(target: Target) -> Report:
     return service_report.with_verdicts(report, services)
 
 
-def _explanations(report: Report, target: Target, path: Path) -> Iterator[Explanation]:
+def _verdict_explanations(report: Report, target: Target, path: Path) -> Iterator[Explanation]:
     """Yield the verdict of each declaration, and the race of each rule that has one."""
 
     def text(lines: Iterable[str], name: str) -> str:
@@ -181,17 +181,17 @@ def _explanations(report: Report, target: Target, path: Path) -> Iterator[Explan
             name = explained.operation.name
             details = text(service_report.why_lines(service, name), name)
             if _is_in(explained.span, path):
-                yield Explanation(_lines(explained.span), details, name, explained.word)
+                yield Explanation(_span_lines(explained.span), details, name, explained.word)
             for rule in (explained.rule, *explained.rules):
                 if rule is not None and _is_in(rule.span, path):
-                    yield Explanation(_lines(rule.span), details)
+                    yield Explanation(_span_lines(rule.span), details)
     others = service_report.without_services(report)
     for verdict in others.verdicts:
         if _is_in(verdict.span, path):
             details = text(full_report.why_lines(others, verdict.collection), verdict.collection)
             name = verdict.collection.rpartition(".")[2]
-            yield Explanation(_lines(verdict.span), details, name, verdict.word)
+            yield Explanation(_span_lines(verdict.span), details, name, verdict.word)
     for cause in ranked_causes(others):
         if _is_in(cause.span, path):
             details = text(full_report.why_lines(others, cause.name), cause.name)
-            yield Explanation(_lines(cause.span), details)
+            yield Explanation(_span_lines(cause.span), details)

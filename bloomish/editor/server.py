@@ -80,13 +80,15 @@ class Server(LanguageServer):
             file.saved_lines = text.split("\n")
             file.findings = Findings()
             if not imports_bloomish(text):
-                self._show(file, Findings())
+                self._show_findings(file, Findings())
             elif not is_trusted(file.path):
-                self._show(file, Findings((self._untrusted_warning(file.path),)))
+                self._show_findings(file, Findings((self._untrusted_warning(file.path),)))
             else:
                 await self._run(file)
         except (BloomishError, OSError) as error:
-            self._show(file, Findings((Problem("warning", f"this file is not checked: {error}"),)))
+            self._show_findings(
+                file, Findings((Problem("warning", f"this file is not checked: {error}"),))
+            )
 
     async def _run(self, file: OpenFile) -> None:
         limits = (self.load_seconds, self.load_seconds * CHECK_FACTOR)
@@ -95,7 +97,7 @@ class Server(LanguageServer):
             async with aclosing(check_in_worker(file.path, *limits)) as steps:
                 async for findings in steps:
                     is_loaded = True
-                    self._show(file, findings)
+                    self._show_findings(file, findings)
             return
         except TimeoutError:
             outcome = f"was stopped after {limits[is_loaded]:g} s"
@@ -107,7 +109,9 @@ class Server(LanguageServer):
         else:
             cure = 'put the code that runs the program under `if __name__ == "__main__":`'
             problem = Problem("error", Message(f"loading this file {outcome}", cure))
-        self._show(file, replace(file.findings, problems=(*file.findings.problems, problem)))
+        self._show_findings(
+            file, replace(file.findings, problems=(*file.findings.problems, problem))
+        )
 
     def _untrusted_warning(self, path: Path) -> Problem:
         projects = (folder for folder in path.parents if (folder / "pyproject.toml").is_file())
@@ -118,7 +122,7 @@ class Server(LanguageServer):
         )
         return Problem("warning", message, code="untrusted-folder")
 
-    def _show(self, file: OpenFile, findings: Findings) -> None:
+    def _show_findings(self, file: OpenFile, findings: Findings) -> None:
         file.findings = findings
         file.schema = findings.schema or file.schema
         document = self.workspace.get_text_document(file.uri)
@@ -207,7 +211,7 @@ def _verdicts(params: lsp.InlayHintParams) -> list[lsp.InlayHint]:
         if ending_here and params.range.start.line <= line <= params.range.end.line:
             label = " / ".join(dict.fromkeys(found.verdict for found in ending_here))
             position = _line_end(document, line)
-            tooltip = _markup(ending_here)
+            tooltip = _explanation_markup(ending_here)
             hints.append(lsp.InlayHint(position, label, tooltip=tooltip, padding_left=True))
     return hints
 
@@ -220,10 +224,10 @@ def _hover(params: lsp.HoverParams) -> lsp.Hover | None:
     explanations = by_line.get(params.position.line)
     if not explanations and (word := document.word_at_position(params.position)):
         explanations = [found for line in by_line.values() for found in line if found.name == word]
-    return lsp.Hover(_markup(explanations)) if explanations else None
+    return lsp.Hover(_explanation_markup(explanations)) if explanations else None
 
 
-def _markup(explanations: list[Explanation]) -> lsp.MarkupContent:
+def _explanation_markup(explanations: list[Explanation]) -> lsp.MarkupContent:
     """Return explanations as a block of code, which no text of the user can end."""
     text = "\n\n".join(dict.fromkeys(explanation.text for explanation in explanations))
     fence = "```" + max(re.findall("`+", text), key=len, default="")
@@ -247,7 +251,7 @@ def _complete(params: lsp.CompletionParams) -> list[lsp.CompletionItem]:
     ]
 
 
-def serve(load_seconds: float) -> None:
+def serve_editor(load_seconds: float) -> None:
     """Serve one editor on standard input and output, until it leaves."""
     # Workers inherit the standard streams.  What a user's file prints must not reach the protocol.
     requests = os.fdopen(os.dup(0), "rb")

@@ -34,15 +34,15 @@ def trusted_folders() -> list[Path]:
     return [Path(os.fsdecode(line)) for line in lines if line.startswith(b"/")]
 
 
-def trust(folder: Path) -> None:
+def trust_folder(folder: Path) -> None:
     """Let the server run the files in a folder, and in all folders below it."""
     folder = folder.resolve()
     if len(bytes(folder).splitlines()) > 1 or str(folder).endswith(("\n", "\r")):
         raise BloomishError(f"{str(folder)!r} has a line break in it", cure="rename the folder")
-    _save([*trusted_folders(), folder])
+    _save_trusted_folders([*trusted_folders(), folder])
 
 
-def distrust(folder: Path) -> None:
+def distrust_folder(folder: Path) -> None:
     """Stop trusting a folder, and all folders below it."""
     folder = folder.resolve()
     remaining = [other for other in trusted_folders() if not other.is_relative_to(folder)]
@@ -52,10 +52,10 @@ def distrust(folder: Path) -> None:
                 f"{folder} stays trusted, because it is inside {outer}",
                 cure="distrust that folder, and trust only the projects in it that you know",
             )
-    _save(remaining)
+    _save_trusted_folders(remaining)
 
 
-def _save(folders: list[Path]) -> None:
+def _save_trusted_folders(folders: list[Path]) -> None:
     content = b"".join(bytes(folder) + b"\n" for folder in dict.fromkeys(folders))
     make_folder(trust_file().parent)
     replace_files([NewFile(trust_file(), content)])

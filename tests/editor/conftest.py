@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from bloomish.editor.trust import trust
+from bloomish.editor.trust import trust_folder
 from tests.pages import ROOT
 
 
@@ -15,5 +15,5 @@ def project(tmp_path, monkeypatch):
     folder = tmp_path / "my project"
     folder.mkdir()
     (folder / "pyproject.toml").touch()
-    trust(folder)
+    trust_folder(folder)
     return folder

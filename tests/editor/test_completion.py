@@ -6,7 +6,7 @@ import pytest
 
 from bloomish import compile
 from bloomish.editor.completion import missing_columns
-from bloomish.editor.file_check import _collections
+from bloomish.editor.file_check import _columns_by_collection
 from bloomish.programs.services import hotel, scheduler, shop, tracker
 
 DECLARATIONS = """
@@ -92,7 +92,7 @@ def test_the_text_gives_the_same_columns_as_the_loader(module, name):
 
 def test_set_offers_no_key_of_a_table_from_another_file():
     program = compile(tracker.Tracker).program
-    loaded = {"Tracker": _collections(program)}
+    loaded = {"Tracker": _columns_by_collection(program)}
     keyed = [table for table in program.collections if table.columns and table.columns[0].key]
     tables = [table for table in keyed if table.kind == "table"]
     assert tables
