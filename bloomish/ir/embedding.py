@@ -194,15 +194,16 @@ def _rename_clashes(outer: ir.Program, inner: ir.Program) -> ir.Program:
         if known.get(collection.name, collection) != collection
     }
 
-    def renamed(name: str) -> str:
+    def embedded_name(name: str) -> str:
         return other.get(name, name)
 
     stated = {rule.name: rule for rule in outer.rules}
-    rules = [renamed_rule(rule, renamed) for rule in inner.rules]
+    rules = [renamed_rule(rule, embedded_name) for rule in inner.rules]
     return replace(
         inner,
         collections=tuple(
-            replace(collection, name=renamed(collection.name)) for collection in inner.collections
+            replace(collection, name=embedded_name(collection.name))
+            for collection in inner.collections
         ),
         rules=tuple(
             replace(rule, name=f"{rule.name}_{inner.name.lower()}")
@@ -210,13 +211,15 @@ def _rename_clashes(outer: ir.Program, inner: ir.Program) -> ir.Program:
             else rule
             for rule in rules
         ),
-        facts=tuple(replace(facts, collection=renamed(facts.collection)) for facts in inner.facts),
+        facts=tuple(
+            replace(facts, collection=embedded_name(facts.collection)) for facts in inner.facts
+        ),
         guards=tuple(
             replace(
                 guard,
-                ordered=tuple(map(renamed, guard.ordered)),
-                regained=tuple(map(renamed, guard.regained)),
-                extensible=tuple(map(renamed, guard.extensible)),
+                ordered=tuple(map(embedded_name, guard.ordered)),
+                regained=tuple(map(embedded_name, guard.regained)),
+                extensible=tuple(map(embedded_name, guard.extensible)),
             )
             for guard in inner.guards
         ),

@@ -63,12 +63,12 @@ def encode(value: object, convert: Callable[[object], Any] = _refuse) -> bytes |
     if value is None or is_document(value):
         return value
     try:
-        return MARK + _ENCODER.encode(_checked(value, convert, DEPTH)).encode()
+        return MARK + _ENCODER.encode(_validate_json_value(value, convert, DEPTH)).encode()
     except UnicodeEncodeError:
         raise ValueError("a text in it has no UTF-8 encoding") from None
 
 
-def _checked(value: object, convert: Callable[[object], Any], levels: int) -> Any:
+def _validate_json_value(value: object, convert: Callable[[object], Any], levels: int) -> Any:
     """Return a value that Python's encoder writes without a change of its meaning."""
     if isinstance(value, Enum):
         value = value.value
@@ -83,10 +83,10 @@ def _checked(value: object, convert: Callable[[object], Any], levels: int) -> An
     if levels == 0:
         raise ValueError(f"it is nested deeper than {DEPTH} levels")
     if not isinstance(value, Mapping):
-        return [_checked(item, convert, levels - 1) for item in value]
+        return [_validate_json_value(item, convert, levels - 1) for item in value]
     if not all(isinstance(key, str) for key in value):
         raise ValueError("the keys of a JSON object are texts")
-    return {key: _checked(item, convert, levels - 1) for key, item in value.items()}
+    return {key: _validate_json_value(item, convert, levels - 1) for key, item in value.items()}
 
 
 def decode(value: object) -> Any:
