@@ -120,17 +120,17 @@ class Values:
         return self._lattice_conformer(type_)
 
     def _container_conformer(self, type_: ir.Plain, inner: Conform) -> Conform:
-        def optional(value: object) -> Any:
+        def conform_optional(value: object) -> Any:
             return None if value is None else inner(value)
 
-        def listed(value: object) -> Any:
+        def conform_list(value: object) -> Any:
             if isinstance(value, (frozenset, set)):
                 value = sorted(_conform_any(value), key=order_key)
             if not isinstance(value, (tuple, list)):
                 raise _type_error(value, type_)
             return tuple(map(inner, value))
 
-        return optional if type_.name == "Optional" else listed
+        return conform_optional if type_.name == "Optional" else conform_list
 
     def _tuple_conformer(self, type_: ir.TupleOf) -> Conform:
         places = tuple(self.conform(item) for item in type_.items)
@@ -148,10 +148,10 @@ class Values:
         parts = tuple(self.conform(arg) for arg in core.args)
         normalise = self.operations(type_).normalise
 
-        def chain(value: object) -> Any:
+        def conform_chain(value: object) -> Any:
             return None if value is None else parts[0](value)
 
-        def boolean(value: object) -> Any:
+        def conform_boolean(value: object) -> Any:
             if not isinstance(value, bool):
                 raise _type_error(value, type_)
             return value
@@ -168,21 +168,21 @@ class Values:
                 raise _type_error(value, type_)
             return (parts[0](value[0]), parts[1](value[1]))
 
-        def lex(value: object) -> Any:
+        def conform_lexicographic(value: object) -> Any:
             return None if value is None else normalise(two(value))
 
-        def antichain(value: object) -> Any:
+        def conform_antichain(value: object) -> Any:
             return normalise(set_of(two(pair) for pair in _require_iterable(value, type_)))
 
         shapes: dict[str, Conform] = {
-            "Max": chain,
-            "Min": chain,
-            "Bool": boolean,
+            "Max": conform_chain,
+            "Min": conform_chain,
+            "Bool": conform_boolean,
             "SetUnion": set_union,
             "MapUnion": map_union,
             "Pair": two,
-            "Lex": lex,
-            "Antichain": antichain,
+            "Lex": conform_lexicographic,
+            "Antichain": conform_antichain,
         }
         return shapes[core.name]
 
