@@ -39,7 +39,7 @@ class DeclaredCollection(Reference):
         """Return a literal or a head."""
         raise NotImplementedError
 
-    def _default(self, column: ir.Column) -> ir.Expr:
+    def _column_default(self, column: ir.Column) -> ir.Expr:
         """Return the default of a column as a head would give it."""
         raise NotImplementedError
 

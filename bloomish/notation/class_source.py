@@ -9,7 +9,7 @@ from types import FrameType
 from bloomish import ir
 from bloomish.checks.impure_functions import Names
 from bloomish.notation.scope import Scope
-from bloomish.notation.source_locations import blocks_around, lines_at, span_of
+from bloomish.notation.source_locations import blocks_around, source_lines_of_frame, statement_span
 
 _DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
 
@@ -23,17 +23,17 @@ class ClassSource:
         self.file = frame.f_code.co_filename
         self.names = Names({**frame.f_globals, **frame.f_locals, **scope})
         self.statements = [*statements_in(definition.body)]
-        self.nodes = {statement: _expressions(statement) for statement in self.statements}
+        self.nodes = {statement: _evaluated_nodes(statement) for statement in self.statements}
         """The expressions of each statement, without those of the statements inside it."""
         self.outer_statements = [
             statement for block in blocks_around(frame) for statement in statements_in(block)
         ]
         """The statements of the module, and of the functions that the class is in."""
-        self._lines = lines_at(frame)
+        self._lines = source_lines_of_frame(frame)
 
     def span(self, statement: ast.stmt) -> ir.Span:
         """Return the place and the text of a statement."""
-        return span_of(self.file, self._lines, statement)
+        return statement_span(self.file, self._lines, statement)
 
 
 def statements_in(block: Iterable[ast.AST]) -> Iterator[ast.stmt]:
@@ -46,7 +46,7 @@ def statements_in(block: Iterable[ast.AST]) -> Iterator[ast.stmt]:
                 yield from statements_in(getattr(node, field, ()))
 
 
-def _expressions(statement: ast.stmt) -> list[ast.AST]:
+def _evaluated_nodes(statement: ast.stmt) -> list[ast.AST]:
     """Return the nodes that Python evaluates for a statement itself."""
     if isinstance(statement, _DEFINITIONS):
         return []

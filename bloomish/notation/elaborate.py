@@ -49,7 +49,7 @@ class Compiled:
     externals: Externals
 
 
-def source_of(cls: type[Any]) -> str:
+def class_path(cls: type[Any]) -> str:
     """Return where a class is found: "package.module:Name"."""
     return stored_path(cls)
 
@@ -57,14 +57,14 @@ def source_of(cls: type[Any]) -> str:
 def _class_metadata(cls: type[Any]) -> ir.Class:
     """Return the `ir.Class` that records a class's source, bases, docstring and position."""
     return ir.Class(
-        source_of(cls),
-        tuple(map(source_of, _bases(cls))),
+        class_path(cls),
+        tuple(map(class_path, _program_bases(cls))),
         _class_docstring(cls),
         scope_of(cls).span,
     )
 
 
-def _bases(cls: type[Any]) -> list[type[Any]]:
+def _program_bases(cls: type[Any]) -> list[type[Any]]:
     """Return the classes that a class inherits from directly, without `Program` itself."""
     return [
         base
@@ -82,7 +82,7 @@ def _with_protocol_owner(owner: type[Any], statements: Sequence[Statement]) -> S
     scope = scope_of(owner)
     if not any(isinstance(boundary.value, ir.Guard) for boundary in scope.statements.boundaries):
         return statements
-    name = f"{source_of(owner)}:{scope.span.line}"
+    name = f"{class_path(owner)}:{scope.span.line}"
 
     def named(span: ir.Span) -> ir.Span:
         return replace(span, protocols=(*span.protocols, name))
@@ -115,13 +115,13 @@ class _Elaborator:
         self.modules: list[ir.Module] = []
         self.ordinals: dict[str, int] = {}
 
-    def build(self) -> Compiled:
+    def build_program(self) -> Compiled:
         for base in self.classes:
             for declared in scope_of(base).statements.declared:
                 if isinstance(declared, Embedding):
-                    self.embed(declared, base)
+                    self.embed_program(declared, base)
                 else:
-                    self.declare(declared, base)
+                    self.declare_collection(declared, base)
         for base in self.classes:
             statements = scope_of(base).statements
             for stated in statements.rules:
@@ -173,14 +173,14 @@ class _Elaborator:
             )
         self.collections[collection.name] = collection
 
-    def declare(self, declared: Collection, owner: type[Any]) -> None:
+    def declare_collection(self, declared: Collection, owner: type[Any]) -> None:
         data = declared._data
         if data.kind == "channel" and not data.wire:
             data = replace(data, wire=f"{owner.__name__}.{data.name}")
         self.add_collection(data)
         self.add_lattice_classes(declared._lattices, data.span)
 
-    def embed(self, embedding: Embedding, owner: type[Any]) -> None:
+    def embed_program(self, embedding: Embedding, owner: type[Any]) -> None:
         if not embedding._programs:  # a name for collections of this class
             self.modules.append(ir.Module(embedding._name, "", span=embedding._span))
         for cls in embedding._programs:
@@ -307,7 +307,7 @@ def _embedded_contents(embedding: Embedding) -> ir.Program:
         roles = tuple(embedding._roles.items())
         columns = tuple(embedding._columns.items())
         for cls in embedding._programs:
-            module = ir.Module(embedding._name, source_of(cls), roles, columns, embedding._span)
+            module = ir.Module(embedding._name, class_path(cls), roles, columns, embedding._span)
             program = merge_programs(program, embedded_program(compiled(cls).program, module))
         embedding._contents = program
     return embedding._contents
@@ -432,7 +432,7 @@ def scope_of(cls: type[Any]) -> Scope:
 def elaborate(cls: type[Any]) -> tuple[Compiled, Sequence[ir.Rule]]:
     """Return the program of a class, and the rules that no other class has checked yet."""
     builder = _Elaborator(cls)
-    return builder.build(), builder.new
+    return builder.build_program(), builder.new
 
 
 def compiled(cls: type[Any]) -> Compiled:

@@ -45,7 +45,7 @@ class Embedding:
         self._root: scope.Scope | None = None
         self._added: dict[str, Collection] = {}
 
-    def _nested_in(self, outer: Embedding) -> Embedding:
+    def _nested_in_outer(self, outer: Embedding) -> Embedding:
         """Return this embedding as seen from one level further out, under the path of `outer`."""
         inner = Embedding(self._programs, self._span, self._roles, self._columns)
         inner._name = self._name
@@ -83,7 +83,7 @@ class Embedding:
             data = replace(declared._data, columns=columns)
             return Collection(data, declared._declared, path, self._root, declared._lattices)
         if isinstance(declared, Embedding):
-            return declared._nested_in(self)
+            return declared._nested_in_outer(self)
         names = [
             *self._added,
             *(name for program_class in self._programs for name in declared_names(program_class)),

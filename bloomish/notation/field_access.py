@@ -24,7 +24,11 @@ from bloomish.ir.text import expr_text, type_text
 from bloomish.ir.walk import walk
 from bloomish.lattices.plain_methods import ENUMERATED, JSON_BUILDERS, plain_methods
 from bloomish.notation.columns import column_type
-from bloomish.notation.json_type import converted, converted_comparison, converted_each
+from bloomish.notation.json_type import (
+    converted_comparison,
+    converted_each,
+    insert_json_conversions,
+)
 from bloomish.notation.terms import INDEX, index_error
 from bloomish.notation.tuple_patterns import Records
 
@@ -35,10 +39,12 @@ def needs_types(
     """Return whether a rule reads a field by its name, or may have a value of type `Json`."""
     parts = [*walk(rule)]
     has_names = any(isinstance(part, ir.Method) and part.name[0] == "." for part in parts)
-    return has_names or any(map(has_json, _types_in(rule, parts, collections, functions)))
+    return has_names or any(
+        map(has_json, _json_boundary_types(rule, parts, collections, functions))
+    )
 
 
-def _types_in(
+def _json_boundary_types(
     rule: ir.Rule,
     parts: Iterable[object],
     collections: Mapping[str, ir.Collection],
@@ -66,13 +72,13 @@ def resolve_field_names(rule: ir.Rule, declarations: ir.Program, records: Record
     """Return the rule with each field name, as in `line.qty`, replaced by its index and type."""
     order_body(rule)  # only bound variables have types
     schema = Schema(declarations)
-    used_types = _types_in(rule, walk(rule), schema.collections, declarations.functions)
+    used_types = _json_boundary_types(rule, walk(rule), schema.collections, declarations.functions)
     checker = _FieldNameChecker(schema, records, any(map(has_json, used_types)))
     types = checker.rule(rule)
     type_of = partial(checker.type_of, variables=types)
 
     def change(expr: ir.Expr) -> ir.Expr | None:
-        resolved = checker.resolved(expr, types)
+        resolved = checker.resolve_expression(expr, types)
         return None if resolved == expr else transform.transform_expr(resolved, change)
 
     def arguments(collection: str, args: tuple[Any, ...]) -> tuple[Any, ...]:
@@ -80,7 +86,9 @@ def resolve_field_names(rule: ir.Rule, declarations: ir.Program, records: Record
             return args
         columns = checker.schema.collections[collection].columns
         return tuple(
-            arg if isinstance(arg, ir.Aggregate) else converted(arg, column.type, type_of)
+            arg
+            if isinstance(arg, ir.Aggregate)
+            else insert_json_conversions(arg, column.type, type_of)
             for arg, column in zip(args, columns, strict=True)
         )
 
@@ -114,7 +122,7 @@ class _FieldNameChecker(RuleChecker):
         if isinstance(expr, ir.Method) and expr.name == ENUMERATED:
             if plain_type(self.type_of(expr.receiver, variables)) == DOCUMENT:
                 expr = replace(expr, receiver=ir.Method("as_list", expr.receiver))
-        if (found := self.resolved(expr, variables)) != expr:
+        if (found := self.resolve_expression(expr, variables)) != expr:
             return found.type if isinstance(found, ir.Field) else self.type_of(found, variables)
         if expr in self.records:
             return column_type(self.records[expr])
@@ -125,7 +133,7 @@ class _FieldNameChecker(RuleChecker):
             return (STR, JSON) if len(each.items) == 2 else (JSON,) * len(each.items)
         return super().element_types(type_, each)
 
-    def resolved(self, expr: ir.Expr, variables: Mapping[str, ir.Type]) -> ir.Expr:
+    def resolve_expression(self, expr: ir.Expr, variables: Mapping[str, ir.Type]) -> ir.Expr:
         """Return what an expression means, without resolving its parts; raise TypeMismatch."""
         type_of = partial(self.type_of, variables=variables)
         match expr:
@@ -141,12 +149,16 @@ class _FieldNameChecker(RuleChecker):
                 return converted_comparison(expr, type_of)
             case ir.When(_, then, otherwise):
                 if DOCUMENT in (plain_type(type_of(then)), plain_type(type_of(otherwise))):
-                    then = converted(then, JSON, type_of)
-                    return replace(expr, then=then, otherwise=converted(otherwise, JSON, type_of))
+                    then = insert_json_conversions(then, JSON, type_of)
+                    return replace(
+                        expr, then=then, otherwise=insert_json_conversions(otherwise, JSON, type_of)
+                    )
             case ir.Call(name, args) if declared := self.schema.functions.get(name):
                 if len(args) == len(declared.params):
                     pairs = zip(args, declared.params, strict=True)
-                    return ir.Call(name, tuple(converted(*pair, type_of) for pair in pairs))
+                    return ir.Call(
+                        name, tuple(insert_json_conversions(*pair, type_of) for pair in pairs)
+                    )
         return expr
 
     def subscript_text(self, expr: ir.Expr, variables: Mapping[str, ir.Type]) -> str:

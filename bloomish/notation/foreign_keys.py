@@ -66,7 +66,7 @@ class ForeignKey(Collection):
         )
         return StatedRule(self, key, "<=", body, frozenset({self, source, target}), span)
 
-    def _cascade(self) -> Cascade:
+    def _build_cascade(self) -> Cascade:
         return Cascade(self._source.name, self._places, self._target.name, self._data.span)
 
 

@@ -59,7 +59,7 @@ def _is_term(source: ClassSource, node: ast.expr) -> bool:
     return isinstance(source.names.value(node), (Term, Body))
 
 
-def methods(source: ClassSource) -> Iterator[Diagnostic]:
+def method_warnings(source: ClassSource) -> Iterator[Diagnostic]:
     """Yield a warning for each function that takes `self`.  A program has no instances."""
     is_service = any(hasattr(base, "_bloomish_service") for base in source.scope.bases)
     for statement in source.statements:

@@ -40,7 +40,7 @@ def import_time_calls(source: ClassSource) -> Iterator[Diagnostic]:
                     source.span(statement),
                     f"`{ast.unparse(call)}` reads {read[0]} only once, at import, so all rows get "
                     "the same value, and each process has another one",
-                    _CLOCK_CURE if read == CLOCK else _cure_for_chance(source, nodes),
+                    _CLOCK_CURE if read == CLOCK else _randomness_fix(source, nodes),
                 )
 
 
@@ -66,7 +66,7 @@ def _is_helper(source: ClassSource, function: ast.expr) -> bool:
     return is_in_package or len({*map(os.path.abspath, folders)}) == 1
 
 
-def _cure_for_chance(source: ClassSource, nodes: Iterable[ast.AST]) -> str:
+def _randomness_fix(source: ClassSource, nodes: Iterable[ast.AST]) -> str:
     if not any(hasattr(base, "_bloomish_service") for base in source.scope.bases):
         return _PROGRAM_CURE
     values = (source.names.value(node) for node in nodes if isinstance(node, ast.Name))
@@ -90,19 +90,19 @@ class _Finder:
             match statement:
                 case ast.Assign(targets, value):
                     for target in targets:
-                        self._assign(target, value)
+                        self._record_assignment(target, value)
                 case ast.AnnAssign(target, _, ast.expr() as value):
-                    self._assign(target, value)
+                    self._record_assignment(target, value)
                 case ast.Expr(ast.Call(function, [_, *_])):
                     self._is_seeded |= source.names.qualified_name(function) == "random.seed"
 
-    def _assign(self, target: ast.expr, value: ast.expr) -> None:
+    def _record_assignment(self, target: ast.expr, value: ast.expr) -> None:
         match target, value:
             case ast.Name(name), _:
                 self._assigned[name] = value
             case ast.Tuple(targets), ast.Tuple(values):
                 for inner_target, inner_value in zip(targets, values, strict=False):
-                    self._assign(inner_target, inner_value)
+                    self._record_assignment(inner_target, inner_value)
 
     def calls(
         self, nodes: Iterable[ast.AST], followed: frozenset[str]

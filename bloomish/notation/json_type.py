@@ -72,7 +72,7 @@ def _is_json(type_: ir.Type) -> bool:
     return plain_type(type_) == DOCUMENT
 
 
-def converted(expr: ir.Expr, wanted: ir.Type, type_of: TypeOf) -> ir.Expr:
+def insert_json_conversions(expr: ir.Expr, wanted: ir.Type, type_of: TypeOf) -> ir.Expr:
     """Return an expression with a conversion wherever the type `wanted` has `Json`."""
     if not has_json(wanted) or isinstance(expr, ir.Wild) or expr == _NONE:
         return expr
@@ -85,18 +85,27 @@ def converted(expr: ir.Expr, wanted: ir.Type, type_of: TypeOf) -> ir.Expr:
     match expr, core:
         case ir.When(test, then, otherwise), _:
             return ir.When(
-                test, converted(then, wanted, type_of), converted(otherwise, wanted, type_of)
+                test,
+                insert_json_conversions(then, wanted, type_of),
+                insert_json_conversions(otherwise, wanted, type_of),
             )
         case ir.TupleExpr(items), ir.TupleOf(parts) | ir.Lattice("Pair" | "Lex", parts):
             if len(items) == len(parts):
                 pairs = zip(items, parts, strict=True)
-                return ir.TupleExpr(tuple(converted(item, part, type_of) for item, part in pairs))
+                return ir.TupleExpr(
+                    tuple(insert_json_conversions(item, part, type_of) for item, part in pairs)
+                )
         case ir.TupleExpr(items), _ if item_type := item_of(core):
-            return ir.TupleExpr(tuple(converted(item, item_type, type_of) for item in items))
+            return ir.TupleExpr(
+                tuple(insert_json_conversions(item, item_type, type_of) for item in items)
+            )
         case ir.MapExpr(members), ir.Lattice("MapUnion", (key_type, value_type)):
             return ir.MapExpr(
                 tuple(
-                    (converted(key, key_type, type_of), converted(item, value_type, type_of))
+                    (
+                        insert_json_conversions(key, key_type, type_of),
+                        insert_json_conversions(item, value_type, type_of),
+                    )
                     for key, item in members
                 )
             )
@@ -122,7 +131,7 @@ def converted_comparison(test: ir.Binary, type_of: TypeOf) -> ir.Expr:
             return ir.When(ir.Binary("==", other, _NONE), compared(document, _NONE), numeric)
         return numeric
     if is_equality:
-        return compared(document, converted(other, JSON, type_of))
+        return compared(document, insert_json_conversions(other, JSON, type_of))
     if plain_type(type_) in TEXTS:
         return compared(ir.Method("as_str", document), other)
     what = f"`{expr_text(test)}`: `{test.op}` does not work on Json and {type_text(type_)}"

@@ -29,23 +29,23 @@ from bloomish.notation.class_body_records import DeclaredCollection
 from bloomish.notation.class_source import ClassSource
 from bloomish.notation.elaborate import compiled, scope_of
 from bloomish.notation.embedding import Embedding
-from bloomish.notation.idle_statements import dropped_conditions, methods
+from bloomish.notation.idle_statements import dropped_conditions, method_warnings
 from bloomish.notation.import_time_calls import import_time_calls
 from bloomish.notation.is_none_warnings import identity_tests
-from bloomish.notation.source_locations import statement_at
+from bloomish.notation.source_locations import statement_of_frame
 
 OURS = "bloomish."
 """The modules of bloomish itself, whose classes need no warnings for beginners."""
-SOURCE_CHECKS = (import_time_calls, dropped_conditions, methods, identity_tests)
+SOURCE_CHECKS = (import_time_calls, dropped_conditions, method_warnings, identity_tests)
 """The checks that read the text of a class."""
 
 
 def lint_source(cls: type[Any], frame: FrameType) -> None:
     """Warn of the mistakes in the text of the class statement that a frame runs."""
-    definition = None if cls.__module__.startswith(OURS) else statement_at(frame)
+    definition = None if cls.__module__.startswith(OURS) else statement_of_frame(frame)
     if isinstance(definition, ast.ClassDef):
         source = ClassSource(frame, definition, scope_of(cls))
-        _record(cls, (warning for check in SOURCE_CHECKS for warning in check(source)))
+        _record_warnings(cls, (warning for check in SOURCE_CHECKS for warning in check(source)))
 
 
 def lint_rules(
@@ -69,7 +69,7 @@ def lint_rules(
     if program.service is not None:
         found += unread_calls(stated, program.service, own)
         found += missing_conditions(stated, own)
-    _record(cls, found)
+    _record_warnings(cls, found)
 
 
 def lint_declarations(cls: type[Any]) -> None:
@@ -80,7 +80,7 @@ def lint_declarations(cls: type[Any]) -> None:
         emit(scope.declaration_warnings)
 
 
-def warnings_of(cls: type[Any]) -> tuple[Diagnostic, ...]:
+def class_warnings(cls: type[Any]) -> tuple[Diagnostic, ...]:
     """Return all warnings about a class that is used as it is, in the order of their lines."""
     lacking = scope_of(cls).declaration_warnings
     if lacking is None:
@@ -93,7 +93,7 @@ def warnings_by_program(classes: Iterable[type[Any]]) -> dict[str, tuple[Diagnos
     """Return the warnings about some classes, by the name of the program of each."""
     by_program: dict[str, tuple[Diagnostic, ...]] = {}
     for cls in dict.fromkeys(classes):
-        by_program[cls.__name__] = (*by_program.get(cls.__name__, ()), *warnings_of(cls))
+        by_program[cls.__name__] = (*by_program.get(cls.__name__, ()), *class_warnings(cls))
     return by_program
 
 
@@ -107,7 +107,7 @@ def _faulty_updates(cls: type[Any], program: ir.Program) -> Iterator[Diagnostic]
             yield from open_keys(rule, table)
 
 
-def _record(cls: type[Any], found: Iterable[Diagnostic]) -> None:
+def _record_warnings(cls: type[Any], found: Iterable[Diagnostic]) -> None:
     diagnostics = not_ignored(found)
     scope_of(cls).statement_warnings += diagnostics
     emit(diagnostics)

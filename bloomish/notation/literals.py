@@ -24,7 +24,7 @@ from bloomish.notation.source_locations import (
     expression_span,
     fail,
     span_at,
-    statement_at,
+    statement_of_frame,
     user_frame,
 )
 
@@ -217,7 +217,7 @@ class Atom(Body):
         frame = user_frame()
         self._place = expression_span(frame)
         inside = scope.current_scope()
-        if inside is not None and isinstance(statement_at(frame), ast.Expr):
+        if inside is not None and isinstance(statement_of_frame(frame), ast.Expr):
             inside.statements.loose[id(self)] = (self, self._place)
 
     def __repr__(self) -> str:
@@ -388,7 +388,7 @@ def record_rule(head: Atom, op: str, body_value: Any) -> RecordedRule:
         fail("NEG06", "`notin` in the head of a rule", "to delete rows write `head <- body`")
     if head._at is not None:
         fail("TIM08", "`at` in the head of a rule", "leave it out: a rule derives at every tick")
-    node = statement_at(frame)
+    node = statement_of_frame(frame)
     if isinstance(node, ast.Expr) and isinstance(node.value, ast.Tuple):
         fail(
             "RUL02",

@@ -58,7 +58,9 @@ def head_args(
     """
     needed = key_size(head) if op == "<-" else len(args)
     filled = tuple(
-        head._default(column) if column.default and column.name in omitted and op != "<-" else arg
+        head._column_default(column)
+        if column.default and column.name in omitted and op != "<-"
+        else arg
         for column, arg in zip(head.columns, args, strict=True)
     )
     lacking = [

@@ -210,7 +210,7 @@ class _ItemPlacer:
         for statements in (*promises, program.facts, program.rules):
             for statement in statements:
                 if _without_origin(statement) not in covered:
-                    home = self._enclosing_class(statement.span, names_in(statement))
+                    home = self._enclosing_class(statement.span, named_collections(statement))
                     layout.parts[home].items.append(statement)
         promised = [guard for guard in program.guards if guard in covered and not guard.sealed]
         for part in layout.parts.values():
@@ -277,7 +277,7 @@ def _in_declaration_order(part: PrintedClass, paths: Mapping[str, ir.Span]) -> l
             continue
         declared = isinstance(item, (str, ir.Collection))
         kind = str if declared else type(item)
-        names = () if isinstance(item, (str, ir.Collection)) else names_in(item)
+        names = () if isinstance(item, (str, ir.Collection)) else named_collections(item)
         after = (lines.get(name) or lines.get(outermost_use_path(name), 0) for name in names)
         lines[item] = latest[kind] = max(line, latest.get(kind, 0), *after)
         if isinstance(item, ir.Collection):
@@ -285,7 +285,7 @@ def _in_declaration_order(part: PrintedClass, paths: Mapping[str, ir.Span]) -> l
     return sorted(part.items, key=lines.__getitem__)
 
 
-def names_in(statement: Statement) -> Iterator[str]:
+def named_collections(statement: Statement) -> Iterator[str]:
     """Yield the collections that a statement names."""
     match statement:
         case ir.Guard():

@@ -109,7 +109,7 @@ class NameAllocator(TextWriter):
             members = zip(type_.members, map(value_text, type_.choices), strict=True)
             body = "".join(f"\n    {name} = {value}" for name, value in members)
             return self._declare_class(type_.python, self.imported("enum", "Enum"), body)
-        text = plain_type_text(type_, self._annotation)
+        text = plain_type_text(type_, self._annotation_text)
         if type_.choices:
             return self.imported("typing", "Literal") + text.removeprefix("Literal")
         if text in BY_NAME:
@@ -117,7 +117,7 @@ class NameAllocator(TextWriter):
         return self.word(text) if type_.name in ("Address", "Any", "Json") else text
 
     def _record_class_name(self, type_: ir.TupleOf) -> str:
-        fields = zip(type_.fields, map(self._annotation, type_.items), strict=True)
+        fields = zip(type_.fields, map(self._annotation_text, type_.items), strict=True)
         body = "".join(f"\n    {name}: {written}" for name, written in fields)
         return self._declare_class(type_.record, self.imported("typing", "NamedTuple"), body)
 
@@ -135,9 +135,9 @@ class NameAllocator(TextWriter):
             self.records[key] = known
         return self.records[key]
 
-    def _annotation(self, type_: ir.Type) -> str:
+    def _annotation_text(self, type_: ir.Type) -> str:
         if isinstance(type_, ir.TupleOf) and not type_.record:
-            return f"tuple[{', '.join(map(self._annotation, type_.items))}]"
+            return f"tuple[{', '.join(map(self._annotation_text, type_.items))}]"
         return self.type(type_)
 
     def declared_records(self) -> list[str]:

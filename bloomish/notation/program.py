@@ -34,7 +34,7 @@ from bloomish.notation.source_locations import (
     invalidate_if_changed,
     is_annotated,
     span_at,
-    statement_at,
+    statement_of_frame,
     user_frame,
 )
 from bloomish.notation.unique_columns import UniqueConstraint
@@ -163,7 +163,7 @@ class ClassBody(Scope):
         near = [known_name for known_name in known if known_name.lower() == name.lower()]
         near = near or difflib.get_close_matches(name, known, 1, cutoff=0.75)
         meant = f"write `{near[0]}` if you mean that; otherwise " if near else ""
-        node = statement_at(frame)
+        node = statement_of_frame(frame)
         called = node is not None and any(
             isinstance(part, ast.Call) and getattr(part.func, "id", "") == name
             for part in ast.walk(node)

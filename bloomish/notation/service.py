@@ -542,7 +542,7 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
                 code="SRV08",
             )
     cascades = [
-        declaration._cascade()
+        declaration._build_cascade()
         for declaration in declared
         if isinstance(declaration, ForeignKey) and declaration._cascades
     ]

@@ -77,7 +77,7 @@ class _StatementIndex:
             for line in range(node.lineno, (node.end_lineno or node.lineno) + 1):
                 self.by_line.setdefault(line, []).append(node)
 
-    def statement(self, at: Position) -> ast.stmt | None:
+    def find_statement(self, at: Position) -> ast.stmt | None:
         for node in reversed(self.by_line.get(at[0], ())):
             start = (node.lineno, node.col_offset)
             end = (node.end_lineno or node.lineno, node.end_col_offset or 0)
@@ -110,12 +110,12 @@ def _statement_index_for(frame: FrameType) -> _StatementIndex:
     return known
 
 
-def statement_at(frame: FrameType) -> ast.stmt | None:
+def statement_of_frame(frame: FrameType) -> ast.stmt | None:
     """Return the statement that a frame evaluates, or None without source text."""
-    return _statement_index_for(frame).statement(_positions.at(frame))
+    return _statement_index_for(frame).find_statement(_positions.at(frame))
 
 
-def lines_at(frame: FrameType) -> list[str]:
+def source_lines_of_frame(frame: FrameType) -> list[str]:
     """Return the lines of the file that a frame runs."""
     return _statement_index_for(frame).lines
 
@@ -151,14 +151,14 @@ def span_at(frame: FrameType) -> Span:
     """Return the place and text of the statement that a frame evaluates."""
     file = _statement_index_for(frame)
     at = _positions.at(frame)
-    node = file.statement(at)
+    node = file.find_statement(at)
     if node is None:
         text = file.lines[at[0] - 1].strip() if 0 < at[0] <= len(file.lines) else ""
         return Span(frame.f_code.co_filename, at[0], 0, text)
-    return span_of(frame.f_code.co_filename, file.lines, node)
+    return statement_span(frame.f_code.co_filename, file.lines, node)
 
 
-def span_of(file: str, lines: list[str], node: ast.stmt) -> Span:
+def statement_span(file: str, lines: list[str], node: ast.stmt) -> Span:
     """Return a statement's place and text; for a class or function, only its first line."""
     if isinstance(node, (ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)):
         return Span(file, node.lineno, node.col_offset + 1, lines[node.lineno - 1].strip())
@@ -179,7 +179,7 @@ def span_of(file: str, lines: list[str], node: ast.stmt) -> Span:
 def comment_at(frame: FrameType) -> str:
     """Return the comment at the end of the statement's last line, or ""."""
     file = _statement_index_for(frame)
-    node = file.statement(_positions.at(frame))
+    node = file.find_statement(_positions.at(frame))
     if node is None or node.end_lineno is None or node.end_col_offset is None:
         return ""
     rest = file.lines[node.end_lineno - 1].encode()[node.end_col_offset :].decode().strip()
@@ -207,7 +207,7 @@ def enclosing_node(
     suits: Callable[[ast.AST], bool] = lambda node: True,
 ) -> ast.AST | None:
     """Return the innermost node of these `kinds` around the expression that a frame evaluates."""
-    statement = statement_at(frame)
+    statement = statement_of_frame(frame)
     if statement is None:
         return None
     at = _positions.at(frame)

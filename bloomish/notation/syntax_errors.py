@@ -11,7 +11,7 @@ from types import FunctionType
 from typing import Any, NoReturn
 
 from bloomish.notation.class_body_records import DeclaredCollection, signature_text
-from bloomish.notation.source_locations import enclosing_node, fail, statement_at, user_frame
+from bloomish.notation.source_locations import enclosing_node, fail, statement_of_frame, user_frame
 
 # --------------------------------------------------- things in the wrong place
 
@@ -93,7 +93,7 @@ def reject_uncalled_function(name: str, call: str) -> NoReturn:
 
 def reject_missing_parentheses(what: str, otherwise: str = "") -> NoReturn:
     """Refuse `body(x) & x < y`, which Python reads as `(body(x) & x) < y`."""
-    node = statement_at(user_frame())
+    node = statement_of_frame(user_frame())
     fix = "put the condition in parentheses: `body(x) & (x < y)`"
     if otherwise:
         fix += f"; {otherwise}"
@@ -214,7 +214,7 @@ def reject_python_in(values: str) -> NoReturn:
 
 def computed_condition_fix() -> str:
     """Return the fix for a condition that Python has computed, such as `x is None`."""
-    statement = statement_at(user_frame())
+    statement = statement_of_frame(user_frame())
     nodes = list(ast.walk(statement)) if statement else []
     python_tests = [node.test for node in nodes if isinstance(node, (ast.If, ast.IfExp))]
     for node in nodes:

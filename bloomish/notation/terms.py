@@ -81,7 +81,7 @@ class Term(Operand, _AnyValue):
 
     def _is_test(self) -> bool:
         """Return whether the expression may be a condition by itself."""
-        if isinstance(self._expr, ir.Const):  # only a printed program has `lift(False)`
+        if isinstance(self._expr, ir.Const):  # only a printed program has `to_term(False)`
             return isinstance(self._expr.value, bool)
         return isinstance(self._expr, (ir.Method, ir.Call, ir.Field, ir.When))
 
@@ -171,22 +171,22 @@ class Term(Operand, _AnyValue):
         return binary_term("|", other, self)
 
     def __eq__(self, other: object) -> Condition:
-        return _compare("==", self, other)
+        return _make_comparison("==", self, other)
 
     def __ne__(self, other: object) -> Condition:
-        return _compare("!=", self, other)
+        return _make_comparison("!=", self, other)
 
     def __lt__(self, other: Any) -> Condition:
-        return _compare("<", self, other)
+        return _make_comparison("<", self, other)
 
     def __le__(self, other: Any) -> Condition:
-        return _compare("<=", self, other)
+        return _make_comparison("<=", self, other)
 
     def __gt__(self, other: Any) -> Condition:
-        return _compare(">", self, other)
+        return _make_comparison(">", self, other)
 
     def __ge__(self, other: Any) -> Condition:
-        return _compare(">=", self, other)
+        return _make_comparison(">=", self, other)
 
     def __and__(self, other: Any) -> Body:
         return as_body(self).__and__(other)
@@ -397,13 +397,13 @@ class RecordReference(Reference):
         self.cls = cls
 
 
-def lift(value: Any) -> Term:
+def to_term(value: Any) -> Term:
     """Return a Python value as a term; refuse one that the language does not have."""
     if isinstance(value, Operand):
         term: Term = value._as_value()
         return term
     if isinstance(value, Enum):
-        return lift(value.value)
+        return to_term(value.value)
     if scalar := scalar_of(value):
         try:
             return Expression(ir.Const(scalar.normal(value)))
@@ -493,7 +493,7 @@ def _set_term(values: set[Any] | frozenset[Any]) -> Term:
 
 def require_value(value: Any, of: str) -> Term:
     """Return a term that has a value.  Refuse `_` and aggregates, which have none."""
-    term = lift(value)
+    term = to_term(value)
     if isinstance(term, Wild):
         fail("VAR03", f"`_` has no value that {of} could use", "use a variable that the body binds")
     if isinstance(term, Aggregate):
@@ -514,7 +514,7 @@ def binary_term(op: Any, left: Any, right: Any) -> Term:
     return Expression(ir.Binary(op, left._expr, right._expr), left._uses | right._uses)
 
 
-def _compare(op: Any, left: Any, right: Any) -> Condition:
+def _make_comparison(op: Any, left: Any, right: Any) -> Condition:
     left, right = require_value(left, f"`{op}`"), require_value(right, f"`{op}`")
     return Condition(ir.Binary(op, left._expr, right._expr), left._uses | right._uses)
 

@@ -32,7 +32,7 @@ from bloomish.ir.json import from_json, to_json
 from bloomish.ir.json_documents import decode, decode_all, encode
 from bloomish.lattices.values import Values
 from bloomish.notation.columns import column_type, parse_column
-from bloomish.notation.lint import warnings_of
+from bloomish.notation.lint import class_warnings
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.input import cell_parsing
 from bloomish.runtime.input.json_values import json_value
@@ -141,7 +141,7 @@ def test_a_wrong_rule_is_refused(type_, head, said):
 @pytest.mark.filterwarnings("ignore::bloomish.ProgramWarning")
 @pytest.mark.parametrize("head", ["d", '{"a": k}'])
 def test_a_rule_that_fills_an_any_column_gets_a_warning(head):
-    (warning,) = warnings_of(rules("Any", head, "(d != k)"))
+    (warning,) = class_warnings(rules("Any", head, "(d != k)"))
     assert warning.code == "dict-in-any" and "declare `value=Json`" in warning
 
 

@@ -53,7 +53,7 @@ from bloomish.ir.service import (
     sorted_input,
 )
 from bloomish.notation.columns import column_type
-from bloomish.notation.elaborate import Compiled, compiled, source_of
+from bloomish.notation.elaborate import Compiled, class_path, compiled
 from bloomish.programs.serving.assembly import base_tables, replica_with
 from bloomish.programs.serving.functions import feed_ranks, has_an_untyped_set, secret_of_call
 from bloomish.programs.serving.records import (
@@ -107,7 +107,7 @@ def initial_program(service: Written, cls: type, free: AbstractSet[str], role: s
             what = f"the protocol of services has a function `{function.name}`, too"
             raise ProgramError(function.span, what, "rename your function", code="FUN12")
     roles = () if role == "replica" else (("replica", role),)
-    inner = embedded_program(protocol, ir.Module(SERVING, source_of(cls), roles))
+    inner = embedded_program(protocol, ir.Module(SERVING, class_path(cls), roles))
     stored = (
         replace(collection, durable=collection.kind == "table")
         for collection in source.collections
