@@ -90,7 +90,9 @@ def _unique_key_columns(
     if OTHERS not in found.names:
         for name in names:
             if name not in found.names:
-                builder.gap(tree, f"rows are replaced by {name}, but the query has no such column")
+                builder.record_unsupported_clause(
+                    tree, f"rows are replaced by {name}, but the query has no such column"
+                )
     return tuple(dict.fromkeys(names))
 
 

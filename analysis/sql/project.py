@@ -169,7 +169,7 @@ class SqlProject:
             if declared is None:
                 declared = Table(name, (SqlColumn(OTHERS),), said="const" * (name == "dual"))
                 if name not in self._filled and name != "dual":
-                    self.assumed.setdefault(name, builder.places.span_of(node))
+                    self.assumed.setdefault(name, builder.places.node_span(node))
             found = declare_table(declared, builder, self._changing.get(name))
             keys = self._keys.get(name) or self._keys.get(written, [])
             self._relations[name] = reduce(builder.with_key, keys, found)
@@ -292,7 +292,9 @@ class SqlProject:
         builder = self.builder.for_statement(statement, f"insert_{name}")
         made = parse_upsert(tree, table.key if table is not None else ())
         if table is not None and table.said == "const":
-            builder.gap(tree.this, f"{name} is declared `bloomish: const`, but this fills it")
+            builder.record_unsupported_clause(
+                tree.this, f"{name} is declared `bloomish: const`, but this fills it"
+            )
         target = self._target_collection(name, tree.this, builder)
         found = translate_query(made.query, None, builder)
         if isinstance(tree, exp.Insert) and OTHERS not in found.names:

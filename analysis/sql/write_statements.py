@@ -175,7 +175,7 @@ def judge_key_conflicts(
                 map(determination_test(key, row.body, builder.keys), denied)
             )
             rivalries = [
-                (denied, (*builder.shown(denied),), "key race"),
+                (denied, (*builder.sql_column_names(denied),), "key race"),
                 *(() if same else rivalries),
             ]
             how = "append" if how == "replace" else how

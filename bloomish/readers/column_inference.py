@@ -25,7 +25,9 @@ Place = tuple[str, int] | tuple[int, str]
 Types = Mapping[Place, set[ir.Type]]
 
 
-def collections_of(rules: Iterable[ir.Rule], facts: Iterable[ir.Facts]) -> dict[str, ir.Collection]:
+def infer_collections(
+    rules: Iterable[ir.Rule], facts: Iterable[ir.Facts]
+) -> dict[str, ir.Collection]:
     """Return a scratch for each collection name, with the column count of its first use."""
     found: dict[str, ir.Collection] = {}
     places = [(fact.collection, len(fact.rows[0]), fact.span) for fact in facts]
@@ -124,7 +126,7 @@ def _infer_value_types(program: ir.Program, given: Mapping[Place, ir.Type]) -> T
             news = {place: variables[value.name], (number, value.name): found[place]}
         elif all(variables.values()):
             known = {name: _common_column_type(types) for name, types in variables.items()}
-            news = {place: _type_of(value, known, checker)}
+            news = {place: _possible_types(value, known, checker)}
         for grown, types in news.items():
             if not types <= found[grown]:
                 found[grown] |= types
@@ -153,7 +155,7 @@ def _assigned_values(
                 yield (number, name), number, literal
 
 
-def _type_of(
+def _possible_types(
     value: ir.HeadArg | ir.Each, variables: Mapping[str, ir.Type], checker: ExpressionChecker
 ) -> set[ir.Type]:
     try:

@@ -36,7 +36,7 @@ def read_dedalus_text(
 ) -> DedalusProgram:
     """Read a program from a text."""
     sources = StatementCollector(directory or Path())
-    sources.text(text, f"<{name}>")
+    sources.read_text(text, f"<{name}>")
     return _translate_sources(sources, name, f"<{name}>")
 
 

@@ -53,9 +53,9 @@ class StatementCollector:
         except BadText as failure:
             fix = failure.cure or "name a readable file"
             raise refusal(span, f"cannot read {failure.what}", fix) from None
-        self.text(text, str(path))
+        self.read_text(text, str(path))
 
-    def text(self, text: str, filename: str) -> None:
+    def read_text(self, text: str, filename: str) -> None:
         """Read a text."""
         for statement in parse(text, filename):
             match statement:

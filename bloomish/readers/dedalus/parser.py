@@ -95,7 +95,7 @@ class _DedalusParser:
     def next_token(self) -> str:
         return self._tokens[self._at + 1][0] if self._at + 1 < len(self._tokens) else ""
 
-    def consume(self) -> str:
+    def consume_token(self) -> str:
         self._at += 1
         return self._tokens[self._at - 1][0]
 
@@ -105,7 +105,7 @@ class _DedalusParser:
         self._at += found
         return found
 
-    def expect(self, word: str) -> None:
+    def expect_token(self, word: str) -> None:
         if not self.consume_if(word):
             raise self.unexpected_token_error(f"`{word}`")
 
@@ -129,9 +129,9 @@ class _DedalusParser:
     def parse_statement(self) -> Statement:
         first = self._at
         if self.current_token == "include" and self.next_token[:1] == '"':
-            self.consume()
-            path = self.consume()[1:-1]
-            self.expect(";")
+            self.consume_token()
+            path = self.consume_token()[1:-1]
+            self.expect_token(";")
             return Include(path, self.span_since(first))
         name, args, time = self.parse_predicate(head=True)
         if self.consume_if(";"):
@@ -144,11 +144,11 @@ class _DedalusParser:
                 fix = 'put text in quotes: `"a"`'
                 raise refusal(span, "the columns of a fact must be constants", fix)
             return ir.Facts(name, (row,), int(time), span)
-        self.expect(":-")
+        self.expect_token(":-")
         body = [self.parse_literal()]
         while self.consume_if(","):
             body.append(self.parse_literal())
-        self.expect(";")
+        self.expect_token(";")
         span = self.span_since(first)
         if time not in _TIMES:
             fix = "write `@next`, `@async`, or no time for the same tick"
@@ -165,7 +165,7 @@ class _DedalusParser:
         negated = self.current_token == "notin" and self.next_token != "("
         self._at += negated
         if not negated and (self.token_kind != "word" or self.next_token != "("):
-            test = self.expression()
+            test = self.parse_expression()
             if not isinstance(test, ir.Binary) or test.op not in _OPERATORS[0]:
                 raise self.unexpected_token_error("a comparison such as `X > 1`")
             return ir.Condition(test, self.span_since(first))
@@ -180,9 +180,9 @@ class _DedalusParser:
         if self.token_kind != "word" or self.next_token != "(":
             raise self.unexpected_token_error("a predicate")
         args: list[ir.HeadArg] = []
-        name = self.consume()
+        name = self.consume_token()
         time = ""
-        self.expect("(")
+        self.expect_token("(")
         while not self.consume_if(")"):
             if args and not self.consume_if(","):
                 raise self.unexpected_token_error("`,` or `)`")
@@ -192,7 +192,7 @@ class _DedalusParser:
                 self.current_token
             ):
                 raise self.unexpected_token_error("`next`, `async`, or a tick such as `1`")
-            time = self.consume()
+            time = self.consume_token()
         return name, tuple(args), time
 
     # ----------------------------------------------------------- expressions
@@ -201,28 +201,28 @@ class _DedalusParser:
         if not head and self.consume_if("_"):
             return ir.Wild()
         if not head or self.next_token != "<":
-            return self.expression(1)
+            return self.parse_expression(1)
         if self.current_token not in _AGGREGATES:
             raise self.unexpected_token_error(f"one of the aggregates {', '.join(_AGGREGATES)}")
-        name = self.consume()
-        self.expect("<")
-        value = self.expression(1)
-        self.expect(">")
+        name = self.consume_token()
+        self.expect_token("<")
+        value = self.parse_expression(1)
+        self.expect_token(">")
         return ir.Aggregate(name, value)  # type: ignore[arg-type]  # its name was checked
 
-    def expression(self, level: int = 0) -> ir.Expr:
+    def parse_expression(self, level: int = 0) -> ir.Expr:
         """Parse an expression whose operators have at least the precedence `level`."""
         if level == len(_OPERATORS):
             return self.parse_constant()
-        left = self.expression(level + 1)
+        left = self.parse_expression(level + 1)
         while self.current_token in _OPERATORS[level]:
-            sign: Any = self.consume()
-            left = ir.Binary("div" if sign == "/" else sign, left, self.expression(level + 1))
+            sign: Any = self.consume_token()
+            left = ir.Binary("div" if sign == "/" else sign, left, self.parse_expression(level + 1))
         return left
 
     def parse_constant(self) -> ir.Expr:
         if self.token_kind == "string":
-            return ir.Const(self.consume()[1:-1])
+            return ir.Const(self.consume_token()[1:-1])
         sign = -1 if self.next_token.isdigit() and self.consume_if("-") else 1
         word = self.current_token
         if self.token_kind != "word" or word == "_" or self.next_token == "(":
@@ -230,6 +230,6 @@ class _DedalusParser:
         if word.replace(".", "", 1).isdigit():
             if not _WHOLE.fullmatch(word) or int(word) >= 2**63:
                 raise self.unexpected_token_error("a whole number of 64 bits")
-            return ir.Const(sign * int(self.consume()))
-        self.consume()
+            return ir.Const(sign * int(self.consume_token()))
+        self.consume_token()
         return ir.Var(word) if word[0] == "_" or word[0].isupper() else ir.Const(word)

@@ -25,7 +25,7 @@ from bloomish.ir.text import type_text
 from bloomish.ir.variable_binding import generated_variables, is_positive
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.values import Values
-from bloomish.readers.column_inference import Place, collections_of, infer_columns
+from bloomish.readers.column_inference import Place, infer_collections, infer_columns
 from bloomish.readers.dedalus.includes import SourceWarning, StatementCollector
 from bloomish.readers.distinct_aggregates import split_for_distinct
 from bloomish.readers.names import name_rules_by_head
@@ -50,7 +50,7 @@ def translate(
     warnings = list(sources.warnings)
     defined = {rule.head for rule in sources.rules} | {facts.collection for facts in sources.facts}
     provided = _PROVIDED.keys() - defined
-    for collection in collections_of(sources.rules, sources.facts).values():
+    for collection in infer_collections(sources.rules, sources.facts).values():
         check_width(collection)
         if collection.name not in defined and collection.name not in provided:
             what = f"`{collection.name}` has no facts and no rules, so it is always empty"
@@ -60,7 +60,7 @@ def translate(
         rule, unknown = _wildcard_negated_variables(_bind_locations(rule))
         warnings += unknown
         rules += _with_distinct_sum(rule)
-    collections = collections_of(rules, sources.facts)
+    collections = infer_collections(rules, sources.facts)
     given: dict[Place, ir.Type] = {(collection_name, 0): ADDRESS for collection_name in collections}
     for relation in sorted(provided & collections.keys()):
         size = max(len(collections[relation].columns), 3)

@@ -17,7 +17,7 @@ from bloomish.checks.passes import check
 from bloomish.ir import rename
 from bloomish.ir.externals import Externals
 from bloomish.ir.walk import walk
-from bloomish.readers.column_inference import collections_of
+from bloomish.readers.column_inference import infer_collections
 from bloomish.readers.names import name_rules_by_head, program_name, unique_name
 from bloomish.readers.pydatalog.exact_integers import with_column_types
 from bloomish.readers.pydatalog.functions import LIBRARY
@@ -91,7 +91,7 @@ def _declare_collections(
     rules: Sequence[ir.Rule], facts: Iterable[ir.Facts]
 ) -> dict[str, ir.Collection]:
     """Return a collection for each relation.  Helper relations are not outputs."""
-    found = collections_of(rules, facts)
+    found = infer_collections(rules, facts)
     origins = {rule.head: rule.origin for rule in rules}
     taken: set[str] = set()
     for name, collection in found.items():

@@ -41,7 +41,7 @@ def aggregate_rules(function: ir.Atom, call: ast.Call, body: BodyTranslator) -> 
     missing = [f"`{required}=`" for required in _REQUIRED[name] if required not in given]
     if missing or len(call.args) != (name != "rank"):
         what = " and ".join(missing) or f"{int(name != 'rank')} variables before its keywords"
-        raise refusal(body.text.span(call), f"`{name}_` needs {what}, as in pyDatalog")
+        raise refusal(body.text.node_span(call), f"`{name}_` needs {what}, as in pyDatalog")
 
     def terms(keyword: str) -> tuple[ir.Expr, ...]:
         node = given.get(keyword, ast.Tuple([]))

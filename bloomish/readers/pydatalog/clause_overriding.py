@@ -61,7 +61,7 @@ def override_guards(rules: Sequence[ir.Rule]) -> OverrideGuards:
             keys = earlier.rule.args[:-1]
             later = tests[number + 1 :]
             found.guards[places[number]] = [
-                later_test.literal_for(keys, negated=True) for later_test in later
+                later_test.applicability_literal(keys, negated=True) for later_test in later
             ]
         for number, test in enumerate(tests):
             if number and not test.exact:
@@ -80,13 +80,13 @@ class _ApplicabilityTest:
         self.keys = tuple(ir.Var(f"key_{number}") for number in range(len(rule.args) - 1))
         self.body = tuple(_without_recursive_calls(rule.body, rule.args[:-1], cycle))
         self.exact = len(self.body) == len(rule.body)
-        self.condition = self._condition()
+        self.condition = self._as_key_condition()
         self.helper = None
         if self.condition is None:
             name = f"{rule.head.partition('[')[0]}_overridden/{place}."
             self.helper = ir.Rule("", name, rule.args[:-1], "<=", self.body, ORIGIN, rule.span)
 
-    def _condition(self) -> ir.Expr | None:
+    def _as_key_condition(self) -> ir.Expr | None:
         """Return the test as an expression over `keys`, or None if it reads a relation."""
         values: dict[str, ir.Expr] = {variable.name: variable for variable in self.keys}
         tests: list[ir.Expr] = []
@@ -98,28 +98,30 @@ class _ApplicabilityTest:
         )
         for literal in (*matches, *self.body):
             if pair := as_assignment(literal, values.keys()):
-                values[pair[0]] = _substitute(pair[1], values)
+                values[pair[0]] = _substitute_values(pair[1], values)
             elif isinstance(literal, ir.Atom) or variables_of(literal) - values.keys():
                 return None
             elif isinstance(literal, ir.Each):
-                tests.append(_substitute(ir.Call("has", (literal.source, *literal.items)), values))
+                tests.append(
+                    _substitute_values(ir.Call("has", (literal.source, *literal.items)), values)
+                )
             else:
-                tests.append(_substitute(literal.test, values))
+                tests.append(_substitute_values(literal.test, values))
         return reduce(lambda a, b: ir.Binary("and", a, b), tests) if tests else ir.Const(True)
 
-    def literal_for(self, keys: Sequence[ir.HeadArg], negated: bool) -> ir.Literal:
+    def applicability_literal(self, keys: Sequence[ir.HeadArg], negated: bool) -> ir.Literal:
         """Return a literal that holds if the clause applies to `keys`; with `negated`, if not."""
         given = tuple(arg for arg in keys if not isinstance(arg, ir.Aggregate))
         if self.condition is None:
             assert self.helper is not None
             return ir.Atom(self.helper.head, given, negated, span=self.rule.span)
-        test = _substitute(
+        test = _substitute_values(
             self.condition, {x.name: y for x, y in zip(self.keys, given, strict=True)}
         )
         return ir.Condition(ir.Unary("not", test) if negated else test, self.rule.span)
 
 
-def _substitute(expr: ir.Expr, values: dict[str, ir.Expr]) -> ir.Expr:
+def _substitute_values(expr: ir.Expr, values: dict[str, ir.Expr]) -> ir.Expr:
     return transform.transform_expr(
         expr, lambda part: values[part.name] if isinstance(part, ir.Var) else None
     )
@@ -147,7 +149,7 @@ def _fallback_failure_rule(
     rule = earlier.rule
     keys = tuple(arg for arg in rule.args[:-1] if not isinstance(arg, ir.Aggregate))
     missing = ir.Atom(rule.head, (*keys, ir.Wild()), negated=True, span=rule.span)
-    body = (*earlier.body, later.literal_for(keys, negated=False), missing)
+    body = (*earlier.body, later.applicability_literal(keys, negated=False), missing)
     fails = ir.Call("no_value", (ir.Const(later.rule.span.line), ir.TupleExpr(keys)))
     name = f"{rule.head.partition('[')[0]}_without_value/{place}."
     return missing, replace(rule, head=name, args=(fails,), body=body, origin=ORIGIN)

@@ -86,7 +86,7 @@ class BodyTranslator:
             self._bound = self._bound.union(*map(variables_of, self.literals[before:]))
 
     def _add_literal(self, node: ast.expr) -> None:
-        span = self.text.span(node)
+        span = self.text.node_span(node)
         match node:
             case ast.BinOp(op=ast.BitAnd()):
                 self.read(node)
@@ -115,7 +115,7 @@ class BodyTranslator:
         match node:
             case ast.Call(func=ast.Name(id=name), args=args, keywords=[]):
                 terms = tuple(map(self.translate_term, args)) or (ir.Const(True),)
-                return ir.Atom(f"{name}/{len(args)}", terms, span=self.text.span(node))
+                return ir.Atom(f"{name}/{len(args)}", terms, span=self.text.node_span(node))
             case ast.Compare(left=left, ops=[ast.Eq()], comparators=[right]):
                 for side, value in ((left, right), (right, left)):
                     match side:
@@ -130,7 +130,7 @@ class BodyTranslator:
         if not isinstance(node.value, ast.Name) or not keys:
             raise self.text.unsupported_syntax_error(node.value)
         name = f"{node.value.id}[{len(keys)}]"
-        return ir.Atom(name, (*keys, value), span=self.text.span(node))
+        return ir.Atom(name, (*keys, value), span=self.text.node_span(node))
 
     def _add_atom(self, atom: ir.Atom) -> None:
         """Add an atom. A tuple in it is a pattern, whose items are compared one by one."""
@@ -286,7 +286,7 @@ class BodyTranslator:
             if len(repr(value)) > LONGEST or _nesting_depth(value) > DEPTH:
                 raise OverflowError(_TOO_LARGE)
         except (TypeError, ValueError, ArithmeticError) as error:
-            raise refusal(self.text.span(node), f"this cannot be computed: {error}") from error
+            raise refusal(self.text.node_span(node), f"this cannot be computed: {error}") from error
         return ir.Const(value)
 
 

@@ -35,7 +35,7 @@ def with_demand(
     guards = defaultdict(list, later.guards)
     for place, rule in enumerate(rules):
         if is_function(rule.head) and rule.head in stated:  # a fact overrides all clauses
-            keys = _arguments_at(range(len(rule.args) - 1), rule.args)
+            keys = _key_arguments(range(len(rule.args) - 1), rule.args)
             guards[place].insert(
                 0, ir.Atom(facts_table_name(rule.head), (*keys, ir.Wild()), negated=True)
             )
@@ -51,14 +51,14 @@ def with_demand(
         body = (*rule.body, *guards[place])
         if rule.head in needed:  # the guards come first, because they end a recursion
             first = _demand_literals(
-                rule.head, _arguments_at(needed[rule.head], rule.args), rule.span
+                rule.head, _key_arguments(needed[rule.head], rule.args), rule.span
             )
             body = (*first, *guards[place], *rule.body)
         found.append(replace(rule, body=body))
         for number, literal in enumerate(body):
             if isinstance(literal, ir.Atom) and literal.collection in needed:
                 name = _demand_relation_name(literal.collection)
-                keys = _arguments_at(needed[literal.collection], literal.args)
+                keys = _key_arguments(needed[literal.collection], literal.args)
                 if all(isinstance(key, ir.Const) for key in keys):
                     row = tuple(key.value for key in keys if isinstance(key, ir.Const))
                     calls.append(ir.Facts(name, (row,), span=rule.span))
@@ -199,18 +199,18 @@ def _binding_strengths(rules: Sequence[ir.Rule]) -> dict[tuple[str, int], int]:
 
 def _can_run(rule: ir.Rule, given: Iterable[int], needed: Needed) -> bool:
     """Return whether a rule gives a value to all of its variables, if some columns are given."""
-    body = _demand_literals(rule.head, _arguments_at(given, rule.args), rule.span)
+    body = _demand_literals(rule.head, _key_arguments(given, rule.args), rule.span)
     for literal in rule.body:
         columns = needed.get(literal.collection, ()) if isinstance(literal, ir.Atom) else ()
         if columns and isinstance(literal, ir.Atom) and not literal.negated:
-            call = ir.Call("call", _arguments_at(columns, literal.args))
+            call = ir.Call("call", _key_arguments(columns, literal.args))
             others = (arg for place, arg in enumerate(literal.args) if place not in columns)
             literal = ir.Each((*others,), call, literal.span)
         body.append(literal)
     return is_safe(replace(rule, body=tuple(body)))
 
 
-def _arguments_at(places: Iterable[int], args: Sequence[ir.HeadArg]) -> tuple[ir.Expr, ...]:
+def _key_arguments(places: Iterable[int], args: Sequence[ir.HeadArg]) -> tuple[ir.Expr, ...]:
     """Return the arguments at these indices, without aggregates, which are never keys."""
     chosen = (args[place] for place in places)
     return tuple(arg for arg in chosen if not isinstance(arg, ir.Aggregate))

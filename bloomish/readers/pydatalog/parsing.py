@@ -55,7 +55,7 @@ class ParsedText:
         except (SyntaxError, ValueError) as error:
             line = getattr(error, "lineno", None) or 2
             what = getattr(error, "msg", error)
-            span = self._span(line, line, getattr(error, "offset", None) or 1)
+            span = self._make_span(line, line, getattr(error, "offset", None) or 1)
             raise refusal(span, f"this is not pyDatalog text: {what}") from error
         except (RecursionError, MemoryError) as error:
             raise _too_deep_error(Span(filename)) from error
@@ -65,15 +65,17 @@ class ParsedText:
             self.statements[:1] = block.body
         for statement in self.statements:
             if _nesting_depth(statement) > DEPTH:
-                raise _too_deep_error(self.span(statement))
+                raise _too_deep_error(self.node_span(statement))
 
-    def span(self, node: ast.AST) -> Span:
+    def node_span(self, node: ast.AST) -> Span:
         """Return the place of a node, with the text of its lines."""
         assert isinstance(node, ast.stmt | ast.expr)
         before = self.lines[node.lineno - 1].encode()[: node.col_offset]
-        return self._span(node.lineno, node.end_lineno or node.lineno, len(before.decode()) + 1)
+        return self._make_span(
+            node.lineno, node.end_lineno or node.lineno, len(before.decode()) + 1
+        )
 
-    def _span(self, first: int, last: int, column: int) -> Span:
+    def _make_span(self, first: int, last: int, column: int) -> Span:
         shown = "\n".join(self.lines[first - 1 : last]).strip()
         return Span(self.filename, first - 1, column, shown)
 
@@ -83,7 +85,7 @@ class ParsedText:
         kind = type(part)
         what = f"a Python `{kind.__name__.lower()}` cannot be part of a clause"
         fix = "write predicates and comparisons, as in `p(X) <= q(X) & (X > 1)`"
-        return refusal(self.span(node), *_REFUSED.get(kind, (what, fix)))
+        return refusal(self.node_span(node), *_REFUSED.get(kind, (what, fix)))
 
 
 def conjuncts(node: ast.expr) -> list[ast.expr]:

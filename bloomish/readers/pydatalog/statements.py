@@ -64,11 +64,11 @@ class StatementReader:
                     body.function_atom(function, body.translate_term(value)), node, body
                 )
             case ast.Delete(targets=[ast.Subscript() as function]):
-                self._retract(body.function_atom(function, ir.Const(None)), node)
+                self._retract_replaced_fact(body.function_atom(function, ir.Const(None)), node)
             case ast.Expr(ast.UnaryOp(op=ast.UAdd(), operand=fact)):
                 self._add_assertion(self._head_atom(fact, body), node, body)
             case ast.Expr(ast.UnaryOp(op=ast.USub(), operand=fact)):
-                self._retract(self._head_atom(fact, body), node)
+                self._retract_replaced_fact(self._head_atom(fact, body), node)
             case ast.Expr(
                 ast.Compare(ast.Call() | ast.Compare() as head, [ast.LtE()], [condition])
             ):
@@ -104,7 +104,7 @@ class StatementReader:
         for changed, queries, node in self.late:
             if first.get(changed, queries + 1) <= queries:
                 what = "this line follows a query, but the query would already use it"
-                raise refusal(self.text.span(node), what, "move the queries to the end")
+                raise refusal(self.text.node_span(node), what, "move the queries to the end")
 
     def check_names(self) -> None:
         """Reject a negation or a query of something that nothing defines, as pyDatalog does."""
@@ -127,10 +127,10 @@ class StatementReader:
 
     def _require_constant(self, value: ir.Expr, node: ast.stmt) -> ir.Const:
         if not isinstance(value, ir.Const):
-            raise refusal(self.text.span(node), "a fact can only contain constants")
+            raise refusal(self.text.node_span(node), "a fact can only contain constants")
         return value
 
-    def _retract(self, atom: ir.Atom, node: ast.stmt) -> tuple[object, ...]:
+    def _retract_replaced_fact(self, atom: ir.Atom, node: ast.stmt) -> tuple[object, ...]:
         """Remove the fact that a new one would replace, and return the new row."""
         row = tuple(self._require_constant(arg, node).value for arg in atom.args)
         self.facts.pop(_fact_key(atom.collection, row), None)
@@ -143,8 +143,8 @@ class StatementReader:
         if variables_of(atom):
             self._add_rule(atom, body)
             return
-        row = self._retract(atom, node)
-        fact = ir.Facts(atom.collection, (row,), span=self.text.span(node))
+        row = self._retract_replaced_fact(atom, node)
+        fact = ir.Facts(atom.collection, (row,), span=self.text.node_span(node))
         self.facts[_fact_key(atom.collection, row)] = fact
 
     def _record_defined_names(self, head: ir.Atom, body: BodyTranslator) -> None:
@@ -196,7 +196,9 @@ class StatementReader:
         row = tuple(ir.Var(name) for name in dict.fromkeys(names) if is_variable(name))
         self.queries += 1
         head = f"query_{self.queries}/?/{len(row)}"
-        self._add_rule(ir.Atom(head, row or (ir.Const(True),), span=body.text.span(node)), body)
+        self._add_rule(
+            ir.Atom(head, row or (ir.Const(True),), span=body.text.node_span(node)), body
+        )
 
 
 def _fact_key(collection: str, row: tuple[object, ...]) -> object:

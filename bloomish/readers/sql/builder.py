@@ -93,15 +93,15 @@ class RuleBuilder:
         span = statement.span
         return replace(self, places=places, span=span, view=self.name(name), ctes={}, gaps=[])
 
-    def table(self, name: str, node: exp.Expr) -> SqlRelation:
+    def resolve_table(self, name: str, node: exp.Expr) -> SqlRelation:
         """Return the relation that a name in FROM refers to: a WITH query, a table or a view."""
         return self.ctes.get(name) or self.find(name, node, self)
 
     # ---------------------------------------------------------------- refusals
 
-    def error(self, node: exp.Expr, what: str, fix: str = "", *words: str) -> ProgramError:
+    def error_at_node(self, node: exp.Expr, what: str, fix: str = "", *words: str) -> ProgramError:
         """Return an error at a node, or at the nearest of some keywords before it."""
-        return refusal(self.places.span_of(node, *words), what, fix)
+        return refusal(self.places.node_span(node, *words), what, fix)
 
     def reject_if_exact(self, node: exp.Expr, what: str, *words: str) -> None:
         """Raise an error if the rules must be `exact`, because this clause cannot be translated.
@@ -111,13 +111,13 @@ class RuleBuilder:
         if self.exact:
             what = f"{what.format(truncated_sql(node))} cannot be translated into rules"
             fix = "use simpler clauses; `bloomish check` judges all of SQL"
-            raise self.error(node, what, fix, *words)
+            raise self.error_at_node(node, what, fix, *words)
 
-    def gap(self, node: exp.Expr, what: str, *words: str) -> None:
+    def record_unsupported_clause(self, node: exp.Expr, what: str, *words: str) -> None:
         """Record a clause that can be neither translated nor analysed."""
         if self.exact:
-            raise self.error(node, what, "", *words)
-        gap = BlamedClause("not analysed", what, self.places.span_of(node, *words))
+            raise self.error_at_node(node, what, "", *words)
+        gap = BlamedClause("not analysed", what, self.places.node_span(node, *words))
         self.gaps += [gap] if gap not in self.gaps else []
 
     # ------------------------------------------------------------------- names
@@ -146,7 +146,7 @@ class RuleBuilder:
 
     # ------------------------------------------------------------------- rules
 
-    def declare(
+    def declare_collection(
         self, name: str, columns: Columns, kind: ir.Kind = "scratch", key: Sequence[str] = (),
         nullable: Mapping[str, ir.Plain] | None = None,
     ) -> str:  # fmt: skip
@@ -216,7 +216,7 @@ class RuleBuilder:
         for facts in self.facts:
             if facts.collection.startswith("sql_one"):
                 return facts.collection
-        name = self.declare(self.name("sql_one"), [("one", "int")], "const")
+        name = self.declare_collection(self.name("sql_one"), [("one", "int")], "const")
         self.facts.append(ir.Facts(name, ((1,),)))
         return name
 
@@ -283,7 +283,7 @@ class RuleBuilder:
                     chosen = [atom.args[place] for place in keys[0]]
                     added += self._undetermined_columns([*given, *added], chosen, body)
         left = self._undetermined_columns([*given, *added], needed, body)
-        return self.shown(needed if left else added)
+        return self.sql_column_names(needed if left else added)
 
     def column_label(self, expr: ir.HeadArg) -> str:
         """Return the column that an expression stands for, or "" if it is none."""
@@ -292,7 +292,7 @@ class RuleBuilder:
                 return name
         return self.labels.get(expr, "")
 
-    def shown(self, exprs: Iterable[ir.Expr]) -> list[str]:
+    def sql_column_names(self, exprs: Iterable[ir.Expr]) -> list[str]:
         """Return the SQL column names of `exprs`, for a message.
 
         Return [] if one of them is no column, or if there are more than three.
@@ -334,7 +334,7 @@ class RuleBuilder:
             found = [([(holds, holds)], rest, head) for _, rest, head in found]
             selected = {(holds,)}
         (compared,) = selected or {()}
-        self.declare(
+        self.declare_collection(
             name,
             [*((f"k{position + 1}", "Any") for position in range(len(compared))), *columns],
             kind,
@@ -415,18 +415,18 @@ class RuleBuilder:
                 for name in sorted(variables_of(expr) - around - new.keys()):
                     new[name] = self.fresh_variable(self.labels.get(ir.Var(name), name))
 
-            def renamed(expr: ir.Expr, new: dict[str, ir.Var] = new) -> ir.Expr | None:
+            def rename_variable(expr: ir.Expr, new: dict[str, ir.Var] = new) -> ir.Expr | None:
                 return new.get(expr.name) if isinstance(expr, ir.Var) else None
 
             columns = {}
             for name, value in zip(relation.names, row.values, strict=True):
-                expr = transform.transform_expr(value.expr, renamed)
+                expr = transform.transform_expr(value.expr, rename_variable)
                 columns[alias, name] = replace(value, expr=expr)
                 if not isinstance(expr, ir.Const):
                     label = f"{alias}.{name}" if alias.strip("#0123456789") else name
                     self.labels[expr] = "" if name == OTHERS else label
-            body = [transform.transform_literal(literal, renamed) for literal in row.body]
-            ids = tuple(transform.transform_expr(row_id, renamed) for row_id in row.ids)
+            body = [transform.transform_literal(literal, rename_variable) for literal in row.body]
+            ids = tuple(transform.transform_expr(row_id, rename_variable) for row_id in row.ids)
             frames.append(FromScope(body, columns, ids, outer))
         return frames
 

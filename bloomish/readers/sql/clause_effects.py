@@ -18,7 +18,7 @@ from bloomish.ir.walk import child_expressions
 from bloomish.readers.sql.clause_positions import TokenizedSql
 
 
-def text_of(node: exp.Expr, dialect: str = "") -> str:
+def expression_sql(node: exp.Expr, dialect: str = "") -> str:
     """Return an expression as SQL, or in a fallback form if sqlglot cannot write it."""
     try:
         return node.sql(dialect, unsupported_level=ErrorLevel.IGNORE)
@@ -28,7 +28,7 @@ def text_of(node: exp.Expr, dialect: str = "") -> str:
 
 def truncated_sql(node: exp.Expr, most: int = 50) -> str:
     """Return the text of an expression, cut to `most` characters for a message."""
-    text = text_of(node)
+    text = expression_sql(node)
     return text if len(text) <= most else f"{text[: most - 4]} ..."
 
 
@@ -132,15 +132,15 @@ def volatility_reason(node: exp.Expr, places: TokenizedSql) -> BlamedClause | No
     if name in _CLOCKS or name.startswith("current_") or _is_current_time_literal(node):
         fix = "take the time from a column of the data"
         return BlamedClause(
-            "clock", f"{node.sql()} depends on when it runs", places.span_of(node), fix
+            "clock", f"{node.sql()} depends on when it runs", places.node_span(node), fix
         )
     if name == "rownum":
         fix = "write ORDER BY ... FETCH FIRST n ROWS ONLY"
-        return BlamedClause("tie", "ROWNUM numbers rows as they come", places.span_of(node), fix)
+        return BlamedClause("tie", "ROWNUM numbers rows as they come", places.node_span(node), fix)
     if name in _CHANCES:
         fix = "compute it from columns of the data, such as a hash of the key"
         return BlamedClause(
-            "chance", f"{node.sql()} differs in each run", places.span_of(node), fix
+            "chance", f"{node.sql()} differs in each run", places.node_span(node), fix
         )
     return None
 

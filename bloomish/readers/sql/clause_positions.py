@@ -44,7 +44,7 @@ class TokenizedSql(SourceText):
     def _token_offsets(self) -> list[int]:
         return [token.start for token in self.tokens]
 
-    def span_of(self, node: exp.Expr, *keywords: str) -> Span:
+    def node_span(self, node: exp.Expr, *keywords: str) -> Span:
         """Return the position of a node, from the nearest of `keywords` before it, if given."""
         if not keywords and isinstance(node, exp.GroupConcat):
             keywords = ("GROUP_CONCAT", "STRING_AGG", "LISTAGG")
@@ -55,7 +55,7 @@ class TokenizedSql(SourceText):
         ]
         if not marks:
             parent = node.parent
-            return self.span_of(parent, *keywords) if parent is not None else Span(self.filename)
+            return self.node_span(parent, *keywords) if parent is not None else Span(self.filename)
         first, last = (bisect(self._token_offsets, at) - 1 for at in (min(marks)[0], max(marks)[1]))
         first, last = self._extend_to_balanced(self._preceding_keyword_index(first, keywords), last)
         return self.span_between(self.tokens[first].start, self.tokens[last].end + 1)

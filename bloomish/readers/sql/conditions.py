@@ -69,7 +69,7 @@ def frames_where(
     test = _condition_expression(node if want else exp.not_(node), frame, builder)
     if test == ir.Const(False):
         return []
-    frame.body.append(ir.Condition(test, builder.places.span_of(node)))
+    frame.body.append(ir.Condition(test, builder.places.node_span(node)))
     return [frame]
 
 
@@ -91,7 +91,7 @@ def _condition_expression(node: exp.Expr, frame: FromScope, builder: RuleBuilder
     if found.expr == NULL:
         return ir.Const(False)
     if builder.exact and found.type not in ("bool", "Any"):
-        raise builder.error(
+        raise builder.error_at_node(
             node, f"{node.sql()} is {found.type}, which is not a condition", "compare it"
         )
     if found.null or (builder.exact and found.type != "bool"):
@@ -168,6 +168,6 @@ def _subquery_literal(
         table = query.find(exp.Table)
         cause = f"a matching row arrives in {table.name}" if table is not None else "a row arrives"
         what = f"{words[0] if words else truncated_sql(node)} removes a row when {cause}"
-        span = builder.places.span_of(query if words else node, *words)
+        span = builder.places.node_span(query if words else node, *words)
         builder.clauses[name] = BlamedClause("negation", what, span)
     return ir.Atom(name, compared, negated=not exists)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from bloomish.readers.sql.lexical import blank_out, non_code_pattern
+from bloomish.readers.sql.lexical import non_code_pattern, replace_with_blanks
 
 _SIGNS = {
     "mysql": r"^-- (?:MySQL|MariaDB) dump|^/\*M?!\d{5}|^DELIMITER\s"
@@ -71,11 +71,11 @@ def guess_dialect(text: str) -> str:
     return next((name for name, sign in _SIGNS.items() if re.search(sign, text, _FLAGS)), "")
 
 
-def statements_only(text: str, dialect: str, with_rows: bool) -> str:
+def keep_only_statements(text: str, dialect: str, with_rows: bool) -> str:
     """Return a script with only its statements. Unless `with_rows`, leave out its data too."""
     text = _UNDO.sub("", text)
     text = _RETURN.sub(
-        lambda found: f"CREATE OR REPLACE VIEW {found[2]} AS{blank_out(found[1])}", text
+        lambda found: f"CREATE OR REPLACE VIEW {found[2]} AS{replace_with_blanks(found[1])}", text
     )
     if dialect == "mysql":
         text = re.sub(f"{_VERSIONED}|{non_code_pattern(dialect)}", _mysql_comment_code, text)
@@ -133,7 +133,7 @@ class _StatementSplitter:
             end = self._find_statement_end(control.end(), False, _ANY_NEXT)[
                 0
             ]  # each branch counts as taken
-            self._emit(blank_out(text[start:end]), end)
+            self._emit(replace_with_blanks(text[start:end]), end)
             return
         inserts = "" if _WITH_INSERT.match(text, start) else r"|INSERT\b"
         end, following = self._find_statement_end(
@@ -147,14 +147,14 @@ class _StatementSplitter:
             )
             body = ("BLOCK WITH_VIEWS" if hides else "COMMIT") + "\n" * body.count("\n")
         elif executed := _EXECUTED.match(body):
-            code = statements_only(executed["code"].replace("''", "'"), self.dialect, True)
+            code = keep_only_statements(executed["code"].replace("''", "'"), self.dialect, True)
             body = (
-                blank_out(body[: executed.start("code")])
+                replace_with_blanks(body[: executed.start("code")])
                 + code
-                + blank_out(body[executed.end("code") :])
+                + replace_with_blanks(body[executed.end("code") :])
             )
         closed = ";" if end < len(text) else ""
-        self._emit(body + closed + blank_out(text[end:following])[1:], following)
+        self._emit(body + closed + replace_with_blanks(text[end:following])[1:], following)
         if _STDIN.match(body) and (data := _DATA_END.search(text, following)):
             self._emit("\n" * text.count("\n", following, data.end()), data.end())
 

@@ -19,13 +19,13 @@ from bloomish.readers.sql.builder import RuleBuilder
 from bloomish.readers.sql.clause_effects import (
     PICKING,
     BlamedClause,
-    text_of,
+    expression_sql,
     truncated_sql,
     volatility_reason,
 )
 from bloomish.readers.sql.limits import EXPRESSION
 from bloomish.readers.sql.model import NULL, OTHERS, FromScope, SqlRelation, SqlValue, exceeds_size
-from bloomish.readers.sql.scalar import Unsupported, compiled, constant
+from bloomish.readers.sql.scalar import Unsupported, compile_expression, literal_value
 from bloomish.readers.sql.script import OTHER_DIALECTS, normalized_identifier
 from bloomish.readers.sql.streaming_extensions import WINDOWS
 
@@ -55,7 +55,9 @@ def translate_expression(node: exp.Expr, frame: FromScope, builder: RuleBuilder)
             return translate_expression(node.this, frame, builder)
         case exp.Column() if not isinstance(node.this, exp.Star):
             if node.args.get("join_mark"):
-                builder.gap(node, "an outer join with (+) is not supported; write LEFT JOIN")
+                builder.record_unsupported_clause(
+                    node, "an outer join with (+) is not supported; write LEFT JOIN"
+                )
             return _require_column(node, frame, builder)
         case exp.Literal() if not builder.exact and _VARIABLE.search(node.name):
             return _opaque_value(node, [])
@@ -68,9 +70,9 @@ def translate_expression(node: exp.Expr, frame: FromScope, builder: RuleBuilder)
             return SqlValue(ir.TupleExpr(tuple(parts)))
         case exp.Null() | exp.Boolean() | exp.Literal() | exp.Neg(this=exp.Literal()):
             try:
-                return _constant_value(constant(node))
+                return _constant_value(literal_value(node))
             except ValueError:
-                builder.gap(node, f"{node.name} is not a number")
+                builder.record_unsupported_clause(node, f"{node.name} is not a number")
         case exp.Parameter() | exp.Placeholder() | exp.SessionParameter():
             builder.reject_if_exact(node, "a parameter")
             return _opaque_value(node, [])
@@ -92,14 +94,14 @@ def translate_expression(node: exp.Expr, frame: FromScope, builder: RuleBuilder)
         case exp.Cast() | exp.Filter() if not builder.exact:
             return translate_expression(node.this, frame, builder)
         case exp.AggFunc() | exp.Window() if not isinstance(node, exp.Grouping):
-            builder.gap(node, f"{node.sql()} is not allowed here")
+            builder.record_unsupported_clause(node, f"{node.sql()} is not allowed here")
     return _translate_operator(node, frame, builder) or _translate_as_call(node, frame, builder)
 
 
 def _opaque_value(node: exp.Expr, parts: Iterable[SqlValue]) -> SqlValue:
     """Return an unknown value, of which only the `parts` that it is computed from are known."""
     values = ir.TupleExpr(tuple(dict.fromkeys(part.expr for part in parts)))
-    return SqlValue(ir.Call("sql_value", (ir.Const(text_of(node)), values)))
+    return SqlValue(ir.Call("sql_value", (ir.Const(expression_sql(node)), values)))
 
 
 def _constant_value(found: Any) -> SqlValue:
@@ -131,7 +133,7 @@ def _translate_operator(node: exp.Expr, frame: FromScope, builder: RuleBuilder) 
     types = {left.type, right.type}
     computes = operator in "+-*"
     if builder.exact and len(types - {"Any"}) > 1 and types - {"int", "float", "Any"}:
-        raise builder.error(
+        raise builder.error_at_node(
             node, f"{node.sql()} combines {left.type} with {right.type}", "use CAST"
         )
     if left.null or right.null:
@@ -164,12 +166,12 @@ def _translate_as_call(node: exp.Expr, frame: FromScope, builder: RuleBuilder) -
     if any(between.args.get("symmetric") for between in node.find_all(exp.Between)):
         builder.reject_if_exact(node, "BETWEEN SYMMETRIC")
     copy = node.copy()
-    text = text_of(copy.transform(leaf, copy=False), "duckdb" if builder.exact else "")
+    text = expression_sql(copy.transform(leaf, copy=False), "duckdb" if builder.exact else "")
     values = tuple(leaf_value.expr for leaf_value in leaves)
     constants = [expr.value for expr in values if isinstance(expr, ir.Const)]
     if builder.exact or (len(constants) == len(values) and not _VARIABLE.search(text)):
         try:
-            compute = compiled(text)
+            compute = compile_expression(text)
             if len(constants) == len(values):
                 return _constant_value(compute(tuple(constants)))
         except Unsupported as what:
@@ -191,14 +193,14 @@ def _require_column(node: exp.Column, frame: FromScope, builder: RuleBuilder) ->
         return found
     if frame.grouped:
         builder.reject_if_exact(node, "{}, which is neither grouped nor aggregated,")
-    builder.gap(node, f"this query reads no table with a column {node.sql()}")
+    builder.record_unsupported_clause(node, f"this query reads no table with a column {node.sql()}")
     return SqlValue(NULL, null=True)
 
 
 def _resolve_column(node: exp.Column, frame: FromScope, builder: RuleBuilder) -> SqlValue | None:
     """Return the value of a column: of this query, or of the queries around it."""
     for find in (resolve_local_column, struct_field):
-        for scope in frame.scopes():
+        for scope in frame.enclosing_scopes():
             found = find(node, scope, builder)
             if found is not None:
                 return found
@@ -211,7 +213,7 @@ def _resolve_column(node: exp.Column, frame: FromScope, builder: RuleBuilder) ->
         found = translate_expression(meant, replace(frame, items=others), builder)
         if exceeds_size(found.expr, EXPRESSION):
             what = f"{name} exceeds the limit of {EXPRESSION:,} parts of an expression"
-            raise builder.error(node, what, "compute it in a query of WITH")
+            raise builder.error_at_node(node, what, "compute it in a query of WITH")
         return found
     return None
 
@@ -230,7 +232,7 @@ def resolve_local_column(
     ]
     if len(slots) > 1 and builder.exact:
         fix = f"write the table before it, as in t.{name}"
-        raise builder.error(node, f"several tables have a column {node.sql()}", fix)
+        raise builder.error_at_node(node, f"several tables have a column {node.sql()}", fix)
     if slots:
         return frame.columns[slots[0]]
     for (alias, column), others in frame.columns.items():
@@ -346,7 +348,7 @@ def _correlated_aggregate(
     wanted = builder.helper_name("value")
     name, compared = builder.add_helper_collection(wanted, rows, [("value", "Any")], frame)
     what = f"{truncated_sql(node)} changes when rows arrive"
-    builder.clauses[name] = BlamedClause("subquery", what, builder.places.span_of(node, "("))
+    builder.clauses[name] = BlamedClause("subquery", what, builder.places.node_span(node, "("))
     builder.lookups.add(name)
     found = builder.fresh_variable("value")
     frame.body.append(ir.Atom(name, (*compared, found)))

@@ -55,7 +55,9 @@ def report_unknown_clauses(node: exp.Expr, builder: RuleBuilder) -> None:
     for name, found in node.args.items():
         if found and name not in known:
             words = name.strip("_").upper()
-            builder.gap(node, f"{words} of {node.key.upper()} is not supported")
+            builder.record_unsupported_clause(
+                node, f"{words} of {node.key.upper()} is not supported"
+            )
 
 
 def translate_from(
@@ -82,7 +84,7 @@ def translate_from_item(node: exp.Expr, left: FromScope, builder: RuleBuilder) -
     A LATERAL item sees the frame `left`.
     """
     if isinstance(node, exp.Final):
-        builder.gap(node, "FINAL is not supported")
+        builder.record_unsupported_clause(node, "FINAL is not supported")
         node = node.this
     alias = node.alias.lower()
     names = [alias_name.lower() for alias_name in node.alias_column_names]
@@ -107,7 +109,7 @@ def _translate_table_source(
     match node:
         case exp.Table() if isinstance(node.this, exp.Identifier):
             name = normalized_table_name(node)
-            relation = builder.table(name, node)
+            relation = builder.resolve_table(name, node)
             alias = alias or name
         case exp.MatchRecognize():
             builder.reject_if_exact(node, "MATCH_RECOGNIZE")
@@ -140,7 +142,7 @@ def _translate_table_source(
         if (other := node.args.get(name)) is not None:
             word = what.split(" ")[0]
             builder.reject_if_exact(other, word, word)
-            clause = BlamedClause(kind, what, builder.places.span_of(other, word))
+            clause = BlamedClause(kind, what, builder.places.node_span(other, word))
             frames = with_pick_condition(frames, {}, clause, builder, ties=False)
     return frames
 
@@ -153,7 +155,7 @@ def translate_values(node: exp.Values, left: FromScope, builder: RuleBuilder) ->
         values = tuple(translate_expression(part, left, builder) for part in parts)
         if rows and len(values) != len(rows[0].values):
             fix = "give each row as many values as the first"
-            raise builder.error(item, "the rows of VALUES differ in length", fix)
+            raise builder.error_at_node(item, "the rows of VALUES differ in length", fix)
         rows.append(QueryBranch((), values, (ir.Const(number),)))
     return SqlRelation(tuple(f"col{place}" for place in range(len(rows[0].values))), tuple(rows))
 
@@ -172,7 +174,7 @@ def _translate_table_function(node: exp.Expr, left: FromScope, builder: RuleBuil
     if inner is None and call is not None and call.name.lower() in WINDOWS and call.expressions:
         inner = exp.to_table(call.expressions[0].sql())
     if inner is not None and inner is not node:  # TUMBLE or another function of streaming SQL
-        relation = builder.table(normalized_table_name(inner), inner)
+        relation = builder.resolve_table(normalized_table_name(inner), inner)
         rows = [replace(row, values=(*row.values, row.values[0])) for row in relation.rows]
         return SqlRelation((*relation.names, OTHERS), tuple(rows))
     if isinstance(node, exp.Table):
@@ -180,7 +182,7 @@ def _translate_table_function(node: exp.Expr, left: FromScope, builder: RuleBuil
     reads = node.key.startswith("read") or node.name.lower().startswith("read_")
     if reads or (not left.columns and left.outer is None and node.find(exp.Column)):
         name = "" if reads else node.name  # a file, or a macro that makes a table of tables
-        return builder.table(name or node.sql(), node)
+        return builder.resolve_table(name or node.sql(), node)
     made = exp.Array(
         expressions=[
             expr.copy() for expr in node.iter_expressions() if not isinstance(expr, exp.TableAlias)
@@ -222,7 +224,7 @@ def _translate_join(
     side = "" if kind in ("SEMI", "ANTI") else side
     side = "LEFT" if node.args.get("cross_apply") is False else side  # OUTER APPLY
     if method not in ("", "NATURAL", "ASOF"):
-        builder.gap(node, f"{method} JOIN is not supported")
+        builder.record_unsupported_clause(node, f"{method} JOIN is not supported")
     report_unknown_clauses(join, builder)
     if isinstance(node, exp.Lateral | exp.Unnest):  # it reads the row of the items to its left
         lefts = [builder.merge_frames(lefts, "joined")]
@@ -256,7 +258,7 @@ def _translate_join(
         builder.reject_if_exact(node, "ASOF JOIN", "ASOF")
         columns = [*join.args["on"].find_all(exp.Column)] if join.args.get("on") else []
         order = {column.sql(): column for column in (*columns, *map(exp.column, names))}
-        span = builder.places.span_of(node, "ASOF")
+        span = builder.places.node_span(node, "ASOF")
         nearest = BlamedClause(
             "top-n", "ASOF JOIN replaces a partner when a nearer one arrives", span
         )
@@ -283,7 +285,7 @@ def _matching_frames(
                 builder,
             )
             inner.body.append(
-                ir.Condition(test or ir.Const(False), builder.places.span_of(join.this))
+                ir.Condition(test or ir.Const(False), builder.places.node_span(join.this))
             )
         on = join.args.get("on")
         found += [inner] if on is None else frames_where(on, inner, builder)
@@ -306,7 +308,7 @@ def _unmatched_row_frame(
     name, compared = builder.add_helper_collection(builder.helper_name("match"), matches, (), row)
     what = f"{kind} JOIN removes a row without a partner when the partner arrives"
     what += f" in {node.alias_or_name}" if kind in ("LEFT", "ANTI") else ""
-    builder.clauses[name] = BlamedClause("outer join", what, builder.places.span_of(node, kind))
+    builder.clauses[name] = BlamedClause("outer join", what, builder.places.node_span(node, kind))
     alone = row.with_literals(ir.Atom(name, compared, negated=True))
     if kind == "ANTI":
         return alone

@@ -209,7 +209,7 @@ def _translate_aggregate(
     given = [*keys, *(translate_expression(expr, frame, builder).expr for expr in asked.order)]
     if asked.picks and not determination_test(given, frame.body, builder.keys)(argument.expr):
         shown = ", ".join(expr.sql() for expr in asked.order)
-        choice = OrderedChoice(0, 0, False, shown, builder.places.span_of(asked.node))
+        choice = OrderedChoice(0, 0, False, shown, builder.places.node_span(asked.node))
         tie = choice.tie_clause(
             builder.missing_tiebreak_columns(given, [argument.expr], tuple(frame.body))
         )
@@ -219,7 +219,7 @@ def _translate_aggregate(
 def _aggregate_blame_clause(
     asked: Sequence[AggregateCall], final: bool, builder: RuleBuilder
 ) -> BlamedClause:
-    place = builder.places.span_of(asked[0].node)
+    place = builder.places.node_span(asked[0].node)
     if final:
         what = "rows that arrive after their window of time has closed are lost"
         return BlamedClause("late", what, place, "let the WATERMARK wait long enough for late rows")

@@ -50,7 +50,7 @@ def transform_code_parts(text: str, dialect: str, change: Callable[[str], str]) 
     return "".join((*parts, change(text[end:])))
 
 
-def blank_out(text: str) -> str:
+def replace_with_blanks(text: str) -> str:
     """Return blanks that take the place of a text, with its line breaks."""
     return "\n".join(" " * len(line) for line in text.split("\n"))
 

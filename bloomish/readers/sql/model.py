@@ -103,11 +103,11 @@ class FromScope:
         changes = {"body": [*self.body, *literals], "known": dict(self.known), **changes}
         return replace(self, **changes)
 
-    def scopes(self) -> Iterator[FromScope]:
+    def enclosing_scopes(self) -> Iterator[FromScope]:
         """Yield this frame and the enclosing frames."""
         yield self
         if self.outer is not None:
-            yield from self.outer.scopes()
+            yield from self.outer.enclosing_scopes()
 
     def literals_in_scope(self) -> Body:
         """Return the literals of this frame and of the enclosing frames."""

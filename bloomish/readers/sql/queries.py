@@ -43,13 +43,15 @@ def translate_query(node: exp.Expr, outer: FromScope | None, builder: RuleBuilde
         case exp.Delete() | exp.Update() | exp.Insert():  # WITH moved AS (DELETE ... RETURNING *)
             verb = node.key.upper()
             what = f"{verb} only sees the rows that are there when it runs"
-            reason = BlamedClause("moment", what, builder.places.span_of(node, verb))
+            reason = BlamedClause("moment", what, builder.places.node_span(node, verb))
             moment = ir.Condition(builder.volatile_expression(reason))
             found = _translate_select(_select_star_from(node.this), outer, builder)
             rows = tuple(replace(row, body=(*row.body, moment)) for row in found.rows)
             found = replace(found, rows=rows)
         case _:
-            builder.gap(node, f"{node.key.upper()} is not supported as a query")
+            builder.record_unsupported_clause(
+                node, f"{node.key.upper()} is not supported as a query"
+            )
             found = SqlRelation((OTHERS,), (QueryBranch((), (SqlValue(ir.Const(0)),)),))
     builder.ctes = around
     return found
@@ -200,7 +202,7 @@ def _expand_star(star: exp.Star, table: str, frame: FromScope, builder: RuleBuil
             column.parent = column.parent or star  # so that it has a place in the text
             found.append((renamed.get(name, name), column))
     if not found:
-        builder.gap(star, f"{star.sql()} has no columns here")
+        builder.record_unsupported_clause(star, f"{star.sql()} has no columns here")
     return found
 
 
@@ -234,7 +236,7 @@ def _apply_limit(
     }
     ties = options is None or not options.args.get("with_ties")
     what = "replaces the row of a key" if by else "drops a row"
-    span = builder.places.span_of(clause, words.split()[0], "TOP")
+    span = builder.places.node_span(clause, words.split()[0], "TOP")
     reason = BlamedClause("top-n", f"{words} {what} when a better one arrives", span)
     return with_pick_condition(
         frames,
@@ -268,7 +270,7 @@ def _translate_set_operation(
         right = SqlRelation(left.names, tuple(rows))
     if len(left.names) != len(right.names) and OTHERS not in (*left.names, *right.names):
         what = f"{len(left.names)} columns cannot be combined with {len(right.names)}"
-        builder.gap(node.right, what)
+        builder.record_unsupported_clause(node.right, what)
     if isinstance(node, exp.Union):
         if builder.exact and every:  # Each side must first remove its own duplicates.
             left, right = (
@@ -291,7 +293,7 @@ def _translate_set_operation(
     wanted = builder.helper_name(f"{'excluded' if removes else 'also'}")
     (whole,) = builder.materialize(replace(right, distinct=True), wanted, outer).rows
     if removes:
-        span = builder.places.span_of(node.right, "EXCEPT", "MINUS")
+        span = builder.places.node_span(node.right, "EXCEPT", "MINUS")
         what = "EXCEPT removes a row when the same row arrives on its right side"
         builder.clauses[wanted] = BlamedClause("negation", what, span)
     assert isinstance(whole.body[0], ir.Atom)

@@ -173,7 +173,7 @@ class _SqlProgramReader:
             self.translate_view(self._latest[name])
         if name not in self.relations:
             fix = "declare it with CREATE TABLE before this statement"
-            raise builder.error(node, f"there is no table or view {name}", fix)
+            raise builder.error_at_node(node, f"there is no table or view {name}", fix)
         return self.relations[name]
 
     def translate_statement(self, statement: SqlStatement, number: int) -> None:
@@ -206,7 +206,9 @@ class _SqlProgramReader:
         kind: ir.Kind = "output" if self.outputs is None or name in self.outputs else "scratch"
         if name in self.relations and not tree.args.get("replace"):
             fix = "choose another name, or write CREATE OR REPLACE VIEW"
-            raise self.builder.error(tree.this, f"there is already a table or view {name}", fix)
+            raise self.builder.error_at_node(
+                tree.this, f"there is already a table or view {name}", fix
+            )
         assert isinstance(tree, exp.Create)
         builder = self.builder.for_statement(statement, name)
         self.relations[name] = builder.materialize(
@@ -218,7 +220,7 @@ class _SqlProgramReader:
         """Translate INSERT ... VALUES into facts, and INSERT ... SELECT into a rule."""
         name = normalized_table_name(tree.this)
         if name not in self.tables:
-            raise builder.error(tree.this, f"there is no table {name}")
+            raise builder.error_at_node(tree.this, f"there is no table {name}")
         for clause in ("conflict", "returning", "overwrite", "alternative", "by_name", "where"):
             if tree.args.get(clause):
                 builder.reject_if_exact(tree.this, f"INSERT with {clause.upper()}", "INSERT")
@@ -235,7 +237,7 @@ class _SqlProgramReader:
         for row in rows:
             if len(row.values) != len(named):
                 what = f"there are {len(row.values)} values for {len(named)} columns"
-                raise builder.error(tree, what)
+                raise builder.error_at_node(tree, what)
             given = dict(zip(named, row.values, strict=True))
             new: dict[ir.HeadArg, ir.Expr] = {}
             for column, place in zip(table.names, target.values, strict=True):
@@ -262,7 +264,7 @@ class _SqlProgramReader:
             number = default.this if isinstance(default, exp.Neg) else default
             if not isinstance(number, exp.Literal | exp.Boolean | exp.Null):
                 what = f"{column.name} has the DEFAULT {default.sql()}, which is no constant"
-                raise builder.error(tree, what, "write the value in this INSERT")
+                raise builder.error_at_node(tree, what, "write the value in this INSERT")
             defaults[column.name] = translate_expression(default, FromScope(), builder)
         return defaults
 
@@ -276,7 +278,7 @@ class _SqlProgramReader:
         elif new.type not in (place.type, "Any") and (new.type, place.type) != ("int", "float"):
             what = f"{column} is {place.type}, but this INSERT gives {new.type}"
         if what:
-            raise self.builder.error(tree, what)
+            raise self.builder.error_at_node(tree, what)
         return self.builder.widen_to_type(new, place.type)
 
 

@@ -34,7 +34,7 @@ def simplify_rule(args: Args, body: Body, lookups: Set[str]) -> tuple[Args, Body
         return None
     same: dict[str, ir.Expr] = {}
 
-    def renamed(expr: ir.Expr) -> ir.Expr | None:
+    def rename_variable(expr: ir.Expr) -> ir.Expr | None:
         while isinstance(expr, ir.Var) and expr.name in same:
             expr = same[expr.name]
         return expr if isinstance(expr, ir.Var) else None
@@ -45,13 +45,15 @@ def simplify_rule(args: Args, body: Body, lookups: Set[str]) -> tuple[Args, Body
             case ir.Condition(ir.Const(True)):
                 continue
             case ir.Condition(ir.Binary("==", ir.Var() as left, ir.Var() as right)):
-                first, second = renamed(left), renamed(right)
+                first, second = rename_variable(left), rename_variable(right)
                 if first != second and isinstance(second, ir.Var) and first is not None:
                     same[second.name] = first
                 continue
         kept.append(literal)
-    kept = list(dict.fromkeys(transform.transform_literal(literal, renamed) for literal in kept))
-    args = tuple(transform.transform_head_arg(arg, renamed) for arg in args)
+    kept = list(
+        dict.fromkeys(transform.transform_literal(literal, rename_variable) for literal in kept)
+    )
+    args = tuple(transform.transform_head_arg(arg, rename_variable) for arg in args)
     return args, tuple(
         _wildcard_singleton_variables(args, _drop_unused_lookups(args, kept, lookups))
     )

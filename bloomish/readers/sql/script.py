@@ -21,7 +21,7 @@ from bloomish.ir.errors import BloomishError, ProgramError
 from bloomish.readers.source_positions import sql_refusal as refusal
 from bloomish.readers.sql.clause_positions import TokenizedSql
 from bloomish.readers.sql.dbt.model import DbtModel
-from bloomish.readers.sql.dump_scripts import guess_dialect, statements_only
+from bloomish.readers.sql.dump_scripts import guess_dialect, keep_only_statements
 from bloomish.readers.sql.lexical import without_variables
 from bloomish.readers.sql.parsing import defining_query_index, object_kind_index, parse_statement
 from bloomish.readers.sql.streaming_extensions import is_continuous
@@ -106,7 +106,7 @@ def read_script(
         dialects = [*dict.fromkeys((*first, *dialects, *OTHER_DIALECTS))]
     text = without_variables(text, dialects[0])
     if model is None or not model.in_project:
-        text = statements_only(text, dialects[0], runs)
+        text = keep_only_statements(text, dialects[0], runs)
     places = TokenizedSql(text, filename, first_line, origins=model.lines if model else ())
     places = replace(places, tokens=_tokenize(places, dialects))
     statements = [

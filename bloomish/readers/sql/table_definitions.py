@@ -193,7 +193,7 @@ def _parse_column(name: str, item: exp.ColumnDef | None, places: TokenizedSql) -
         computed = generated
     default = item.find(exp.DefaultColumnConstraint)
     value = default.this if default is not None else None
-    return SqlColumn(name, item.args.get("kind"), nullable, places.span_of(item), computed, value)
+    return SqlColumn(name, item.args.get("kind"), nullable, places.node_span(item), computed, value)
 
 
 def _declared_keys(item: Words) -> Iterator[UniqueKey]:

@@ -57,13 +57,17 @@ def declare_table(
         for column, value in zip(columns, values, strict=True)
         if value.null
     }
-    name = builder.declare(builder.name(declared.name), typed, kind, key if exact else (), nullable)
+    name = builder.declare_collection(
+        builder.name(declared.name), typed, kind, key if exact else (), nullable
+    )
     atom = ir.Atom(name, variables)
     body: list[ir.Literal] = [atom]
 
     def fed(verb: str, target: str, op: ir.Operator) -> None:
         name = builder.name(f"{verb}_{declared.name}")
-        feed = builder.declare(name, typed, "input", key if exact and op == "<=" else (), nullable)
+        feed = builder.declare_collection(
+            name, typed, "input", key if exact and op == "<=" else (), nullable
+        )
         builder.add_rule(target, variables, [ir.Atom(feed, variables)], op)
 
     if kind == "table":
@@ -72,7 +76,7 @@ def declare_table(
         fed("delete", name, "<-")
     elif changing is not None:
         # For the analysis, the table is its inserted rows minus its deleted rows.
-        gone = builder.declare(builder.name(f"deleted_{declared.name}"), typed, "table")
+        gone = builder.declare_collection(builder.name(f"deleted_{declared.name}"), typed, "table")
         fed("delete", gone, "<=")
         builder.clauses[gone] = changing
         body.append(replace(atom, collection=gone, negated=True))

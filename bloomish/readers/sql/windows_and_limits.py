@@ -119,7 +119,7 @@ def _window_values(
         function = function.this
     words = [function.sql_name().upper()] if isinstance(function, exp.Func) else []
     what = f"{truncated_sql(function)} changes as rows arrive in its partition"
-    clause = BlamedClause("window", what, builder.places.span_of(node, *words))
+    clause = BlamedClause("window", what, builder.places.node_span(node, *words))
     chance: Chance = "arguments" if isinstance(function, PICKING) else ""
     if isinstance(function, _NUMBERING) or _has_row_based_frame(node):
         chance = "row"

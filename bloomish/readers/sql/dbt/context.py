@@ -279,7 +279,7 @@ class TemplateContext:
 
     def _versioned_model_name(self, project: DbtProject, name: str, wanted: Any) -> str:
         """Return the name of the file that has a version of a model, by default the latest."""
-        entry = project.properties(name)
+        entry = project.table_properties(name)
         versions = {
             str(version_entry.get("v")): version_entry
             for version_entry in map(as_mapping, as_list(entry.get("versions")))
@@ -309,7 +309,7 @@ class TemplateContext:
         stated: dict[str, Any] = {}
         if self.project is not None and self.package is not None:
             own = self.package.layout.name
-            stated = self.package.variables(own) | self.project.root.variables(own)
+            stated = self.package.project_variables(own) | self.project.root.project_variables(own)
         found = stated.get(self.sandbox.known(name, "which variable is read"), default)
         if found is missing:
             return self._unknown_variable_mark(

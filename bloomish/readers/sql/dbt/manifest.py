@@ -72,16 +72,16 @@ class Manifest:
     def compiled_sql(self, node: dict[str, Any]) -> str:
         """Return the SQL that dbt has made of a model, or "" if later runs would make other SQL."""
         sql = str(node.get("compiled_code") or "")
-        sources = "\n".join((str(node.get("raw_code")), *self._macros_of(node)))
+        sources = "\n".join((str(node.get("raw_code")), *self._called_macro_sources(node)))
         incremental = as_mapping(node.get("config")).get("materialized") == "incremental"
         first_run = "is_incremental" in sources and str(node.get("relation_name")) not in sql
         return "" if (incremental and first_run) or _OF_ONE_RUN.search(sources) else sql
 
-    def dependencies_of(self, node: dict[str, Any]) -> list[dict[str, Any]]:
+    def model_dependencies(self, node: dict[str, Any]) -> list[dict[str, Any]]:
         """Return the models and sources that a model reads."""
         return [self._all.get(str(needed), {}) for needed in _depends_on(node, "nodes")]
 
-    def _macros_of(self, node: dict[str, Any]) -> list[str]:
+    def _called_macro_sources(self, node: dict[str, Any]) -> list[str]:
         """Return the sources of the macros that a model calls, except for dbt's own macros."""
         names = [*map(str, _depends_on(node, "macros"))]
         found = []

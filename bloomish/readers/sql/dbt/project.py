@@ -36,7 +36,7 @@ class Package:
     def __init__(self, layout: ProjectLayout) -> None:
         self.layout = layout
         self.models = {path.stem.lower(): path for path in layout.model_files()}
-        macro_files = layout.files((".sql",), "macro-paths")
+        macro_files = layout.configured_files((".sql",), "macro-paths")
         self.macros = {
             found[1]: found[0]
             for file in macro_files
@@ -46,7 +46,9 @@ class Package:
         """The source of each macro."""
         self.properties: dict[str, dict[str, Any]] = {}
         """What YAML files say about each model, seed and snapshot, and each `source.table`."""
-        files = layout.files((".yml", ".yaml"), "model-paths", "seed-paths", "snapshot-paths")
+        files = layout.configured_files(
+            (".yml", ".yaml"), "model-paths", "seed-paths", "snapshot-paths"
+        )
         for file in files:
             self.properties |= _described_tables(read_yaml(file, _LOADER))
         self.files = [layout.root / PROJECT, *files, *macro_files]
@@ -66,7 +68,7 @@ class Package:
             level = as_mapping({str(name): setting for name, setting in level.items()}.get(step))
         return found
 
-    def variables(self, package: str) -> dict[str, Any]:
+    def project_variables(self, package: str) -> dict[str, Any]:
         """Return the `vars` that this project sets for the models of a package."""
         stated = as_mapping(self.layout.settings.get("vars"))
         return stated | as_mapping(stated.get(package))
@@ -150,7 +152,7 @@ class DbtProject:
         self.root = Package(layout)
         installed = [
             path.parent
-            for folder in layout.folders("packages-install-path")
+            for folder in layout.configured_folders("packages-install-path")
             for path in sorted(folder.glob(f"*/{PROJECT}"))
         ]
         for name in ("packages.yml", "dependencies.yml"):
@@ -163,19 +165,21 @@ class DbtProject:
             package.layout.name: package for package in others
         }
         self.packages[layout.name] = self.root
-        self.manifest = Manifest(layout.folders("target-path"), layout.root, self.root.files)
+        self.manifest = Manifest(
+            layout.configured_folders("target-path"), layout.root, self.root.files
+        )
         self.macros: defaultdict[str, dict[str, str]] = defaultdict(dict, self.manifest.macros)
         """Maps each package to its macros, and each macro to its source."""
         self.macros |= {name: package.macros for name, package in self.packages.items()}
         self.adapter = self.manifest.adapter or _profile_adapter(layout)
 
-    def package_of(self, file: Path) -> Package:
+    def package_of_file(self, file: Path) -> Package:
         """Return the package in which a file is a model; or the root project."""
         return next(
             (package for package in self.packages.values() if package.layout.place(file)), self.root
         )
 
-    def properties(self, name: str) -> dict[str, Any]:
+    def table_properties(self, name: str) -> dict[str, Any]:
         """Return what YAML files say about a table."""
         found = (
             package.properties[name]
@@ -186,7 +190,7 @@ class DbtProject:
 
     def keys(self, name: str) -> Keys:
         """Return the columns of a table that are declared unique."""
-        return [*_declared_unique_keys(self.properties(name))] or [
+        return [*_declared_unique_keys(self.table_properties(name))] or [
             key
             for test, given in self.manifest.tests.get(name, ())
             if (key := tested_key(test, given))

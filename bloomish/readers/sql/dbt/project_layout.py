@@ -60,7 +60,7 @@ class ProjectLayout:
         self.name = str(self.settings.get("name", root.name))
         self.settings.setdefault("model-paths", self.settings.get("source-paths"))
 
-    def folders(self, *settings: str) -> list[Path]:
+    def configured_folders(self, *settings: str) -> list[Path]:
         """Return the folders that some settings name."""
         names = (
             folder
@@ -69,22 +69,26 @@ class ProjectLayout:
         )
         return [absolute_path(self.root / name) for name in names if isinstance(name, str)]
 
-    def files(self, suffixes: tuple[str, ...], *settings: str) -> list[Path]:
+    def configured_files(self, suffixes: tuple[str, ...], *settings: str) -> list[Path]:
         """Return the files with some suffixes in the folders that some settings name."""
-        inside = (path for folder in self.folders(*settings) for path in sorted(folder.rglob("*")))
+        inside = (
+            path
+            for folder in self.configured_folders(*settings)
+            for path in sorted(folder.rglob("*"))
+        )
         return [path for path in inside if lowercase_suffix(path) in suffixes and path.is_file()]
 
     def model_files(self) -> list[Path]:
         """Return the files of models and snapshots."""
-        return self.files((".sql", ".py"), *_MODELS)
+        return self.configured_files((".sql", ".py"), *_MODELS)
 
     def non_model_folders(self) -> list[Path]:
         """Return the folders whose SQL files are no models of this project."""
-        return self.folders(*(setting for setting in _FOLDERS if setting not in _MODELS))
+        return self.configured_folders(*(setting for setting in _FOLDERS if setting not in _MODELS))
 
     def place(self, file: Path) -> tuple[str, ...]:
         """Return the folders and the name under which a model is configured; () for other files."""
-        for folder in self.folders(*_MODELS):
+        for folder in self.configured_folders(*_MODELS):
             if file.is_relative_to(folder):
                 return file.relative_to(folder).with_suffix("").parts
         return ()
@@ -96,7 +100,7 @@ class ProjectLayoutCache:
     def __init__(self) -> None:
         self._known: dict[Path, ProjectLayout] = {}
 
-    def layout_for(self, file: str | Path) -> ProjectLayout | None:
+    def find_project_layout(self, file: str | Path) -> ProjectLayout | None:
         """Return the project around a file, if there is one."""
         if not os.path.exists(file):
             return None

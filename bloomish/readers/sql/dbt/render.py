@@ -19,7 +19,7 @@ from bloomish.readers.sql.dbt.project_layout import (
     as_mapping,
 )
 from bloomish.readers.sql.dbt.sandbox import MARK, MacroReturn, UnknownKind
-from bloomish.readers.sql.lexical import blank_out, non_code_pattern, transform_code_parts
+from bloomish.readers.sql.lexical import non_code_pattern, replace_with_blanks, transform_code_parts
 from bloomish.readers.sql.limits import TEMPLATE_MEMORY, TEMPLATE_SIZE
 from bloomish.readers.text_decoding import lowercase_suffix, read_text
 
@@ -57,11 +57,11 @@ class ProjectRenderer:
         """Maps each file to the root folder of its project.  A model of a package belongs to the
         project that reads it."""
 
-    def prepare(self, file: str) -> None:
+    def read_project(self, file: str) -> None:
         """Read the project of a file, unless that is done."""
         if file in self._roots:
             return
-        layout = self._layouts.layout_for(file)
+        layout = self._layouts.find_project_layout(file)
         self._roots[file] = layout.root if layout else None
         if layout is not None and layout.root not in self._contexts:
             try:
@@ -112,7 +112,7 @@ class _ModelRenderer:
         self.text = text
         self.project = context.project
         self.file = absolute_path(model.file)
-        self.package = self.project.package_of(self.file) if self.project else None
+        self.package = self.project.package_of_file(self.file) if self.project else None
         self.node = self.project.manifest.node_if_fresh(self.file, text) if self.project else {}
         self.snapshots = [name for name in _SNAPSHOT.findall(text) if name]
         model.name = self.snapshots[0].lower() if self.snapshots else model.name
@@ -159,7 +159,9 @@ class _ModelRenderer:
             raise UnreadableTemplate(
                 "this file has several snapshots", "give each a file of its own"
             )
-        source = _SNAPSHOT.sub("", _FOREIGN.sub(lambda found: blank_out(found[0]), self.text))
+        source = _SNAPSHOT.sub(
+            "", _FOREIGN.sub(lambda found: replace_with_blanks(found[0]), self.text)
+        )
         template = self.context.sandbox.template(source)
         context = self.context
         for _ in range(2):  # `config` may stand after `is_incremental()`
@@ -175,7 +177,10 @@ class _ModelRenderer:
                 raise UnreadableTemplate("this template calls `return` outside a macro") from None
             if self.project is not None and self.package is not self.project.root:
                 merge_settings(context.config, self._yaml_settings()[-1])
-            if context.incremental in (None, self._setting("materialized") == "incremental"):
+            if context.incremental in (
+                None,
+                self._resolve_setting("materialized") == "incremental",
+            ):
                 break
         return self._without_marks("".join(parts))
 
@@ -215,7 +220,7 @@ class _ModelRenderer:
         if self.project is None or not sql:
             return ""
         lookup = self.context.sandbox.lookup("builtins")
-        for node in (self.node, *self.project.manifest.dependencies_of(self.node)):
+        for node in (self.node, *self.project.manifest.model_dependencies(self.node)):
             name = node.get("name")
             source = node.get("source_name")
             own = lookup.source(source, name) if source else lookup.ref(name, v=node.get("version"))
@@ -225,7 +230,7 @@ class _ModelRenderer:
 
     # ---------------------------------------------------------------- settings
 
-    def _setting(self, name: str) -> Any:
+    def _resolve_setting(self, name: str) -> Any:
         """Return a setting.  If the project's files leave it open, take it from the manifest."""
         found = self.context.render_setting(self.context.config.get(name))
         if self.context.sandbox.worst(as_list(found)) and self.node:
@@ -236,27 +241,27 @@ class _ModelRenderer:
 
     def _is_enabled(self) -> bool:
         self.context.sandbox.postponed = None
-        return str(self._setting("enabled")).lower() != "false"
+        return str(self._resolve_setting("enabled")).lower() != "false"
 
     def _materialization(self) -> Materialization:
-        how = "snapshot" if self.snapshots else self._setting("materialized") or "view"
-        if how in _ANEW or (how == "incremental" and self._setting("full_refresh") is True):
+        how = "snapshot" if self.snapshots else self._resolve_setting("materialized") or "view"
+        if how in _ANEW or (how == "incremental" and self._resolve_setting("full_refresh") is True):
             return Materialization()
         if how == "snapshot":
             return Materialization(how)
         if how != "incremental":
             raise UnreadableTemplate(f"the materialization `{how}` is not known")
-        strategy = str(self._setting("incremental_strategy") or "default").lower()
+        strategy = str(self._resolve_setting("incremental_strategy") or "default").lower()
         if strategy == "default":
             strategy = _DEFAULTS.get(self.context.adapter, "merge")
         strategy = strategy.replace("delete_insert", "delete+insert")
         if strategy not in _STRATEGIES:
             raise UnreadableTemplate(f"the incremental strategy `{strategy}` is not known")
         if strategy == "insert_overwrite":
-            by = self._setting("partition_by") or self._setting("partitioned_by")
+            by = self._resolve_setting("partition_by") or self._resolve_setting("partitioned_by")
             key = as_list(by.get("field") if isinstance(by, dict) else by)
             return Materialization(strategy, [*map(str, key)], coarse=isinstance(by, dict))
-        key = [*map(str, as_list(self._setting("unique_key") or None))]
+        key = [*map(str, as_list(self._resolve_setting("unique_key") or None))]
         if strategy == "append" or (not key and strategy != "microbatch"):
             return Materialization("append")
         config = self.context.config

@@ -53,7 +53,7 @@ def _select_templates(texts: Iterable[tuple[str, str]], dialect: str) -> Texts:
     return {
         name: text
         for name, text in texts
-        if ((layout := layouts.layout_for(name)) and layout.place(absolute_path(name)))
+        if ((layout := layouts.find_project_layout(name)) and layout.place(absolute_path(name)))
         or is_template(text, dialect)
     }
 
@@ -87,7 +87,7 @@ def main() -> None:
     known = {str(absolute_path(file)) for file in (*job["texts"], *job["done"])}
     for file, text in queue:
         signal.setitimer(signal.ITIMER_PROF, 12 * job["seconds"])
-        projects.prepare(file)
+        projects.read_project(file)
         signal.setitimer(signal.ITIMER_PROF, job["seconds"])
         model = projects.render_model(file, text)
         model.needs = [needed for needed in dict.fromkeys(model.needs) if needed not in known]
