@@ -32,11 +32,11 @@ def collect_further_errors(
     error: ProgramError | None = first
     for statement in statements[statements.index(wrong) :]:
         if not _is_pure_declaration(statement):
-            missing |= _names_assigned(statement)
+            missing |= _assigned_names(statement)
             continue
         while len(found) < MOST:
             if error is not None and not _remove_failing_statement(statement, error, file, missing):
-                missing |= _names_assigned(statement)
+                missing |= _assigned_names(statement)
                 break
             if (error := _run_statement(statement, names, missing)) is None:
                 break
@@ -51,12 +51,12 @@ def _run_statement(
     """Run a statement without the parts that need a missing name, and return its error, if any."""
     if isinstance(statement, ast.ClassDef):
         for part in list(statement.body):
-            if _names_used(part) & missing:
+            if _used_names(part) & missing:
                 statement.body.remove(part)
-                missing |= _names_assigned(part)
+                missing |= _assigned_names(part)
         statement.body = statement.body or [ast.copy_location(ast.Pass(), statement)]
-    if _names_used(statement) & missing:
-        missing |= _names_assigned(statement)
+    if _used_names(statement) & missing:
+        missing |= _assigned_names(statement)
         return None
     try:
         code = compile(ast.Module([statement], []), names["__file__"], "exec", dont_inherit=True)
@@ -65,7 +65,7 @@ def _run_statement(
     except ProgramError as error:
         return error
     except Exception:  # perhaps caused by what was left out; if not, the next load reports it
-        missing |= _names_assigned(statement)
+        missing |= _assigned_names(statement)
     return None
 
 
@@ -78,7 +78,7 @@ def _remove_failing_statement(
     wrong = _statement_at_error(statement.body, error, file)
     if wrong is not None:
         statement.body.remove(wrong)
-        missing |= _names_assigned(wrong)
+        missing |= _assigned_names(wrong)
     return wrong is not None
 
 
@@ -107,7 +107,7 @@ def _is_pure_declaration(statement: ast.stmt) -> bool:
     return is_assignment and all(ast.unparse(call.func) == "variables" for call in calls)
 
 
-def _names_used(statement: ast.stmt) -> set[str]:
+def _used_names(statement: ast.stmt) -> set[str]:
     parts = ast.walk(statement)
     return {
         part.id if isinstance(part, ast.Name) else part.attr
@@ -116,7 +116,7 @@ def _names_used(statement: ast.stmt) -> set[str]:
     }
 
 
-def _names_assigned(statement: ast.stmt) -> set[str]:
+def _assigned_names(statement: ast.stmt) -> set[str]:
     if isinstance(statement, _DEFINITIONS):
         return {statement.name}
     names = (part for part in ast.walk(statement) if isinstance(part, ast.Name))

@@ -127,24 +127,24 @@ def _require_file(path: Path) -> Path:
 
 def all_targets(file: str, module: types.ModuleType) -> list[Target]:
     """Return each cluster that a loaded file defines, and each program that is in none of them."""
-    outermost = _top_level_programs(_programs_in(module))
+    outermost = _top_level_programs(_defined_programs(module))
     alone = [cls for cls in outermost if not hasattr(cls, "_bloomish_claims")]
     targets = []
-    for name, cluster in _clusters_in(module).items():
+    for name, cluster in _module_clusters(module).items():
         classes = [role.program for role in cluster.roles.values()]
         if cluster.span.file == module.__file__ or any(cls in classes for cls in alone):
             alone = [cls for cls in alone if cls not in classes]
             targets.append(_cluster_target(f"{file}:{name}", name, cluster))
     if not targets and len(alone) == 1:
-        return [_program(file, alone[0])]
-    return targets + [_program(f"{file}:{cls.__name__}", cls) for cls in alone]
+        return [_program_target(file, alone[0])]
+    return targets + [_program_target(f"{file}:{cls.__name__}", cls) for cls in alone]
 
 
-def _clusters_in(module: types.ModuleType) -> dict[str, Cluster]:
+def _module_clusters(module: types.ModuleType) -> dict[str, Cluster]:
     return {name: value for name, value in vars(module).items() if isinstance(value, Cluster)}
 
 
-def _programs_in(module: types.ModuleType) -> dict[str, Any]:
+def _defined_programs(module: types.ModuleType) -> dict[str, Any]:
     """Return the programs that a module defines, without those that it imports."""
     return {
         name: value
@@ -157,8 +157,8 @@ def _programs_in(module: types.ModuleType) -> dict[str, Any]:
 
 def _select_from_module(target: str, module: types.ModuleType, name: str) -> Target:
     """Return what `name` stands for in a module; without a name, its only cluster or program."""
-    clusters = _clusters_in(module)
-    programs = _programs_in(module)
+    clusters = _module_clusters(module)
+    programs = _defined_programs(module)
     if name:
         value: Any = module
         for part in name.split("."):
@@ -168,7 +168,7 @@ def _select_from_module(target: str, module: types.ModuleType, name: str) -> Tar
         if isinstance(value, RoleNodes):
             return _cluster_target(target, name, Cluster(**{value.program.__name__.lower(): value}))
         if isinstance(value, ProgramMeta):
-            return _program(target, value)
+            return _program_target(target, value)
         raise BloomishError(
             f"{target}: there is no `{name}`; {_available_targets_text(clusters, programs)}"
         )
@@ -178,7 +178,7 @@ def _select_from_module(target: str, module: types.ModuleType, name: str) -> Tar
     if not clusters:
         outer = _top_level_programs(programs)
         if len(outer) == 1:
-            return _program(target, outer[0])
+            return _program_target(target, outer[0])
         if not outer:
             raise BloomishError(f"{target}: no Program class and no Cluster in it")
     where = _split_path_and_name(target)[0]
@@ -188,7 +188,7 @@ def _select_from_module(target: str, module: types.ModuleType, name: str) -> Tar
     )
 
 
-def _program(target: str, cls: type[Any]) -> Target:
+def _program_target(target: str, cls: type[Any]) -> Target:
     lint_declarations(cls)
     return Target(TargetSpec(target), (compiled(cls),), diagnostics=warnings_by_program([cls]))
 
