@@ -216,7 +216,7 @@ async def call_and_print(
             more |= {"cursor": ok.cursor} if signature.cursor_option else {}
             if ok.cursor and form != "json":
                 click.echo(f"more rows may follow: add `--cursor {ok.cursor}`", err=True)
-            if returns := signature.returns:
+            if returns := signature.answer_columns:
                 answer = QueryResult.from_rows(
                     [*map(ir.Column, returns, returns.values())], ok.rows
                 )

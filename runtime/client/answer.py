@@ -25,7 +25,7 @@ class Answer(tuple[Any, ...]):
 def answer_from_row(collections: Mapping[str, CollectionInfo], output: str, row: Row) -> Answer:
     """Convert a row of `output`, as the node has sent it, to an `Answer`."""
     answering = collections[output]
-    answer = Answer(answering.received([row])[0][1:])
+    answer = Answer(answering.convert_received_rows([row])[0][1:])
     answer.collection = output
     answer.columns = answering.names[1:]
     return answer

@@ -52,11 +52,11 @@ class BlockingProxy:
             return value
 
         def call(*arguments: Any, **named: Any) -> Any:
-            async def called() -> Any:
+            async def call_blocking() -> Any:
                 result = value(*arguments, **named)
                 return await result if isinstance(result, Awaitable) else result
 
-            return self._wait(called())
+            return self._wait(call_blocking())
 
         return call
 
@@ -82,7 +82,7 @@ class BlockingProxy:
         iterator: AsyncIterator[Any] = self._thing.__aiter__()
         task: asyncio.Task[Any] | None = None
 
-        async def following() -> Any:
+        async def next_item() -> Any:
             nonlocal task
             task = asyncio.current_task()
             return await anext(iterator)
@@ -95,7 +95,7 @@ class BlockingProxy:
 
         try:
             while True:
-                yield self._wait(following())
+                yield self._wait(next_item())
         except StopAsyncIteration:
             return
         finally:  # also if the caller has left its loop

@@ -116,7 +116,7 @@ class RemoteNode(SharedState):
         self.collections = collections_from_welcome(welcome)
         self._has_taught = False
 
-    def _known(self, collection: str) -> CollectionInfo:
+    def _collection_info(self, collection: str) -> CollectionInfo:
         """Return what is known about a collection, or `UNKNOWN`.
 
         An unknown name is no error here, because the node reports it when it gets the request.
@@ -139,7 +139,7 @@ class RemoteNode(SharedState):
                 f"{odd!r} is not a row: `insert({collection!r}, ...)` takes a list of tuples"
             )
         try:
-            parts = list(_split_into_messages(self._known(collection).sendable(given)))
+            parts = list(_split_into_messages(self._collection_info(collection).sendable(given)))
         except (TypeError, ValueError, OverflowError, RecursionError) as fault:
             raise unsendable_error(fault) from None
         requests = [self._session.request("insert", collection, part) for part in parts]
@@ -151,9 +151,11 @@ class RemoteNode(SharedState):
                 raise answer
             count += answer[0]
             rejected += answer[1]
-        await self._session.writable()
+        await self._session.wait_until_writable()
         if count:
-            decoded = self._known(collection).received([row for row, _ in rejected])
+            decoded = self._collection_info(collection).convert_received_rows(
+                [row for row, _ in rejected]
+            )
             reasons = [reason for _, reason in rejected]
             raise RowsRejected(count, list(zip(decoded, reasons, strict=True)))
 
@@ -236,7 +238,7 @@ class RemoteNode(SharedState):
 
     async def _finish_in_python(self, request: Request) -> Answer:
         """Finish a plain question that the engine has handed back to Python: see `fast_path.py`."""
-        output, answer = await self._session.outcome(request, USUAL)
+        output, answer = await self._session.question_outcome(request, USUAL)
         return answer_from_row(self.collections, output, answer)
 
     def acting_as(self, caller: str) -> Acting:
@@ -253,7 +255,7 @@ class RemoteNode(SharedState):
         self, question: str, values: tuple[object, ...], named: dict[str, object]
     ) -> list[object]:
         """Return the row of a question, without its first column `request`."""
-        declared = self._known(question)
+        declared = self._collection_info(question)
         columns = declared.names
         if declared.arguments is None:
             known = [
@@ -316,14 +318,14 @@ class RemoteNode(SharedState):
         For a query of a service, with its arguments, this yields the whole answer as an `Ok`.  It
         yields the answer again whenever that has changed.
         """
-        if REPLY in self.collections and self._known(collection).kind != "output":
+        if REPLY in self.collections and self._collection_info(collection).kind != "output":
             options = {"limit": limit} if limit is not WATCH_LIMIT else {}
             # A parameter of the service's query may also be called `row` or `limit`.
             options |= {"row": row} if row is not None else {}
             return self.calls.watch(collection, values, named | options)
         if values or named:
             raise RequestFailed(f"only a query of a service takes arguments, not {collection!r}")
-        decode = self._known(collection).received
+        decode = self._collection_info(collection).convert_received_rows
 
         def rows(tick: int, added: Any, removed: Any, first: bool) -> Iterable[Any]:
             return decode(added) if row is None else [row(*values) for values in decode(added)]
@@ -355,7 +357,7 @@ class RemoteNode(SharedState):
             raise RequestFailed(
                 "a cursor belongs to the whole feed", cure="write `changes(after=cursor)`"
             )
-        decode = self._known(collection).received
+        decode = self._collection_info(collection).convert_received_rows
 
         def changes(tick: int, added: Any, removed: Any, first: bool) -> Iterable[Change]:
             gone = [Change(row, False, tick, first) for row in decode(removed)]
@@ -389,7 +391,7 @@ class RemoteNode(SharedState):
     async def contents(self, collection: str) -> list[Row]:
         """Return all rows of any collection after the last tick, in value order."""
         rows = await self._session.rows("contents", collection)
-        return self._known(collection).received(rows)
+        return self._collection_info(collection).convert_received_rows(rows)
 
     async def select(
         self, collection: str, where: Mapping[str, object] | None = None, limit: int | None = None
@@ -399,7 +401,7 @@ class RemoteNode(SharedState):
         The node filters the rows, and goes on with its work meanwhile.  It refuses a request that
         is too big for that.  With a `limit`, only the first rows are returned.
         """
-        known = self._known(collection)
+        known = self._collection_info(collection)
         tests = []
         if known is not UNKNOWN:
             for name, value in (where or {}).items():
@@ -413,7 +415,7 @@ class RemoteNode(SharedState):
                 )
                 tests.append(Comparison(place, "==", row[place]))
         (rows,) = await self.selected([Selection(collection, tuple(tests), limit)])
-        return known.received(rows)
+        return known.convert_received_rows(rows)
 
     async def selected(self, selections: Sequence[Selection]) -> list[list[Row]]:
         """Return the rows of several selections after the same tick, as the node sends them."""
@@ -461,7 +463,7 @@ class RemoteNode(SharedState):
         rows: list[RejectedRow] = []
         while page := await self._session.request("rejected_rows", rows[-1].number if rows else 0):
             for number, collection, row, tick, reason in page:
-                (decoded,) = self._known(collection).received([row])
+                (decoded,) = self._collection_info(collection).convert_received_rows([row])
                 rows.append(RejectedRow(number, collection, decoded, tick, reason))
         places = {row.number: place for place, row in enumerate(rows)}
         for number, entry in await self._dropped_entries():

@@ -70,7 +70,7 @@ class CollectionInfo:
         return tuple(form or (lambda value: value) for form in found) if any(found) else ()
 
     @cached_property
-    def record(self) -> Conform:
+    def record_converter(self) -> Conform:
         """The function that converts a complete record to the type of the first column."""
         type_ = self.columns[0].type
         if not _contains_lattice(type_, *_SETS) and (cls := named_tuple_of(type_)):
@@ -92,7 +92,7 @@ class CollectionInfo:
             for row in rows
         ]
 
-    def received(self, rows: list[Row]) -> list[Row]:
+    def convert_received_rows(self, rows: list[Row]) -> list[Row]:
         """Convert the values in received rows to the sets, records and Enums of their columns."""
         forms = self.forms
         if not forms:

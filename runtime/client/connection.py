@@ -93,16 +93,16 @@ class NodeConnection(FramedConnection):
         self.allow_large_frames()  # WELCOME names all columns of the program
         self.send(self._handle_hello)
 
-    async def writable(self) -> None:
+    async def wait_until_writable(self) -> None:
         """Wait until the connection can take more data."""
         await self._writable.wait()
 
     def pause_writing(self) -> None:
-        """Make `writable` wait."""
+        """Make `wait_until_writable` wait."""
         self._writable.clear()
 
     def resume_writing(self) -> None:
-        """Let `writable` return."""
+        """Let `wait_until_writable` return."""
         self._writable.set()
 
     def buffer_updated(self, nbytes: int) -> None:

@@ -83,7 +83,7 @@ class Dialer:
             self.hopeless = True
             raise _connect_error(self._address, fault) from fault
         if directory is None or names == [self._address]:
-            return await self._open(directory, self._address, receiver, self.timeout)
+            return await self._open_connection(directory, self._address, receiver, self.timeout)
         self._last = await self._open_any(directory, names, receiver)
         if self.has_groups and GROUPS not in self._last.welcome.result()["collections"]:
             self._last.close()  # the role names look like groups, but are none
@@ -138,9 +138,9 @@ class Dialer:
         faults = set[str]()
         hopeless = set[str]()
 
-        async def attempt(name: str) -> NodeConnection | None:
+        async def try_node(name: str) -> NodeConnection | None:
             try:
-                return await self._open(directory, name, receiver, seconds)
+                return await self._open_connection(directory, name, receiver, seconds)
             except NodeUnavailable as fault:
                 faults.add(str(fault))
                 if self.hopeless:
@@ -148,13 +148,13 @@ class Dialer:
                 return None
 
         preferred, avoided = ("", last) if has_given_up else (last, "")
-        connection = await best_connection(names, attempt, preferred, avoided)
+        connection = await best_connection(names, try_node, preferred, avoided)
         if connection is None:
             self.hopeless = len(hopeless) == len(names)
             raise NodeUnavailable(", and ".join(sorted(faults)))
         return connection
 
-    async def _open(
+    async def _open_connection(
         self, directory: Directory | None, address: str, receiver: Receiver, seconds: float
     ) -> NodeConnection:
         connection: NodeConnection | None = None

@@ -65,7 +65,7 @@ class FastPathRequests(_engine.Batches):
         self._waiters += waiters
         return rest
 
-    def wake(self, at_once: bool) -> None:
+    def wake_callers(self, at_once: bool) -> None:
         """Wake the callers of completed requests: `at_once`, or in the next turn of the loop."""
         waiters, self._waiters = self._waiters, []
         if at_once:
@@ -73,7 +73,7 @@ class FastPathRequests(_engine.Batches):
         else:
             wake_waiters_soon(waiters)
 
-    def requests(self, numbers: Sequence[int] | None) -> Iterator[Request]:
+    def take_back_requests(self, numbers: Sequence[int] | None) -> Iterator[Request]:
         """Take sent requests back from the engine, and yield them: these `numbers`, or all."""
         for number, deadline, answer, details in self.release(numbers):
             request, _ = self.released[answer] = self._released_request(answer, *details)

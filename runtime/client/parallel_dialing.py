@@ -53,7 +53,7 @@ async def best_connection(
                 seconds = next_wave - loop.time() if waiting else None
                 await asyncio.wait(running, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
             else:
-                answered = _connections(attempts)
+                answered = _welcomed_connections(attempts)
                 chosen = answered.get(preferred or avoided) or next(iter(answered.values()), None)
                 break
         return chosen
@@ -70,7 +70,7 @@ async def best_connection(
             attempt.add_done_callback(close_unless_chosen)
 
 
-def _connections(attempts: Mapping[str, Attempt]) -> dict[str, NodeConnection]:
+def _welcomed_connections(attempts: Mapping[str, Attempt]) -> dict[str, NodeConnection]:
     """Return the connections that have been welcomed so far, in the order of their attempts."""
     results = {name: attempt.result() for name, attempt in attempts.items() if attempt.done()}
     return {name: connection for name, connection in results.items() if connection is not None}
@@ -82,7 +82,7 @@ def _first_ready(
     """Return a connection that no later answer can beat, if there is one."""
     if preferred in attempts and not attempts[preferred].done():
         return None
-    for name, connection in _connections(attempts).items():
+    for name, connection in _welcomed_connections(attempts).items():
         if name != avoided and not connection.welcome.result().get("why_not_ready"):
             return connection
     return None

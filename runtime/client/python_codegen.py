@@ -135,7 +135,7 @@ def _service_lines(program: ir.Program, types: _TypeWriter, blocking: bool) -> l
         labels = _unique_identifiers(
             (column.name for column in columns), ("self", "options", "ok", row)
         )
-        annotations = [types.annotation(column.type, given=True) for column in columns]
+        annotations = [types.column_annotation(column.type, given=True) for column in columns]
         for place in reversed(range(len(columns))):  # Python wants defaults last
             if columns[place].default:
                 annotations[place] += " | EllipsisType = ..."
@@ -149,12 +149,12 @@ def _service_lines(program: ir.Program, types: _TypeWriter, blocking: bool) -> l
         )
         options = "QueryOptions" if operation.kind == "query" else "CallOptions"
         if not _OPTIONS[options].keys().isdisjoint(labels):
-            options = types.options(options, labels)
+            options = types.options_class_name(options, labels)
         signature = f"        self, {parameters}**options: Unpack[{options}]"
         arguments = ", ".join((value_text(operation.name), *labels, "**options"))
         typed = "Ok(*ok)"
         if answer := answers[operation.name]:
-            made = types.row(row, answer.columns, "row")
+            made = types.row_constructor_expression(row, answer.columns, "row")
             # A later version may add columns.
             made = made.replace("(*row)", f"(*row[:{len(answer.columns)}])")
             typed = f"ok.with_rows([{made} for row in ok.rows])"
@@ -228,7 +228,8 @@ def _column_annotations(
     columns = collection.columns[dialogue and _is_question_or_answer(collection) :]
     names = _unique_identifiers((column.name for column in columns), ("self", "timeout", *taken))
     return {
-        name: types.annotation(column.type) for name, column in zip(names, columns, strict=True)
+        name: types.column_annotation(column.type)
+        for name, column in zip(names, columns, strict=True)
     }
 
 
@@ -275,7 +276,10 @@ def _input_method(
         f"        {answer} = {wait}self.node.ask({value_text(collection.name)}{values}, "
         "timeout=timeout)"
     )
-    rows = [types.row(class_name, output.columns[1:], answer) for output, class_name in answers]
+    rows = [
+        types.row_constructor_expression(class_name, output.columns[1:], answer)
+        for output, class_name in answers
+    ]
     for (output, _), row in zip(answers[:-1], rows, strict=False):
         yield f"        if {answer}.collection == {value_text(output.name)}:"
         yield f"            return {row}"
@@ -285,7 +289,7 @@ def _input_method(
 def _output_method(output: ir.Collection, name: str, row: str, types: _TypeWriter) -> Iterator[str]:
     yield from ("", f"    def {name}(self) -> Watch[{row}]:")
     yield f"        {_summary_docstring(output, 'Watch the rows')}"
-    made = types.row(row, output.columns, "row")
+    made = types.row_constructor_expression(row, output.columns, "row")
     make = row if made == f"{row}(*row)" else f"lambda *row: {made}"
     yield f"        rows: Watch[{row}] = self.node.watch({value_text(output.name)}, row={make})"
     yield "        return rows"
@@ -341,7 +345,7 @@ class _TypeWriter:
             if collection.kind == "output"
         }
 
-    def annotation(self, type_: ir.Type, given: bool = False) -> str:
+    def column_annotation(self, type_: ir.Type, given: bool = False) -> str:
         """Return the annotation for a column's values.
 
         With `given`, return the annotation for the values that a caller may pass.
@@ -349,13 +353,13 @@ class _TypeWriter:
         if isinstance(type_, ir.Plain):
             return self._plain_annotation(type_)
         if isinstance(type_, ir.TupleOf):
-            items = [*map(self.annotation, type_.items)]
+            items = [*map(self.column_annotation, type_.items)]
             if not type_.record:
                 return f"tuple[{', '.join(items)}]"
             body = map(_field_line, _valid_field_names(type_.fields), items)
             return self._define_class(type_.record, "typing", "NamedTuple", body)
         core = expand_fully(type_)
-        arguments = ", ".join(map(self.annotation, core.args))
+        arguments = ", ".join(map(self.column_annotation, core.args))
         match core.name:
             case "SetUnion" if given:
                 return f"set[{arguments}] | frozenset[{arguments}]"
@@ -385,7 +389,7 @@ class _TypeWriter:
             self.imports.add(("typing", "Literal"))
         elif type_.name in BY_NAME:
             self.imports.add((module_of(type_.name), type_.name))
-        return PLAIN.get(type_.name) or plain_type_text(type_, self.annotation)
+        return PLAIN.get(type_.name) or plain_type_text(type_, self.column_annotation)
 
     def _define_class(self, name: str, module: str, base: str, body: Iterable[str]) -> str:
         key = (name, *body)
@@ -398,7 +402,7 @@ class _TypeWriter:
             self.lines += [f"    {line}" for line in key[1:]]
         return self._classes[key]
 
-    def options(self, usual: str, parameters: Sequence[str]) -> str:
+    def options_class_name(self, usual: str, parameters: Sequence[str]) -> str:
         """Return the name of a generated class with the call options of the class `usual`.
 
         An option is left out if one of the `parameters` has its name.  Those of pages are renamed.
@@ -414,7 +418,7 @@ class _TypeWriter:
             self.lines += _options_class(self._classes[key], options)
         return self._classes[key]
 
-    def row(self, name: str, columns: Sequence[ir.Column], row: str) -> str:
+    def row_constructor_expression(self, name: str, columns: Sequence[ir.Column], row: str) -> str:
         """Return the expression that builds an instance of the class `name` from `row`."""
         cells = [f"{row}[{place}]" for place in range(len(columns))]
         own = [
@@ -427,12 +431,12 @@ class _TypeWriter:
         """Return the expression that converts a received value to the generated classes."""
         match expand_fully(type_) if isinstance(type_, ir.Lattice) else type_:
             case ir.Plain(members=members) if members:
-                return f"{self.annotation(type_)}({value}.value)"
+                return f"{self.column_annotation(type_)}({value}.value)"
             case ir.TupleOf(items, record, fields) if record:
                 parts = map(
                     self._conversion_expression, items, (f"{value}.{field}" for field in fields)
                 )
-                return f"{self.annotation(type_)}({', '.join(parts)})"
+                return f"{self.column_annotation(type_)}({', '.join(parts)})"
             case ir.TupleOf(items):
                 cells = [f"{value}[{place}]" for place in range(len(items))]
                 own = [*map(self._conversion_expression, items, cells)]

@@ -240,7 +240,7 @@ class Session:
         self._requests.pop(self._greeting, None)
         self._greeting = number = self._next_number()
         self._requests[number] = Request("resume", [self.name, self._answers], answer, True)
-        _send(connection, number, self._requests[number])
+        _send_request(connection, number, self._requests[number])
         return answer
 
     def on_disconnect(self, connection: NodeConnection) -> None:
@@ -311,7 +311,7 @@ class Session:
             if number in self._watches:
                 watch = self._watches[number]
                 watch.begins_again()
-                _send(connection, number, _watch_request(watch))
+                _send_request(connection, number, _watch_request(watch))
                 continue
             request = self._requests[number]
             if request.outcome_unknown and taken is not None and number <= taken:
@@ -331,7 +331,7 @@ class Session:
                 request.arguments = [*request.arguments[:-1], True]
             if number in self._contents:
                 self._contents[number].clear()
-            _send(connection, number, request)
+            _send_request(connection, number, request)
 
     def _has_changed_signature(self, name: object, connection: NodeConnection) -> bool:
         """Return whether the parameters of the operation `name` differ on the new `connection`."""
@@ -357,10 +357,10 @@ class Session:
 
     def _request(self, number: int, verb: str, arguments: Sequence[object]) -> asyncio.Future[Any]:
         request = Request(verb, arguments, asyncio.Future(loop=self._loop), False)
-        self._submit(number, request)
+        self._submit_request(number, request)
         return request.answer
 
-    def _submit(self, number: int, request: Request) -> None:
+    def _submit_request(self, number: int, request: Request) -> None:
         """Send a request on its own, now or when there is a connection."""
         if self._problem:
             fail_request(request, self._problem)
@@ -406,8 +406,8 @@ class Session:
     ) -> Request:
         """Send a question, and return its request.
 
-        The caller must await `outcome(request, ...)`, unless the future `request.answer` has
-        succeeded.
+        The caller must await `question_outcome(request, ...)`, unless the future `request.answer`
+        has succeeded.
         """
         if self._process != _ProcessIdCache.id:
             self._after_fork()
@@ -430,7 +430,7 @@ class Session:
             elif len(batch) == 1:
                 loop.call_soon(self._send_batch)
         else:
-            self._submit(number, request)
+            self._submit_request(number, request)
         if deadline < self._deadline:
             self._set_timer(deadline)
         return request
@@ -475,7 +475,7 @@ class Session:
                     answer.set_exception(fault)
         return bodies
 
-    async def outcome(self, request: Request, timeout: float | None) -> tuple[str, Row]:
+    async def question_outcome(self, request: Request, timeout: float | None) -> tuple[str, Row]:
         """Return the output that answers a question, with the row."""
         try:
             return await request.answer  # type: ignore[no-any-return]
@@ -507,10 +507,10 @@ class Session:
         repeatable: bool,
         read_only: bool,
     ) -> Awaitable[tuple[str, Row]]:
-        """Ask a question, and wait for its `outcome`."""
+        """Ask a question, and wait for its `question_outcome`."""
         if self.plain is not None and self.plain.unsent:
             self._send_batch(at_once=False)  # questions keep their order
-        return self.outcome(
+        return self.question_outcome(
             self.send_question(collection, row, timeout, repeatable, read_only), timeout
         )
 
@@ -567,17 +567,17 @@ class Session:
             return watch
         self._watches[number] = watch
         if self._ready and self._connection is not None:
-            _send(self._connection, number, _watch_request(watch))
+            _send_request(self._connection, number, _watch_request(watch))
         return watch
 
     def _end_watch(self, number: int) -> None:
         if self._watches.pop(number, None) is not None and self._ready:
             self.request("unwatch", number).add_done_callback(lambda done: done.exception())
 
-    async def writable(self) -> None:
+    async def wait_until_writable(self) -> None:
         """Wait until the connection can take more data."""
         if self._connection is not None:
-            await self._connection.writable()
+            await self._connection.wait_until_writable()
 
     # -- plain requests
 
@@ -596,7 +596,7 @@ class Session:
         if plain.unanswered and not (body := plain.complete_fast_path_calls(body)):
             self._count_answer()
         else:
-            plain.wake(at_once=False)
+            plain.wake_callers(at_once=False)
             self._has_read_more = True
         return body
 
@@ -604,12 +604,14 @@ class Session:
         """Finish one read from the socket, after all its messages have been passed on."""
         if self.plain is not None:
             has_read_more, self._has_read_more = self._has_read_more, False
-            self.plain.wake(at_once=not has_read_more)
+            self.plain.wake_callers(at_once=not has_read_more)
 
     def _take_over_from_engine(self, numbers: Sequence[int] | None = None) -> None:
         """Move sent requests from the engine to Python: those with these `numbers`, or all."""
         if self.plain is not None and self.plain.unanswered:
-            self._requests |= {request.number: request for request in self.plain.requests(numbers)}
+            self._requests |= {
+                request.number: request for request in self.plain.take_back_requests(numbers)
+            }
 
     def cancel_fast_path_request(self, answer: asyncio.Future[Any]) -> None:
         """Tell the node that nobody waits for a plain request any more."""
@@ -720,6 +722,6 @@ def _watch_request(watch: Watch[Any]) -> Request:
     return Request("watch", (watch.collection,), watch.begun, True)
 
 
-def _send(connection: NodeConnection, number: int, request: Request) -> None:
+def _send_request(connection: NodeConnection, number: int, request: Request) -> None:
     request.sent = True
     connection.send(pack_request(number, request))

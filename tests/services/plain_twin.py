@@ -27,7 +27,7 @@ def twin_of(attempts, reply, loop):
 
     message = pack([MessageKind.REPLY, number, None, ["serving.reply", reply]])
     if calls.complete_fast_path_calls(message) == message:
-        assert [pack(one.arguments) for one in calls.requests(None)] == [pack(question)]
+        assert [pack(one.arguments) for one in calls.take_back_requests(None)] == [pack(question)]
         return None
     assert (future.result().id, caller.token) == (id, future.result().token)
     return future.result()

@@ -109,9 +109,9 @@ class Signature:
         self._has_any = any(has_any(parameter.type) for parameter in self.parameters)
         self._natively = _engine.Forms(data, limits.ARGUMENT) if is_native else None
         self._returns = collections.get(f"{SERVING}.returns.{name}")
-        self._row: Callable[[Any], Any] = self._returns.record if self._returns else tuple
+        self._row: Callable[[Any], Any] = self._returns.record_converter if self._returns else tuple
         self._answer = collections.get(part_name(name, ANSWER))
-        types = tuple(self.returns.values())
+        types = tuple(self.answer_columns.values())
         self._width = len(types)
         is_widened = not self.is_query and any(map(converts_ints, types))
         self._conform = Values().conform(ir.TupleOf(types)) if is_widened else None
@@ -122,7 +122,7 @@ class Signature:
         """
 
     @property
-    def returns(self) -> dict[str, ir.Type]:
+    def answer_columns(self) -> dict[str, ir.Type]:
         """The columns of the answer."""
         row = self._returns.columns[0].type if self._returns else None
         return dict(zip(row.fields, row.items, strict=True)) if isinstance(row, ir.TupleOf) else {}
@@ -240,7 +240,7 @@ class Signature:
             calls = [
                 found
                 for spelling in calls
-                for found in spelling.variants_before(change, newer, _default_of)
+                for found in spelling.variants_before(change, newer, _parameter_default)
             ]
             newer = change.before
             names = [column.name for column in change.before.columns]
@@ -256,7 +256,7 @@ class Signature:
             if not (added and all(column.default for column in added)):
                 raise BadCall(
                     f"{self.name} has succeeded in another version, so its answer lacks "
-                    f"`{[*self.returns][len(row)]}`",
+                    f"`{[*self.answer_columns][len(row)]}`",
                     cure="do not repeat an operation. A "
                     "new column of an answer may have a `Default` for this case",
                 )
@@ -337,7 +337,7 @@ def _normalize_value(value: Any, levels: int = limits.ARGUMENT) -> Any:
     return tuple(items if isinstance(value, tuple) else sorted(items, key=order_key))
 
 
-def _default_of(parameter: ir.Column) -> Any:
+def _parameter_default(parameter: ir.Column) -> Any:
     """Return the default of a parameter in the form of an argument."""
     return _normalize_value(Values().lift(_normalize_value(parameter.default[0]), parameter.type))
 
@@ -430,10 +430,10 @@ class CallAttempts:
         size = len(signature.parameters)
         goes_back = size <= len(old.parameters) and all(a.name in (b.name, b.was) for a, b in pairs)
 
-        def rebound(arguments: Sequence[object]) -> tuple[Any, ...]:
+        def rebind_arguments(arguments: Sequence[object]) -> tuple[Any, ...]:
             lost = zip(old.parameters[size:], arguments[size:], strict=False)
             if goes_back and all(
-                column.default and value == _default_of(column) for column, value in lost
+                column.default and value == _parameter_default(column) for column, value in lost
             ):
                 return signature.canonical_arguments(arguments[:size], {}, caller)
             given = dict(
@@ -447,10 +447,10 @@ class CallAttempts:
                 }
             return signature.canonical_arguments((), given, caller)
 
-        self.signature, self.arguments = signature, rebound(self.arguments)
+        self.signature, self.arguments = signature, rebind_arguments(self.arguments)
         if self._key is not None:
             in_order = self._key.in_order
-            self.use_key(self._key.key, in_order and rebound(in_order))
+            self.use_key(self._key.key, in_order and rebind_arguments(in_order))
 
     def row(self, request: str = "") -> list[object]:
         """Return the row of the next attempt."""
@@ -509,7 +509,7 @@ class CallAttempts:
         if outcome == records.OK:
             return Ok(self.next_id, self.signature.rows(rows, self.arguments, self.limit), token)
         if outcome == records.REFUSED:
-            raise _refusal(reason, rows, token)
+            raise _refusal_error(reason, rows, token)
         if outcome == records.FULL:
             reason = (
                 "the service remembers as many idempotency keys as it may\n"
@@ -521,7 +521,7 @@ class CallAttempts:
                 f"the last one got: {reason}"
             )
         if outcome == records.DECLINED:
-            raise _refusal(reason, rows, token)
+            raise _refusal_error(reason, rows, token)
         if outcome == records.FAILED:
             raise Failed(reason, token)
         if outcome == records.LOST:
@@ -533,7 +533,7 @@ class CallAttempts:
         raise NodeUnavailable(f"{name}: {reason}")
 
 
-def _refusal(reason: str, evidence: Sequence[Any], token: Token) -> Refused:
+def _refusal_error(reason: str, evidence: Sequence[Any], token: Token) -> Refused:
     """Return the error for a refusal, whose evidence is either rows or a lone HTTP status."""
     match evidence:
         case [int(status)]:

@@ -125,7 +125,7 @@ class ServiceCaller:
                 session.plain = FastPathCalls(self, asyncio.get_running_loop())
             signature.enable_fast_path(session.plain)
 
-    async def go_on(self, attempts: CallAttempts, first: Request) -> Ok[Any]:
+    async def finish_released_call(self, attempts: CallAttempts, first: Request) -> Ok[Any]:
         """Finish a plain call that the engine has released."""
         return await self._finish_call(attempts, USUAL, True, first)
 
@@ -167,7 +167,7 @@ class ServiceCaller:
             if first is None:
                 self._follow_upgrade(attempts)
             if self._groups is not None:
-                session = await self._groups.session_for(attempts, left)
+                session = await self._groups.session_for_call(attempts, left)
                 left = max(round(end - time(), 2), left / 2)
             session.announce_timeout(timeout)
             request = first or session.send_question(
@@ -175,7 +175,7 @@ class ServiceCaller:
             )
             first = None
             try:
-                _, reply = await session.outcome(request, left)
+                _, reply = await session.question_outcome(request, left)
             except NodeUnavailable as fault:
                 if isinstance(fault, OutcomeUnknown):
                     attempts.record_no_reply()
@@ -232,16 +232,16 @@ class ServiceCaller:
     ) -> AsyncIterator[Ok[Any]]:
         rows = None
         timeout = named.pop("timeout", LONGEST)
-        async with aclosing(self.moments(name, values, named)) as moments:
+        async with aclosing(self.requery_moments(name, values, named)) as moments:
             async for _ in moments:
                 answer = await self.ask(name, values, dict(named), timeout)
                 if "session" in named:
                     named["session"] = answer.token
-                if rows is None or _differ(answer.rows, rows):
+                if rows is None or _answers_differ(answer.rows, rows):
                     rows = list(answer.rows)
                     yield answer
 
-    async def moments(
+    async def requery_moments(
         self, name: str, values: Sequence[object], named: Mapping[str, Any]
     ) -> AsyncGenerator[None, None]:
         """Yield whenever a watch must run its query: at once, and after each possible change."""
@@ -280,7 +280,7 @@ class ServiceCaller:
         noting = self._session.request("withheld", name, caller, error[:NOTED])
         noting.add_done_callback(lambda done: done.cancelled() or done.exception())
 
-    async def edit(self, edit: Edit, timeout: float) -> str:
+    async def send_edit(self, edit: Edit, timeout: float) -> str:
         """Send an operator's edit, and return its id.
 
         The service refuses a successful dry run with the reason `PASSED`.  That raises no error
@@ -301,7 +301,7 @@ class ServiceCaller:
         This sends an empty edit through the log.
         """
         with suppress(Refused):  # the edit names no version, so it is refused
-            await self.edit(Edit(TRIAL, "", Note("", "", "", ""), (), ()), timeout)
+            await self.send_edit(Edit(TRIAL, "", Note("", "", "", ""), (), ()), timeout)
 
     async def decided(self) -> None:
         """Return when the log has all calls of this connection."""
@@ -332,12 +332,12 @@ def _check_options(signature: Signature, key: object, latest: object, timeout: o
         raise BadCall(f"{signature.name}: {problem}")
 
 
-def _differ(left: object, right: object) -> bool:
+def _answers_differ(left: object, right: object) -> bool:
     """Return whether two answers differ.  Unlike `!=`, this tells 1, 1.0 and True apart."""
     if left != right:
         return True
     if isinstance(left, dict) and isinstance(right, dict):
-        return any(_differ(item, right[key]) for key, item in left.items())
+        return any(_answers_differ(item, right[key]) for key, item in left.items())
     if isinstance(left, (list, tuple)) and isinstance(right, (list, tuple)):
-        return any(map(_differ, left, right))
+        return any(map(_answers_differ, left, right))
     return isinstance(left, (int, float)) and type(left) is not type(right)

@@ -25,7 +25,7 @@ class CallFinisher(Protocol):
 
     token: Token
 
-    def go_on(self, attempts: CallAttempts, first: Request) -> Awaitable[Ok[Any]]:
+    def finish_released_call(self, attempts: CallAttempts, first: Request) -> Awaitable[Ok[Any]]:
         """Finish a released call."""
 
 
@@ -58,7 +58,7 @@ class FastPathCalls(FastPathRequests):
         attempts = CallAttempts(*details)
         reads = attempts.signature.is_query
         request = Request("ask", (attempts.input, attempts.row(), False), answer, reads, reads)
-        return request, partial(self._caller.go_on, attempts, request)
+        return request, partial(self._caller.finish_released_call, attempts, request)
 
 
 def _merge_token(caller: CallFinisher, sent: Token, parts: bytes) -> Token:

@@ -33,7 +33,7 @@ class GroupSessions:
         self._sessions: dict[str, Session] = {}
         self._tasks: dict[str, tuple[asyncio.Task[None], float]] = {}
 
-    async def session_for(self, attempts: CallAttempts, seconds: float) -> Session:
+    async def session_for_call(self, attempts: CallAttempts, seconds: float) -> Session:
         """Return the session that should carry a call.  The call times out in `seconds`."""
         if self._routes is None:
             await self._start_once("", self._fetch_routes, seconds)

@@ -108,7 +108,7 @@ class PageCursors:
                 end = end[: prefix.characters]
         values.append(end)
         return _encode_base64(
-            [BOUNDARY, self._digest(arguments, len(values)), is_inclusive, *values]
+            [BOUNDARY, self._cursor_digest(arguments, len(values)), is_inclusive, *values]
         )
 
     def start(self, cursor: object, arguments: Sequence[Any]) -> PageStart:
@@ -121,7 +121,7 @@ class PageCursors:
                         return PageStart(page_input(self._query), (self.size, row))
                     return self._page_start_at([row[place] for place in self._places], False)
                 case (1, bytes(digest), bool(is_inclusive), *values) if values:
-                    if digest == self._digest(arguments, len(values)):
+                    if digest == self._cursor_digest(arguments, len(values)):
                         types = (self._row.items[place] for place in self._places)
                         return self._page_start_at(
                             [*map(self._canonical_value, values, types)], is_inclusive
@@ -149,7 +149,7 @@ class PageCursors:
         boundary = Boundary(tuple(values), is_inclusive).for_rows_of(len(self._places))
         return PageStart(self._input, (self._order, values[0], boundary))
 
-    def _digest(self, arguments: Sequence[Any], columns: int) -> bytes:
+    def _cursor_digest(self, arguments: Sequence[Any], columns: int) -> bytes:
         """Hash the order and the arguments that a cursor depends on.
 
         Later columns, and arguments that equal their defaults, are left out.  So an upgrade may add

@@ -105,7 +105,9 @@ class _Task:
         after its time limit, because nothing can stop a thread.
         """
 
-    async def attempt(self, is_due: Callable[[], bool], *arguments: object) -> _TaskOutcome | None:
+    async def call_within_limit(
+        self, is_due: Callable[[], bool], *arguments: object
+    ) -> _TaskOutcome | None:
         """Wait until the concurrency limit allows a call, and then call the function.
 
         Return None if the row is no longer due by then.
@@ -165,7 +167,7 @@ class _TaskRunner:
         kind = ""
         counts = self._tasks[name].declared.attempts > 0
         try:
-            await self._attempt(key, name, row)
+            await self._attempt_task(key, name, row)
         except Refused as refusal:
             kind = "its result was refused"
             error = f"{kind}: {refusal.reason}"
@@ -195,20 +197,22 @@ class _TaskRunner:
             else:
                 await self._node.insert(WORKED, [(key,)])
 
-    async def _attempt(self, key: str, name: str, row: tuple[Any, ...]) -> None:
+    async def _attempt_task(self, key: str, name: str, row: tuple[Any, ...]) -> None:
         signature = Signature(result_input(name), self._node.collections)
         task = self._tasks[name]
         columns = CollectionInfo("", signature.parameters[:-1])
         if task.declared.function:
-            (values,) = columns.received([row])
-            outcome = await task.attempt(lambda: (key, name) in self._wanted, key, *values)
+            (values,) = columns.convert_received_rows([row])
+            outcome = await task.call_within_limit(
+                lambda: (key, name) in self._wanted, key, *values
+            )
             if outcome is None:
                 return
             if outcome.error:
                 raise _AttemptFailed(outcome)
             last = outcome.result
         else:  # the attempts are used up, and the row comes with the last error
-            (values,) = columns.received([row[0]])
+            (values,) = columns.convert_received_rows([row[0]])
             last = row[1]
         arguments = signature.canonical_arguments((*values, last), {})
         await self._node.calls.retry(CallAttempts(signature, arguments, NEW, key, True), LONGEST)

@@ -78,7 +78,7 @@ async def hold_lease(
     said = ""
     silence = NodeUnavailable(what)
 
-    async def attempt(
+    async def try_acquire(
         how: Callable[[float], Awaitable[Thing | None]], seconds: float
     ) -> tuple[Thing | None, float] | None:
         """Return the resource, and the time at which its lease ends; None without an answer."""
@@ -98,11 +98,11 @@ async def hold_lease(
         deadline.reschedule(until)
         lease._until = until
 
-    async def renew() -> None:
+    async def renew_lease() -> None:
         while True:
             await asyncio.sleep(pause)
             async with asking:
-                answer = await attempt(ask, pause)
+                answer = await try_acquire(ask, pause)
             if deadline.expired() or lease.lost:
                 return
             if answer is not None:
@@ -117,14 +117,14 @@ async def hold_lease(
         end = loop.time() + checked_seconds("timeout", timeout, endless=True)
         first_end = max(end, loop.time() + (FIRST if timeout else PATIENCE))
         while answer is None and (left := first_end - loop.time()) > 0:
-            answer = await attempt(ask_once, min(pause, left))
+            answer = await try_acquire(ask_once, min(pause, left))
         if answer is None and not timeout:
             raise silence  # nobody knows whether the lock, job or permit is free
     while answer is None or (thing := answer[0]) is None:
         if (left := end - loop.time()) <= 0:
             why = f", because {said}" if said else ""
             raise TimedOut(f"{what} was not to be had within {timeout:g} s{why}")
-        answer = await attempt(ask, min(pause, left))
+        answer = await try_acquire(ask, min(pause, left))
     lease = thing if isinstance(thing, Leased) else Leased()
     lease._clock = loop.time
     deadline = asyncio.timeout(None)
@@ -132,7 +132,7 @@ async def hold_lease(
     try:
         async with deadline:
             lasts(answer[1])
-            renewing = asyncio.create_task(renew())
+            renewing = asyncio.create_task(renew_lease())
             try:
                 yield thing
                 # Work that blocks the event loop keeps the deadline from interrupting the block.

@@ -55,7 +55,7 @@ class Lock:
         """The context manager of each task that holds the lock, or has just released it."""
 
     async def __aenter__(self) -> Held:
-        block = self._hold()
+        block = self._hold_lock()
         held = await block.__aenter__()
         self._blocks[asyncio.current_task()] = block
         return held
@@ -69,7 +69,7 @@ class Lock:
         await self._blocks.pop(asyncio.current_task()).__aexit__(kind, fault, trace)
 
     @asynccontextmanager
-    async def _hold(self) -> AsyncIterator[Held]:
+    async def _hold_lock(self) -> AsyncIterator[Held]:
         lock = self._prefix + self.name
         claim = token_hex(8)
 
@@ -100,18 +100,18 @@ class Lock:
 
     async def holder(self) -> str | None:
         """Return the owner's name, as far as this node knows; None if nobody holds the lock."""
-        owners = [str(owner) async for rows in self._view().rows() for _, owner in rows]
+        owners = [str(owner) async for rows in self._object_view().rows() for _, owner in rows]
         return owners[0] if owners else None
 
     async def holders(self) -> AsyncIterator[str | None]:
         """Yield the current holder, if any, and then each new holder.  None means nobody."""
-        async with aclosing(self._view().changes()) as found:
+        async with aclosing(self._object_view().changes()) as found:
             async for rows in found:
                 if rows:
                     last = rows[-1]  # within a tick, added rows come after removed rows
                     yield str(last[1]) if len(last) > 1 else None
 
-    def _view(self) -> ObjectView:
+    def _object_view(self) -> ObjectView:
         return ObjectView(self._node, "lock.holder", self._prefix + self.name)
 
 

@@ -59,7 +59,9 @@ class Entries:
         the first items of a tuple.  A range includes `start` and excludes `end`.  To read in pages,
         give a `limit`, and pass the last key of the previous page as `after`.
         """
-        view = self._view("item", KeyRange.of(prefix=prefix, start=start, end=end, after=after))
+        view = self._object_view(
+            "item", KeyRange.of(prefix=prefix, start=start, end=end, after=after)
+        )
         found: dict[Any, Any] = {}
         async for rows in view.rows(limit if limit is None else checked_count("limit", limit, 0)):
             found.update((key, decode_value(value)) for key, value in rows)
@@ -87,8 +89,10 @@ class Entries:
         """
         keys = KeyRange.of(prefix=prefix, start=start, end=end)
         if keys == KeyRange() and f"{self.program}.size" in self._node.collections:
-            return sum([int(str(rows[0][0])) async for rows in self._view("size", keys).rows()])
-        return sum([len(rows) async for rows in self._view("item", keys).rows()])
+            return sum(
+                [int(str(rows[0][0])) async for rows in self._object_view("size", keys).rows()]
+            )
+        return sum([len(rows) async for rows in self._object_view("item", keys).rows()])
 
     def changes(
         self,
@@ -108,10 +112,10 @@ class Entries:
         Without `current`, the watch begins with this call.  If it has over 10,000 keys and its node
         is restarted or replaced, it ends with `ChangesMissed`.
         """
-        view = self._view("item", KeyRange.of(key=key, prefix=prefix, start=start, end=end))
-        return _items(view.changes(None if current else view.begin()))
+        view = self._object_view("item", KeyRange.of(key=key, prefix=prefix, start=start, end=end))
+        return _items(view.changes(None if current else view.request_cursor()))
 
-    def _view(self, output: str, keys: KeyRange) -> ObjectView:
+    def _object_view(self, output: str, keys: KeyRange) -> ObjectView:
         catch_up = (lambda: self.get(())) if self._is_ordered else None
         return ObjectView(self._node, f"{self.program}.{output}", self.name, keys, catch_up)
 

@@ -76,11 +76,11 @@ class ObjectView:
             latest = True  # the new connection may lead to another replica
 
     async def _request(self, verb: str, *arguments: object) -> list[Row]:
-        return await self._known(
+        return await self._await_supported_request(
             self.node._rows(verb, self.view, self.name, *self.keys, *arguments)
         )
 
-    async def _known(self, answer: Awaitable[Result]) -> Result:
+    async def _await_supported_request(self, answer: Awaitable[Result]) -> Result:
         """Await an answer.  Raise `_EarlierRelease` if it fails because the node is too old."""
         try:
             return await answer
@@ -92,22 +92,23 @@ class ObjectView:
             raise
 
     def _contains_row(self, row: Row) -> bool:
-        return row[0] == self.name and self.keys.has(row[1])
+        return row[0] == self.name and self.keys.contains_key(row[1])
 
-    def begin(self) -> Awaitable[Any]:
+    def request_cursor(self) -> Awaitable[Any]:
         """Ask the node for a cursor at its current state, before it handles any later request."""
         return self.node._request("range_changes", self.view, self.name, *self.keys, None, False)
 
     async def changes(self, begun: Awaitable[Any] | None = None) -> Changes:
         """Yield the current rows, and then all changes.
 
-        If `begun` is given (the result of `begin`), yield only the changes since that call.
+        If `begun` is given (the result of `request_cursor`), yield only the changes since that
+        call.
 
         Changes that arrive together are yielded as one list.
         """
         with suppress(_EarlierRelease):
             async with aclosing(
-                self._filtered_changes(begun and await self._known(begun))
+                self._filtered_changes(begun and await self._await_supported_request(begun))
             ) as found:
                 async for rows in found:
                     yield rows
@@ -146,7 +147,7 @@ class ObjectView:
             elif copy is not None and not is_copy_ahead:
                 rows = await self._retry_until_answered(self._read, None, True, True)
                 cursor, _ = rows.pop()
-                rows = await _differences(copy, rows)
+                rows = await _changes_from_copy(copy, rows)
             else:
                 raise ChangesMissed(
                     f"the watch of {self.name} has missed changes, which {self.node.address} no "
@@ -182,7 +183,7 @@ def _apply_changes(changes: Sequence[Row], copy: dict[Any, Row] | None) -> None:
                 copy.pop(row[0], None)
 
 
-async def _differences(copy: dict[Any, Row], rows: list[Row]) -> list[Row]:
+async def _changes_from_copy(copy: dict[Any, Row], rows: list[Row]) -> list[Row]:
     """Return the changes that lead from a copy to these rows.  Keys that are gone come first."""
     left = dict(copy)
     changed = list[Row]()

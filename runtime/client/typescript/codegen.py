@@ -51,14 +51,14 @@ def generate_typescript(program: ir.Program, command: str) -> str:
     shared = (files(__package__) / "connection.ts").read_text(encoding="utf-8")
     code = re.sub(r"/\*\*.*?\*/|// .*", "", shared)
     names = _UniqueNames((*re.findall(r"\w+", code), *_RESERVED.split()))
-    client = names.identifier(program.name)
+    client = names.unique_identifier(program.name)
     called = [
         operation
         for operation in service.operations.values()
         if operation.kind in ("operation", "query")
     ]
     members = _UniqueNames(_MEMBERS)
-    methods = [members.unused(operation.name) for operation in called]
+    methods = [members.unused_name(operation.name) for operation in called]
     calls = [_CallWriter(service, operation, names) for operation in called]
     lines = [
         '/// <reference lib="es2020" />',
@@ -95,15 +95,15 @@ class _UniqueNames:
     def __init__(self, taken: Iterable[str]) -> None:
         self._taken = set(taken)
 
-    def unused(self, name: str) -> str:
+    def unused_name(self, name: str) -> str:
         while name in self._taken:
             name += "_"
         self._taken.add(name)
         return name
 
-    def identifier(self, name: str) -> str:
+    def unique_identifier(self, name: str) -> str:
         name = re.sub(r"[^A-Za-z0-9_]", "_", name)
-        return self.unused(name if re.match("[A-Za-z]", name) else f"N{name}")
+        return self.unused_name(name if re.match("[A-Za-z]", name) else f"N{name}")
 
 
 class _CallWriter:
@@ -118,9 +118,9 @@ class _CallWriter:
         self._columns = answer.columns if answer else ()
         self._has_pages = operation.kind == "query" and bool(operation.first)
         title = "".join(word[:1].upper() + word[1:] for word in operation.name.split("_"))
-        self._arguments = names.identifier(f"{title}Arguments")
-        self._row = names.identifier(f"{title}Row") if answer else "never"
-        self._shape = names.identifier(f"{operation.name}_call")
+        self._arguments = names.unique_identifier(f"{title}Arguments")
+        self._row = names.unique_identifier(f"{title}Row") if answer else "never"
+        self._shape = names.unique_identifier(f"{operation.name}_call")
 
     def declaration_lines(self) -> Iterator[str]:
         yield from ("", f"export interface {self._arguments} {{")
@@ -153,17 +153,23 @@ class _CallWriter:
         given = f"args: {self._arguments}"
         optional = given + " = {}" * all(map(_may_be_omitted, self._parameters))
         doc = self._declared.doc or f"Call the {kind}."
-        yield from self._method(name, doc, f"({optional}, {options}): Promise<{answer}>", kind)
+        yield from self._method_lines(
+            name, doc, f"({optional}, {options}): Promise<{answer}>", kind
+        )
         if kind == "query":
             doc = "Get the answer, and again after each change."
             signature = f"({given}, options: {word}WatchOptions<{answer}>): OpenWatch"
-            yield from self._method(members.unused(f"watch_{name}"), doc, signature, "watch")
+            yield from self._method_lines(
+                members.unused_name(f"watch_{name}"), doc, signature, "watch"
+            )
         if self._has_pages:
             doc = "Yield the rows of each page."
             signature = f"({optional}, {options}): AsyncGenerator<{row}[], void>"
-            yield from self._method(members.unused(f"pages_{name}"), doc, signature, "pages")
+            yield from self._method_lines(
+                members.unused_name(f"pages_{name}"), doc, signature, "pages"
+            )
 
-    def _method(self, name: str, doc: str, signature: str, way: str) -> Iterator[str]:
+    def _method_lines(self, name: str, doc: str, signature: str, way: str) -> Iterator[str]:
         yield from ("", _doc_comment(doc), f"{_property_key(name)}{signature} {{")
         yield from (f"  return this.connection.{way}({self._shape}, args, options);", "}")
 

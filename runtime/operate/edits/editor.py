@@ -184,7 +184,7 @@ class Editor:
         await self._call(Edit(kind, self.version, note, sent, parts))
 
     async def _call(self, edit: Edit) -> str:
-        return await self.node.calls.edit(edit, self.patience)
+        return await self.node.calls.send_edit(edit, self.patience)
 
     def explain_refusal(self, refusal: Refused) -> str:
         """Return why an edit was refused."""

@@ -112,7 +112,7 @@ class ApiCall:
             for parameter in signature.parameters
         }
         self._present_name = signature.current_parameter_name
-        self.returns = signature.returns
+        self.returns = signature.answer_columns
         self.cursor_option = signature.cursor_option
         self.limit_option = signature.limit_option
 

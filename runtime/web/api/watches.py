@@ -85,7 +85,7 @@ class QueryWatch:
 
     async def run(self, outlet: EventOutlet) -> None:
         """Send answers until the query fails."""
-        moments = self._calls.moments(self._call.name, self._arguments, self._options)
+        moments = self._calls.requery_moments(self._call.name, self._arguments, self._options)
         async with aclosing(moments):
             async for _ in moments:
                 async with outlet.turns:
