@@ -43,7 +43,7 @@ class CallBudget(NamedTuple):
         )
 
 
-def budget_of(program: ir.Program) -> CallBudget | None:
+def service_call_budget(program: ir.Program) -> CallBudget | None:
     """Return the budget of a compiled service, or None for any other program."""
     given = next((facts.rows[0][0] for facts in program.facts if facts.collection == BUDGET), None)
     if not isinstance(given, int):

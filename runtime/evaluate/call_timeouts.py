@@ -35,7 +35,7 @@ class CallOverdue(Exception):
 
 
 class CallWatchdog:
-    """The time limits of one evaluator.  There are none until a node calls `enforce`."""
+    """The time limits of one evaluator.  There are none until a node calls `set_time_limits`."""
 
     def __init__(self) -> None:
         self._limits: Callable[[str], float] | None = None
@@ -49,7 +49,7 @@ class CallWatchdog:
         self.spare_memory: Callable[[], int | None] = lambda: None
         """The engine calls this if a tick's ordered calls need much memory.  None is no limit."""
 
-    def enforce(self, limits: Callable[[str], float]) -> None:
+    def set_time_limits(self, limits: Callable[[str], float]) -> None:
         """Set the time limits: `limits` maps a call's id to its seconds.  "" means any call."""
         self._limits = limits
 

@@ -78,7 +78,7 @@ class FunctionMonitor:
         """
         self.interrupts = True
         self._stopwatch = CallWatchdog()
-        self._stopwatch.enforce(lambda _: self.seconds if self.interrupts else math.inf)
+        self._stopwatch.set_time_limits(lambda _: self.seconds if self.interrupts else math.inf)
         self._note = memoryview(note).cast("I")
         self._suspect = self._note[_RUNNING] or self._note[_HUNG]
         self._note[_RUNNING] = 0
@@ -154,7 +154,7 @@ class FunctionMonitor:
         self.faults.append(MachineFault(name, args, cause, message))
         return CallUnfinished(message)
 
-    def cause_of(self, message: str) -> FaultCause | None:
+    def fault_cause(self, message: str) -> FaultCause | None:
         """Return the cause of the fault that has made a tick fail with this message, if any."""
         return next((fault.cause for fault in self.faults if fault.message in message), None)
 

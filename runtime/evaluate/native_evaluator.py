@@ -143,7 +143,7 @@ class NativeEvaluator:
         self.node = node
         self.program = program
         plans = plans or PlanCache(rosters or {})
-        planned = plans.plan(program, externals or Externals(), node, seed)
+        planned = plans.get_plan(program, externals or Externals(), node, seed)
         self.plan, read, callbacks, functions, self._schemas, waking = planned
         hooks = EngineCallbacks(program, self._schemas, node, seed)
         self.stopwatch = CallWatchdog()

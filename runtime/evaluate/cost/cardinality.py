@@ -164,7 +164,7 @@ def implied_registers(value: Data, known: set[int]) -> set[int]:
     return set()
 
 
-def _equations(steps: Sequence[Step]) -> Iterator[tuple[Data, Data]]:
+def _equal_value_pairs(steps: Sequence[Step]) -> Iterator[tuple[Data, Data]]:
     """Yield pairs of values that are equal in each match, or differ by a constant."""
     for step in steps:
         match step:
@@ -215,7 +215,7 @@ class Cardinalities:
             index for index, relation in enumerate(plan.relations) if relation.kind == "base"
         }
         self._few: dict[tuple[int, frozenset[int]], bool] = {}
-        self._below = cache(self._dependencies)
+        self._below = cache(self._relation_dependencies)
 
     def columns(self, relation: int) -> tuple[ir.Column, ...]:
         """Return the declared columns of a relation; none if the planner has made it."""
@@ -225,7 +225,7 @@ class Cardinalities:
     def _is_fixed(self, relation: int) -> bool:
         return relation in self._stated or self.plan.relations[relation].name in self.tables.fixed
 
-    def _dependencies(self, relation: int) -> list[int]:
+    def _relation_dependencies(self, relation: int) -> list[int]:
         """Return a relation, and those that it follows from tick to tick."""
         found = [relation]
         for source in found:
@@ -235,7 +235,7 @@ class Cardinalities:
             found += {delta.relation for rule in rules for delta in rule.deltas} - {*found}
         return found
 
-    def changes(self, relation: int) -> bool:
+    def can_change(self, relation: int) -> bool:
         """Return whether the rows of a relation can change while a node runs."""
         sources = (
             source for source in self._below(relation) if self.plan.relations[source].kind != "view"
@@ -252,7 +252,7 @@ class Cardinalities:
                 return True
         views = (view for relation in below for view in self.filling.get(relation, ()))
         return any(
-            self.changes(delta.relation)
+            self.can_change(delta.relation)
             and (delta.negated or rule_plan.aggregate and rule_plan is not rule)
             for rule_plan in (rule, *views)
             for delta in rule_plan.deltas
@@ -298,7 +298,7 @@ class Cardinalities:
         return all(self._derives_few(rule, columns) for rule in self.filling.get(relation, ()))
 
     def _derives_few(self, rule: RulePlan, columns: frozenset[int]) -> bool:
-        values = self.shown(rule)[: self.plan.relations[rule.head].key]
+        values = self.distinguishing_values(rule)[: self.plan.relations[rule.head].key]
         given = [value for column, value in enumerate(values) if column in columns]
         known = self.bounded_values(rule.full, given).registers
         if (aggregate := rule.aggregate) and aggregate.cut and not rule.each_tick:
@@ -312,10 +312,11 @@ class Cardinalities:
         """Return whether a column has ranks, of which the engine derives only the first."""
         cuts = (cut for cut in self.plan.cuts if cut.relation == relation)
         return any(
-            cut.columns[column] == len(self.shown(self.plan.rules[cut.rule])) - 1 for cut in cuts
+            cut.columns[column] == len(self.distinguishing_values(self.plan.rules[cut.rule])) - 1
+            for cut in cuts
         )
 
-    def shown(self, rule: RulePlan) -> list[Data]:
+    def distinguishing_values(self, rule: RulePlan) -> list[Data]:
         """Return the values that tell the rows of a rule's result apart, in the head's order."""
         values = [arg.value for arg in rule.args]
         head = self.plan.relations[rule.head]
@@ -345,7 +346,7 @@ class Cardinalities:
 
     def bounded_values(self, steps: Sequence[Step], given: Iterable[Data]) -> BoundedValues:
         """Return what has few values, among the matches of a join that agree in some values."""
-        equations = [*_equations(steps), *((_GIVEN, value) for value in given)]
+        equations = [*_equal_value_pairs(steps), *((_GIVEN, value) for value in given)]
         atoms = {
             index: step
             for index, step in enumerate(steps)

@@ -160,11 +160,11 @@ def notes_on_program(program: ir.Program, externals: Externals | None) -> tuple[
     if not own or externals is None or program.notation == "dedalus":
         return ()
     if is_source(program):
-        return _ServiceCostNoteWriter(Compiled(program, externals), own).notes()
+        return _ServiceCostNoteWriter(Compiled(program, externals), own).cost_notes()
     tables = table_facts(program)
     return _CostNoteWriter(
         Compiled(_program_with_only(program, own, tables), externals), tables, own
-    ).notes()
+    ).cost_notes()
 
 
 def rules_that_run(source: Compiled) -> Compiled:
@@ -222,7 +222,7 @@ class _CostNoteWriter:
         for rule in sorted(own, key=lambda rule: bool(rule.origin)):
             self._own.setdefault(_statement_key(rule), rule)
 
-    def notes(self) -> tuple[CostNote, ...]:
+    def cost_notes(self) -> tuple[CostNote, ...]:
         """Return at most one note for each statement of the source."""
         found = [*find_wasted_reads(self._sizes, self)]
         needed = {self._read_identity(waste) for waste in found if waste.is_needed}
@@ -230,7 +230,9 @@ class _CostNoteWriter:
         usual = (waste for waste in found if not self._is_for_a_failure(waste))
         wasted = (waste for waste in usual if self._read_identity(waste) not in needed)
         for waste in sorted(wasted, key=self._rank_waste):
-            if (rule := self._own.get(place := _statement_key(self._rule_of(waste)))) is not None:
+            if (
+                rule := self._own.get(place := _statement_key(self._source_rule(waste)))
+            ) is not None:
                 notes.setdefault(place, []).append(self._make_note(waste, rule))
         best = (
             replace(
@@ -262,7 +264,7 @@ class _CostNoteWriter:
         """Return what is equal for reads of the same rows.  If one is needed, none is waste."""
         return waste
 
-    def _rule_of(self, waste: WastedRead) -> ir.Rule:
+    def _source_rule(self, waste: WastedRead) -> ir.Rule:
         """Return the rule that a plan comes from.  For a copy, that is a rule of its view."""
         names = source_rule_names(waste.rule.name)
         rules = [self._rules[name] for name in names if name in self._rules]
@@ -297,7 +299,7 @@ class _CostNoteWriter:
             (self._user_facing_name(read) for read in reads if read < relation), "a scratch"
         )
 
-    def _event_of(self, rule: ir.Rule) -> str:
+    def _triggering_event(self, rule: ir.Rule) -> str:
         """Return an input, a channel or a timer that makes a rule run, or "" if there is none."""
         names = [atom.collection for atom in filter(is_positive, rule.body)]
         for name in names:
@@ -313,18 +315,18 @@ class _CostNoteWriter:
     def _trigger_text(self, waste: WastedRead) -> str:
         if waste.driver is not None:
             return f"for each change of {self._user_facing_name(waste.driver)}"
-        event = self._event_of(self._rule_of(waste))
+        event = self._triggering_event(self._source_rule(waste))
         return f"for each row of {event}" if event else "at each tick"
 
-    def _reason(self, waste: WastedRead) -> str:
+    def _describe_waste(self, waste: WastedRead) -> str:
         return waste.why
 
     def _suggested_fix(self, waste: WastedRead, reason: str) -> str:
-        is_event = waste.rule.each_tick and self._reads_an_event(self._rule_of(waste))
+        is_event = waste.rule.each_tick and self._reads_an_event(self._source_rule(waste))
         return _KEEP if is_event and waste.is_local else READS[reason][1]
 
     def _make_note(self, waste: WastedRead, rule: ir.Rule) -> CostNote:
-        reason = self._reason(waste)
+        reason = self._describe_waste(waste)
         table = self._user_facing_name(waste.relation)
         if reason in OTHERS or waste.step is None:
             text, fix = OTHERS[reason]
@@ -429,7 +431,7 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
 
     def _read_identity(self, waste: WastedRead) -> object:
         """Match the reads that the compiler repeats.  Each copy of a view has reads of its own."""
-        rule = self._own.get(_statement_key(self._rule_of(waste)))
+        rule = self._own.get(_statement_key(self._source_rule(waste)))
         if (
             rule is None
             or rule.head in self._service.views
@@ -454,8 +456,8 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
     def _affected_operations(self, waste: WastedRead) -> tuple[str, ...]:
         service = self._service
         if waste.rule.each_tick:
-            return (*filter(None, self._split_name(self._rule_of(waste).head)[:1]),)
-        if owner := self._split_name(self._rule_of(waste).head)[0]:  # the rule keeps totals
+            return (*filter(None, self._split_name(self._source_rule(waste).head)[:1]),)
+        if owner := self._split_name(self._source_rule(waste).head)[0]:  # the rule keeps totals
             return (owner,)
         cause = waste.relation if waste.driver is None else waste.driver
         changed = service.base_tables(self._user_facing_name(cause))
@@ -484,7 +486,7 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         )
 
     def _trigger_text(self, waste: WastedRead) -> str:
-        head = self._rule_of(waste).head
+        head = self._source_rule(waste).head
         if not waste.rule.each_tick:
             return super()._trigger_text(waste)
         if head.startswith(SCANNING):
@@ -492,14 +494,14 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         return "when it refuses a call" if self._reads_state(head, BEFORE) else "in each call"
 
     def _is_for_a_failure(self, waste: WastedRead) -> bool:
-        return f".{FAILING}." in self._rule_of(waste).head
+        return f".{FAILING}." in self._source_rule(waste).head
 
     def _reads_state(self, head: str, state: str) -> bool:
         """Return whether an invariant derives a collection from the state `AFTER` or `BEFORE`."""
         return self._split_name(head)[1].startswith(f"{state}.")
 
-    def _reason(self, waste: WastedRead) -> str:
-        rule = self._rule_of(waste)
+    def _describe_waste(self, waste: WastedRead) -> str:
+        rule = self._source_rule(waste)
         if waste.why == "comparison" and waste.rule.each_tick:
             return "range"
         if waste.step is None or not waste.rule.each_tick:
@@ -526,8 +528,8 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
 
     def _is_for_a_total(self, waste: WastedRead) -> bool:
         """Return whether rows are read to aggregate them as they will be after a call's writes."""
-        rule = self._own.get(_statement_key(self._rule_of(waste)))
-        is_after = self._reads_state(self._rule_of(waste).head, AFTER)
+        rule = self._own.get(_statement_key(self._source_rule(waste)))
+        is_after = self._reads_state(self._source_rule(waste).head, AFTER)
         if not is_after or rule is None:
             return False
         rules = (
@@ -539,12 +541,12 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
     def _suggested_fix(self, waste: WastedRead, reason: str) -> str:
         if reason == "aggregate" and waste.rule.each_tick:
             return "keep the result in a `counter` or a table, which the writes update"
-        if reason == "first" and self._rule_of(waste).span in self._stopping:
+        if reason == "first" and self._source_rule(waste).span in self._stopping:
             return "store the rows of the answer in one table, and sort by a column of that table"
         return READS[reason][1]
 
     def _is_likely(self, waste: WastedRead, step: AtomStep, reason: str) -> bool:
-        rule = self._rule_of(waste)
+        rule = self._source_rule(waste)
         if reason == "first" and rule.span not in self._stopping:
             return True
         if reason in ("unstopped", "invariant", "nearest"):

@@ -131,7 +131,7 @@ def _recursion_waste(sizes: Cardinalities, rule: RulePlan) -> Iterator[WastedRea
     large = [
         relation
         for relation in stored
-        if not sizes.has_few_rows(relation, ()) and sizes.changes(relation)
+        if not sizes.has_few_rows(relation, ()) and sizes.can_change(relation)
     ]
     loses = head.kind == "view" and sizes.can_lose_match(rule)
     if large and (loses or rule.each_tick):
@@ -142,7 +142,7 @@ def _recursion_waste(sizes: Cardinalities, rule: RulePlan) -> Iterator[WastedRea
 
 def _view_waste(sizes: Cardinalities, rule: RulePlan, is_recursive: bool) -> Iterator[WastedRead]:
     """Yield the waste of a rule that follows the changes of its body."""
-    deltas = [delta for delta in rule.deltas if sizes.changes(delta.relation)]
+    deltas = [delta for delta in rule.deltas if sizes.can_change(delta.relation)]
     names = {column.name for column in rule.aggregate.columns} if rule.aggregate else set()
     joins = [_delta_waste(sizes, rule, delta, names) for delta in deltas]
     yield from (waste for join in joins for waste in join.wastes if waste.why != "unused")
@@ -150,7 +150,7 @@ def _view_waste(sizes: Cardinalities, rule: RulePlan, is_recursive: bool) -> Ite
         return
     head = sizes.plan.relations[rule.head]
     width = rule.bound.width
-    group = sizes.bounded_values(rule.full, sizes.shown(rule)[:width])
+    group = sizes.bounded_values(rule.full, sizes.distinguishing_values(rule)[:width])
     large = [
         step.relation
         for place, step in enumerate(rule.full)
@@ -179,7 +179,7 @@ def _delta_waste(
 ) -> _JoinAnalysis:
     """Return the join for a change of one literal, with the reasons for its waste."""
     join = _JoinAnalysis(sizes, rule, delta.steps, delta.relation)
-    given = sizes.shown(rule)
+    given = sizes.distinguishing_values(rule)
     start, change = next(
         (index, step) for index, step in enumerate(delta.steps) if isinstance(step, AtomStep)
     )
@@ -257,14 +257,14 @@ class _EventFlow:
     def trace_rule(self, rule: RulePlan) -> None:
         """Add the reads of a rule, and pass on to its head those that it does not drop."""
         sizes = self._sizes
-        shown = self._sizes.shown(rule)
+        shown = self._sizes.distinguishing_values(rule)
         steps = rule.full
         given = shown
         for number in (*rule.more, *(rule.totals.ended if rule.totals else ())):
             self.trace_rule(sizes.plan.rules[number])
         if rule.totals is not None:
             reading = sizes.plan.rules[rule.totals.reading]
-            plain = sizes.shown(reading)[: len(shown)]
+            plain = sizes.distinguishing_values(reading)[: len(shown)]
             # The engine uses totals only while each row of the result comes from one total.
             if (
                 _atom_step_positions(reading.full)
@@ -377,7 +377,7 @@ class _JoinAnalysis:
             if many.varying & used:
                 many.varying |= made
 
-    def _drop(self, why: Why, used: set[int], other: int | None = None) -> None:
+    def _note_filtering_step(self, why: Why, used: set[int], other: int | None = None) -> None:
         """Note that a step which reads the registers `used` may drop any match."""
         for many in self.open:
             many.record_drop(why, other, is_local=bool(used) and used <= many.varying)
@@ -390,7 +390,7 @@ class _JoinAnalysis:
         if not tested or all(self._drops_few_rows(many, test) for many in tested):
             return  # a test of other values repeats what a lookup has ensured
         op = test[1] if test[0] == "binary" else ""
-        self._drop(
+        self._note_filtering_step(
             "inequality" if op == "!=" else "comparison" if _is_inequality(test) else "test", used
         )
 
@@ -457,9 +457,9 @@ class _JoinAnalysis:
             pass  # such as a lookup by the id of the call
         elif step.kind == "absent":
             if not (is_event and self._blocks_few(step)):
-                self._drop("negation", used, step.relation)
+                self._note_filtering_step("negation", used, step.relation)
         elif (step.columns or step.checks or step.order) and not self._always_matches(place, step):
-            self._drop("join", used, step.relation)
+            self._note_filtering_step("join", used, step.relation)
         self._has_filtered |= not is_event or bool(step.kind == "absent" or step.checks)
         self._propagate_registers({register for _, register in step.binds}, used)
         if step.kind == "absent" or not self._matches_many(step):
@@ -539,7 +539,7 @@ class _JoinAnalysis:
         if step.order and self._reads_its_bound(step, step.order):
             many.record_drop("bound")
         if step.equal or step.checks:
-            self._drop("test", many.varying)
+            self._note_filtering_step("test", many.varying)
 
     def _reads_its_bound(self, step: AtomStep, order: Order) -> bool:
         """Return whether a step may read many rows that equal a bound which they must not equal.

@@ -33,7 +33,7 @@ def add_missing_group_columns(rule: RelationRule) -> RelationRule:
     return replace(rule, args=args, source=replace(rule.source, args=args))
 
 
-def grouping_of(rule: RelationRule) -> Grouping:
+def plan_grouping(rule: RelationRule) -> Grouping:
     """Return how the rows of a rule with aggregates are grouped."""
     group = group_by_columns(rule.args)
     results = [place for place, arg in enumerate(rule.args) if isinstance(arg, ir.Aggregate)]

@@ -75,7 +75,9 @@ class CallbackTable:
         """Return the error message for a value that does not have the needed form."""
         return self.recipes.misfits[number](self.expressions, value)
 
-    def expression(self, name: str, expr: ir.Expr, types: Mapping[str, ir.Type], rule: str) -> int:
+    def register_expression(
+        self, name: str, expr: ir.Expr, types: Mapping[str, ir.Type], rule: str
+    ) -> int:
         """Register an expression whose variables are its parameters; return its number."""
         number = self._add_function(name, partial(_make_expression_callback, expr, types, rule))
         if rule.startswith(TIMED):
@@ -97,7 +99,7 @@ class CallbackTable:
         """
         return self._add_function("random", partial(_make_random_callback, rule, values))
 
-    def field(self, place: int, type_: ir.Type, lattice: bool) -> int:
+    def register_field_error(self, place: int, type_: ir.Type, lattice: bool) -> int:
         """Register the error text for a value that lacks this item; return its number."""
         return self._add_error_text(partial(_field_error_text, place, type_, lattice))
 

@@ -105,7 +105,7 @@ class EngineExpressionCompiler:
                 return ("map", [(self(key), self(value)) for key, value in items])
             case ir.Field(of, place, type_):
                 known = self._callbacks.expressions.may_be_none(of, self._types)
-                misfit = self._callbacks.field(place, type_, known)
+                misfit = self._callbacks.register_field_error(place, type_, known)
                 whole = None if known else self._certain_type(of)
                 fits = isinstance(whole, ir.TupleOf) and whole.items[place:][:1] == (type_,)
                 data = type_data(self._callbacks.values, ANY if fits else type_)
@@ -166,7 +166,7 @@ class EngineExpressionCompiler:
         types = {
             f"_{position}": expressions.type(arg, self._types) for position, arg in enumerate(args)
         }
-        number = self._callbacks.expression(name, expr, types, self._rule)
+        number = self._callbacks.register_expression(name, expr, types, self._rule)
         return ("call", number, [self(arg) for arg in args])
 
     def _compile_lex_part(self, name: str, receiver: ir.Expr) -> Data | None:

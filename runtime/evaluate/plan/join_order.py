@@ -69,9 +69,15 @@ def alternative_atoms(
     A rival must be joined to that atom, by a variable or by a limit.  So running it first narrows
     the atom's lookup.
     """
-    atoms = {index: atom for index in waiting if is_positive(atom := planned.loose[index])}
+    atoms = {
+        index: atom
+        for index in waiting
+        if is_positive(atom := planned.literals_for_ordering[index])
+    }
     free = {index: generated_variables(atom) - bound for index, atom in atoms.items()}
-    limits = ((limit.needs | limit.narrows) - bound for at in atoms for limit in planned.limits[at])
+    limits = (
+        (limit.needs | limit.narrows) - bound for at in atoms for limit in planned.range_limits[at]
+    )
     joined = free.pop(place)
     links = [*free.values(), *limits]
     while (more := joined.union(*(names for names in links if names & joined))) != joined:
@@ -178,7 +184,7 @@ def _rank_atom(planned: PlannedRule, place: int, atom: ir.Atom, bound: Names) ->
 
 
 def _is_non_constant(planned: PlannedRule, arg: ir.Expr) -> bool:
-    return not variables_of(arg) <= planned.constants
+    return not variables_of(arg) <= planned.constant_variables
 
 
 def _awaits_event(planned: PlannedRule, bound: Names) -> bool:

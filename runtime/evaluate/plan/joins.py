@@ -64,7 +64,7 @@ BRANCHES = (3, 1)
 
 def full_steps(planned: PlannedRule) -> list[Step]:
     """Return the steps that find all matches of the body."""
-    return _JoinPlanBuilder(planned).full()
+    return _JoinPlanBuilder(planned).full_join_steps()
 
 
 def delta_steps(planned: PlannedRule, driver: int) -> list[Step]:
@@ -122,7 +122,7 @@ def bound_plan(planned: PlannedRule, width: int) -> BoundPlan:
     return BoundPlan(width, start, steps.run())
 
 
-def derives_once(planned: PlannedRule) -> bool:
+def has_single_derivation(planned: PlannedRule) -> bool:
     """Return whether a head row determines its body rows, so that it has only one derivation."""
     pairs = zip(planned.rule.args, columns_without_conversion(planned), strict=True)
     shown = {arg for arg, in_form in pairs if in_form}
@@ -174,7 +174,7 @@ class _JoinPlanBuilder:
         """Whether an earlier step may have read many stored rows."""
         self._later: list[tuple[int, ir.Expr, ir.Type | None, str | None]] = []
 
-    def full(self) -> list[Step]:
+    def full_join_steps(self) -> list[Step]:
         """Return the steps that find all matches."""
         self._is_full = True
         return self.run()
@@ -200,12 +200,14 @@ class _JoinPlanBuilder:
     def _add_remaining_literals(self, done: Sequence[int], widths: Sequence[int]) -> list[Step]:
         """Add the literals that are not `done`.  `widths` limits the forks: see `BRANCHES`."""
         planned = self._planned
-        places = evaluation_order(planned.loose, partial(rank_literal, planned), self._bound, done)
+        places = evaluation_order(
+            planned.literals_for_ordering, partial(rank_literal, planned), self._bound, done
+        )
         atoms = [place for place in places if is_positive(planned.literals[place])]
         for number, place in enumerate(places):
             self._emit_ready_comparisons()
-            has_choice = place in atoms[:-1] or len(planned.limits[place]) > 1
-            before = self._copy() if widths and has_choice else None
+            has_choice = place in atoms[:-1] or len(planned.range_limits[place]) > 1
+            before = self._branch_plan() if widths and has_choice else None
             self._emit_literal(place)
             usual = self._steps[-1]
             if isinstance(usual, AtomStep) and self._may_read_many(usual):
@@ -235,7 +237,7 @@ class _JoinPlanBuilder:
         if branches:
             self._steps[-1:-1] = [*values, ForkStep("fork", rests)]
 
-    def _copy(self) -> _JoinPlanBuilder:
+    def _branch_plan(self) -> _JoinPlanBuilder:
         """Return a plan that begins where this one ends."""
         other = copy(self)
         other._bound = {*self._bound}
@@ -275,7 +277,7 @@ class _JoinPlanBuilder:
         if usual.order and len(candidate_ranges(planned, own, self._bound, usual.columns)) > 1:
             choices.append((own, 1))
         for rival, choice in choices:
-            branch = self._copy()
+            branch = self._branch_plan()
             branch._emit_atom(rival, choice=choice)
             branch._has_read_many = True
             *values, first = branch._steps
@@ -314,10 +316,14 @@ class _JoinPlanBuilder:
         planned = self._planned
         form = None if type_ is None else planned.type_data(type_)
         value = planned.compile(expr)
-        self._steps.append(ValueStep("same", register, value, form, planned.uses(expr), source))
+        self._steps.append(
+            ValueStep("same", register, value, form, planned.registers_read(expr), source)
+        )
 
     def _emit_let(self, name: str, value: Data, uses: list[int]) -> None:
-        self._steps.append(ValueStep("let", self._planned.register(name), value, None, uses))
+        self._steps.append(
+            ValueStep("let", self._planned.variable_register(name), value, None, uses)
+        )
         self._bound.add(name)
 
     # ------------------------------------------------------------- literals
@@ -334,10 +340,10 @@ class _JoinPlanBuilder:
             self._emit_each(place, literal)
         elif (pair := as_assignment(literal, self._bound)) is not None:
             name, value = pair
-            self._emit_let(name, planned.compile(value), planned.uses(value))
+            self._emit_let(name, planned.compile(value), planned.registers_read(value))
         else:
             test = planned.compile(literal.test)
-            self._steps.append(TestStep("test", test, planned.uses(literal.test), place))
+            self._steps.append(TestStep("test", test, planned.registers_read(literal.test), place))
 
     def _emit_atom(self, place: int, driven: bool = False, choice: int = 0) -> None:
         """Add the step that reads an atom.  `choice` says which of its ranges to read."""
@@ -363,16 +369,16 @@ class _JoinPlanBuilder:
                 if not driven:
                     value = equated_expression(planned, arg, types[column], self._bound)
                     if value is not None:
-                        known[column] = self._operand(value, types[column])
+                        known[column] = self._argument_operand(value, types[column])
                     elif equation := solve_for_variable(planned, place, arg, self._bound):
                         known[column] = self._hint_operand(equation)
-                binds.append((column, planned.register(arg.name)))
+                binds.append((column, planned.variable_register(arg.name)))
             elif is_lookup_argument(arg, self._bound):
-                known[column] = self._operand(arg, types[column])
+                known[column] = self._argument_operand(arg, types[column])
             else:
                 first[name := column_variable(place, column)] = column
-                binds.append((column, planned.register(name)))
-                self.compare_later(planned.register(name), arg, types[column], name)
+                binds.append((column, planned.variable_register(name)))
+                self.compare_later(planned.variable_register(name), arg, types[column], name)
         # Reading the rows of an event once is quicker than building an index for them.
         read_once = planned.rule.each_tick and spec.ephemeral and not self._is_in_loop
         in_order = None
@@ -387,7 +393,7 @@ class _JoinPlanBuilder:
         elif in_order is not None:
             columns = sorted(known)
             lookup = _Lookup(
-                spec.index_on(columns), columns, [known[column] for column in columns], []
+                spec.ensure_index(columns), columns, [known[column] for column in columns], []
             )
         else:
             lookup = _choose_lookup(spec, known)
@@ -410,7 +416,7 @@ class _JoinPlanBuilder:
         if not (found or stop):
             return None
         begin = stop and (advice.begin if advice.breaks_ties else stop.start)
-        start = self._operand(ir.Var(begin), ANY) if begin else None
+        start = self._argument_operand(ir.Var(begin), ANY) if begin else None
         first = stop.rows if stop else 0
         order = Order(advice.column, advice.descending, first, start=start)
         return self._add_bounds(order, found, planned.column_types(atom, relation)[advice.column])
@@ -479,18 +485,20 @@ class _JoinPlanBuilder:
         planned = self._planned
         known = comparison.known
         if isinstance(known, LEAVES):
-            return self._operand(known, ANY)
+            return self._argument_operand(known, ANY)
         register = planned.allocate_registers()
         value = planned.compile(known)
         amount = planned.compile(comparison.amount) if comparison.amount else None
-        self._steps.append(HintStep("hint", register, value, amount, planned.uses(known), lazy))
+        self._steps.append(
+            HintStep("hint", register, value, amount, planned.registers_read(known), lazy)
+        )
         return ("reg", register)
 
     def _emit_negation(self, place: int, atom: ir.Atom, relation: int) -> None:
         planned = self._planned
         types = planned.column_types(atom, relation)
         known = {
-            column: self._operand(arg, types[column])
+            column: self._argument_operand(arg, types[column])
             for column, arg in enumerate(atom.args)
             if not isinstance(arg, ir.Wild)
         }
@@ -526,7 +534,7 @@ class _JoinPlanBuilder:
                 continue
             if isinstance(item, ir.Var) and item.name not in self._bound | first:
                 first.add(item.name)
-                binds.append((at, planned.register(item.name)))
+                binds.append((at, planned.variable_register(item.name)))
             elif isinstance(item, ir.Const):
                 equal.append((at, planned.compile(item)))
             elif isinstance(item, ir.Var):
@@ -536,23 +544,23 @@ class _JoinPlanBuilder:
                 binds.append((at, register))
                 self.compare_later(register, item, ANY)
         source = planned.compile(literal.source)
-        uses = planned.uses(literal.source)
+        uses = planned.registers_read(literal.source)
         width = len(literal.items)
         self._steps.append(EachStep("each", place, source, width, binds, same, equal, uses))
         self._bound |= first
         self._is_in_loop = True
 
-    def _operand(self, arg: ir.Expr, type_: ir.Type) -> Data:
+    def _argument_operand(self, arg: ir.Expr, type_: ir.Type) -> Data:
         """Return a register or constant with a known argument, converted to its column's type."""
         planned = self._planned
         if isinstance(arg, ir.Var):
-            return ("reg", planned.register(arg.name))
+            return ("reg", planned.variable_register(arg.name))
         if isinstance(arg, ir.Const):
-            return planned.constant(arg.value, type_)
+            return planned.typed_constant(arg.value, type_)
         register = planned.allocate_registers()
         form = planned.type_data(type_)
         value = planned.compile(arg)
-        self._steps.append(ValueStep("let", register, value, form, planned.uses(arg)))
+        self._steps.append(ValueStep("let", register, value, form, planned.registers_read(arg)))
         return ("reg", register)
 
 
@@ -564,7 +572,7 @@ def _choose_lookup(spec: RelationPlan, known: dict[int, Data]) -> _Lookup:
         columns = list(range(spec.key))
     elif known:
         columns = sorted(known)[:WIDEST]
-        access = spec.index_on(columns)
+        access = spec.ensure_index(columns)
     else:
         access = SCAN
     checks = [(column, value) for column, value in known.items() if column not in columns]

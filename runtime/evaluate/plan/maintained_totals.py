@@ -30,7 +30,7 @@ from bloomish.ir.variable_binding import (
     is_positive,
 )
 from bloomish.ir.walk import LEAVES, mentions, variables_of
-from bloomish.runtime.evaluate.plan.aggregates import grouping_of
+from bloomish.runtime.evaluate.plan.aggregates import plan_grouping
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
 from bloomish.runtime.evaluate.plan.expressions import MOMENTARY, has_exact_equality
 from bloomish.runtime.evaluate.plan.plan_types import NO_RELATION, RelationPlan, RelationRule
@@ -92,7 +92,7 @@ def totals_rules(
     keeping = RelationRule(
         name, view, args, split.kept, rule.types, False, source=replace(source, args=args), raw=True
     )
-    grouping = grouping_of(keeping)
+    grouping = plan_grouping(keeping)
     arity = len(args) + grouping.running
     relations.append(RelationPlan(name, arity, grouping.group, "view", [("any",)] * arity))
     callbacks.untyped.add(view)
@@ -136,7 +136,9 @@ def _top_k_rules(
     rank = ir.Var("$rank")
     body = (*split.rest, (ir.Atom(name, (*columns, rank)), view))
     reading = replace(rule, args=(*plain, rank, *columns, rank), body=body, grouping=None)
-    return replace(keeping, grouping=grouping_of(keeping)._replace(cut=rule.grouping.cut)), reading
+    return replace(
+        keeping, grouping=plan_grouping(keeping)._replace(cut=rule.grouping.cut)
+    ), reading
 
 
 def _best_split(
@@ -181,7 +183,7 @@ def _covered_literals(
     def is_inside(needed: Names) -> bool:
         return needed <= own and (outside is None or not needed <= outside)
 
-    def binds(place: int) -> Names | None:
+    def bound_variables(place: int) -> Names | None:
         """Return the variables that a literal binds, or None if it is not covered."""
         literal, read = rule.body[place]
         if isinstance(literal, ir.Each) or (read != NO_RELATION and relations[read].ephemeral):
@@ -192,21 +194,23 @@ def _covered_literals(
             is_ready = variables_of(literal) <= own | generated_variables(literal)
             return generated_variables(literal) if is_found and is_ready else None
         if (pair := as_assignment(literal, own)) and is_inside(variables_of(pair[1])):
-            return frozenset(pair[:1]) if _assigns_exactly(rule, *pair, callbacks) else None
+            return frozenset(pair[:1]) if _assigns_identical_value(rule, *pair, callbacks) else None
         return frozenset() if frozenset() < variables_of(literal) <= own else None
 
     places = [first]
     own = generated_variables(rule.body[first][0])
     while True:
         waiting = (place for place in range(len(rule.body)) if place not in places)
-        found = next(((index, new) for index in waiting if (new := binds(index)) is not None), None)
+        found = next(
+            ((index, new) for index in waiting if (new := bound_variables(index)) is not None), None
+        )
         if found is None:
             return places, own
         places.append(found[0])
         own |= found[1]
 
 
-def _assigns_exactly(
+def _assigns_identical_value(
     rule: RelationRule, name: str, value: ir.Expr, callbacks: CallbackTable
 ) -> bool:
     """Return whether a variable is identical with a value in each match, and not just equal."""

@@ -57,7 +57,9 @@ class PlanCache:
         """The plans, by the `id` of their programs.  Each entry keeps its program alive, so that no
         `id` is reused."""
 
-    def plan(self, program: ir.Program, externals: Externals, node: str, seed: int) -> EnginePlan:
+    def get_plan(
+        self, program: ir.Program, externals: Externals, node: str, seed: int
+    ) -> EnginePlan:
         """Return the plan of a program, and the Python functions that it calls."""
         if id(program) in self._known:
             return self._known[id(program)][1]
@@ -85,11 +87,13 @@ class PlanCache:
         """Plan a program for the engine.  `question`, if given, is the key for the disk cache."""
         from bloomish._engine import ReadPlan  # an installation may lack the engine
 
-        def anew() -> tuple[Plan, CallbackRecipes, Sequence[str]]:
+        def compute_plan() -> tuple[Plan, CallbackRecipes, Sequence[str]]:
             made, callbacks = plan_program(program, externals, self._rosters)
             return made, callbacks.recipes, events_forcing_tick(program)
 
-        made, recipes, waking = cached_object(question, anew) if question else anew()
+        made, recipes, waking = (
+            cached_object(question, compute_plan) if question else compute_plan()
+        )
         values = Values(program.lattices, externals.lattices)
         schemas = {
             collection.name: CollectionSchema(collection, values)

@@ -285,7 +285,7 @@ class RelationPlan:
     indexes: list[list[int]] = field(default_factory=list)
     computed: list[ComputedColumn] = field(default_factory=list)
 
-    def index_on(self, columns: list[int]) -> int:
+    def ensure_index(self, columns: list[int]) -> int:
         """Return the number of the index on these columns; add it if there is no such index."""
         if columns not in self.indexes:
             self.indexes.append(columns)

@@ -59,13 +59,13 @@ class PlannedRule:
             if isinstance(arg, ir.Var)
         }
         """Variables, each with the type of a column that it comes from."""
-        self.compile = self.compiler(self.register)
+        self.compile = self.expression_compiler(self.variable_register)
         self._values = values
         self._named: dict[str, int] = {}
         self._row_values: dict[tuple[int, int], int] = {}
 
     @cached_property
-    def constants(self) -> frozenset[str]:
+    def constant_variables(self) -> frozenset[str]:
         """The variables that have the same value in all matches, as after `state == "open"`."""
         found: set[str] = set()
         while pairs := [
@@ -75,7 +75,7 @@ class PlannedRule:
         return frozenset(found)
 
     @cached_property
-    def limits(self) -> list[list[RangePredicate]]:
+    def range_limits(self) -> list[list[RangePredicate]]:
         """For each literal: what the comparisons say about its rows."""
         rule = self.rule
         expressions = self.callbacks.expressions
@@ -106,11 +106,11 @@ class PlannedRule:
     def predicate_variables(self) -> frozenset[str]:
         """The variables that some limit needs."""
         return frozenset[str]().union(
-            *(limit.needs for alike_limits in self.limits for limit in alike_limits)
+            *(limit.needs for alike_limits in self.range_limits for limit in alike_limits)
         )
 
     @cached_property
-    def loose(self) -> list[ir.Literal]:
+    def literals_for_ordering(self) -> list[ir.Literal]:
         """The literals as they are ordered.
 
         An atom need not wait for a computed argument, if its column can find the other rows.
@@ -118,7 +118,7 @@ class PlannedRule:
         if self.stop_after or self.needs_all_values:
             return self.literals
 
-        def loosened(place: int, atom: ir.Atom) -> ir.Atom:
+        def loosen_atom(place: int, atom: ir.Atom) -> ir.Atom:
             names = (column_variable(place, column) for column in range(len(atom.args)))
             pairs = zip(names, atom.args, strict=True)
             args = tuple(
@@ -127,7 +127,7 @@ class PlannedRule:
             return atom if args == atom.args else replace(atom, args=args)
 
         return [
-            loosened(place, literal)
+            loosen_atom(place, literal)
             if self.predicate_variables and is_positive(literal)
             else literal
             for place, literal in enumerate(self.literals)
@@ -140,7 +140,7 @@ class PlannedRule:
 
     # ------------------------------------------------------------ registers
 
-    def compiler(self, register: Callable[[str], int]) -> EngineExpressionCompiler:
+    def expression_compiler(self, register: Callable[[str], int]) -> EngineExpressionCompiler:
         """Return a compiler of the rule's expressions.  `register` places each variable."""
         rule = self.rule
         stored = {arg for arg, type_ in self.forms if rule.types.get(arg.name) == type_}
@@ -148,7 +148,7 @@ class PlannedRule:
             self.callbacks, rule.types, rule.name, register, self._all_value_registers, stored
         )
 
-    def register(self, name: str) -> int:
+    def variable_register(self, name: str) -> int:
         """Return the register of a variable."""
         if name not in self._named:
             self._named[name] = self.allocate_registers()
@@ -159,9 +159,9 @@ class PlannedRule:
         self.registers += count
         return self.registers - count
 
-    def uses(self, expr: ir.Expr) -> list[int]:
+    def registers_read(self, expr: ir.Expr) -> list[int]:
         """Return the registers that an expression reads."""
-        return [self.register(name) for name in sorted(variables_of(expr))]
+        return [self.variable_register(name) for name in sorted(variables_of(expr))]
 
     def variables_by_register(self) -> dict[int, str]:
         """Return the variables by their registers."""
@@ -197,7 +197,7 @@ class PlannedRule:
         """Return a type as the engine reads it."""
         return type_data(self._values, type_)
 
-    def constant(self, value: object, type_: ir.Type) -> Data:
+    def typed_constant(self, value: object, type_: ir.Type) -> Data:
         """Return a constant, converted to a column's type if it fits that type."""
         try:
             return ("const", self._values.conform(type_)(value))

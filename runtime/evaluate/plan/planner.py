@@ -30,7 +30,7 @@ from bloomish.ir.service import CALL_ID, TIMED
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluate.call_budget import budget_of
+from bloomish.runtime.evaluate.call_budget import service_call_budget
 from bloomish.runtime.evaluate.lenient_rules import lenient_rules
 from bloomish.runtime.evaluate.plan.aggregate_inlining import (
     before_the_call,
@@ -39,7 +39,7 @@ from bloomish.runtime.evaluate.plan.aggregate_inlining import (
 from bloomish.runtime.evaluate.plan.aggregates import (
     add_missing_group_columns,
     aggregate_plan,
-    grouping_of,
+    plan_grouping,
 )
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
 from bloomish.runtime.evaluate.plan.head_values import head_values
@@ -47,9 +47,9 @@ from bloomish.runtime.evaluate.plan.join_splitting import split_chain
 from bloomish.runtime.evaluate.plan.joins import (
     bound_plan,
     delta_steps,
-    derives_once,
     full_steps,
     has_exact_deltas,
+    has_single_derivation,
     twin_plan,
 )
 from bloomish.runtime.evaluate.plan.maintained_totals import TOTALS_OF, totals_rules
@@ -138,14 +138,14 @@ class _Planner:
         self._totals: dict[int, tuple[int, list[RelationRule]]] = {}
         """For each rule that has totals: the number of the rule that keeps them, then the rule that
         reads them and those that find the matches which a call ends."""
-        self._budget = budget_of(program)
+        self._budget = service_call_budget(program)
         self._plan = Plan()
 
     def run(self) -> Plan:
         mirrors = self._mirror_outputs()
         for collection in self._program.collections:
             if collection.name not in mirrors:
-                self._declare(collection)
+                self._declare_relation(collection)
         for name, (copy, table) in mirrors.items():
             self._plan.contents.append((name, self._visible[table]))
             self._plan.outputs.append(OutputPlan(name, view=self._visible[table], shares=copy))
@@ -164,7 +164,7 @@ class _Planner:
         self._add_partial_joins()
         self._rules = inline_match_scratches(self._rules, self._plan.relations)
         self._add_totals()
-        self._stratify()
+        self._plan_strata()
         self._link_totals()
         self._list_top_k_cuts()
         return self._plan
@@ -205,7 +205,7 @@ class _Planner:
             )
         )
 
-    def _declare(self, c: ir.Collection) -> None:
+    def _declare_relation(self, c: ir.Collection) -> None:
         """Add the relation that rules see when they read a collection."""
         match c.kind:
             case "channel" | "input" | "periodic":
@@ -373,7 +373,7 @@ class _Planner:
         """Add a relation for the rule's results, and a rule that copies them to the head."""
         whole = add_missing_group_columns(rule)
         cut = None if rule.each_tick else self._cuts.get(c.name)
-        grouping = grouping_of(whole)._replace(cut=cut)
+        grouping = plan_grouping(whole)._replace(cut=cut)
         order = grouping.order
         arity = len(order) + grouping.running
         indexes = [list(range(grouping.group))] if grouping.ranks else []
@@ -473,7 +473,7 @@ class _Planner:
         else:
             key = relations[table.relation].key
             by_key = key < relations[table.relation].arity
-            index = relations[relation].index_on(list(range(key))) if by_key else None
+            index = relations[relation].ensure_index(list(range(key))) if by_key else None
             table.plus.append((relation, index))
         return relation
 
@@ -578,7 +578,7 @@ class _Planner:
                 head, columns = self._results[rule.head]
                 self._plan.cuts.append(CutPlan(head, number, columns))
 
-    def _stratify(self) -> None:
+    def _plan_strata(self) -> None:
         """Plan each rule, and group the relations into strata."""
         relations = self._plan.relations
         groups = self._recursive_groups()
@@ -620,7 +620,7 @@ class _Planner:
         is_plain_view = head.kind == "view" and not head.merges and rule.grouping is None
         bound = None
         # If a row has only one derivation, the engine need not look for another one.
-        if not (rule.each_tick or (is_alone and is_plain_view and derives_once(planned))):
+        if not (rule.each_tick or (is_alone and is_plain_view and has_single_derivation(planned))):
             bound = bound_plan(planned, self._key_width(rule))
         aggregate = None
         if rule.grouping is not None:

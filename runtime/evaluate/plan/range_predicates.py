@@ -58,7 +58,7 @@ class RangePredicate(NamedTuple):
     replaced: Names
     """The assigned variables whose expressions the value has in their place."""
 
-    def applies(self, bound: Names) -> bool:
+    def narrows_step(self, bound: Names) -> bool:
         """Return whether the limit narrows a step that follows the variables `bound`."""
         return self.needs <= bound and not self.narrows <= bound and self.replaced.isdisjoint(bound)
 

@@ -38,13 +38,13 @@ def solve_for_variable(
     planned: PlannedRule, place: int, arg: ir.Expr, bound: Names
 ) -> ShiftedComparison | None:
     """Return how to compute a free int of an atom, if an equation adds to that variable."""
-    for limit in planned.limits[place]:
+    for limit in planned.range_limits[place]:
         comparison = limit.comparison
         if (
             comparison.op == "=="
             and comparison.amount
             and comparison.value == arg
-            and limit.applies(bound)
+            and limit.narrows_step(bound)
         ):
             return comparison
     return None
@@ -58,14 +58,14 @@ def candidate_ranges(
     The step looks up the columns `known` in any case.
     """
     atom = planned.literals[place]
-    if not planned.limits[place]:
+    if not planned.range_limits[place]:
         return []
     assert isinstance(atom, ir.Atom)
     given = (arg for column, arg in enumerate(atom.args) if column in known)
     found = {arg.name for arg in given if isinstance(arg, ir.Var)}
     by_value: dict[str, list[RangePredicate]] = {}  # by its text, because the constant 2 equals 2.0
-    for limit in planned.limits[place]:
-        if limit.applies(bound) and not limit.narrows <= bound | found:
+    for limit in planned.range_limits[place]:
+        if limit.narrows_step(bound) and not limit.narrows <= bound | found:
             comparison = limit.comparison
             is_hashed = comparison.op == "==" and comparison.shift is None
             by_value.setdefault("" if is_hashed else repr(comparison.value), []).append(limit)
@@ -90,7 +90,7 @@ def _bounded_sides(planned: PlannedRule, limits: Sequence[RangePredicate]) -> in
     ops = {
         limit.comparison.op[0]
         for limit in limits
-        if limit.needs - planned.constants or mentions(limit.comparison.known, *MOMENTARY)
+        if limit.needs - planned.constant_variables or mentions(limit.comparison.known, *MOMENTARY)
     }
     return 2 if "=" in ops else len(ops)
 
@@ -133,9 +133,9 @@ def range_column(planned: PlannedRule, place: int, found: IndexRange) -> tuple[i
         (transform.transform_expr(whole, renamed.get), constants, forms, found.is_hashed, is_timed)
     )
     if written not in (known := [column.written for column in spec.computed]):
-        compiled = planned.compiler(own.__getitem__)
+        compiled = planned.expression_compiler(own.__getitem__)
         checks: list[Data] = [
-            ("binary", "==", ("reg", column), planned.constant(value, types[column]))
+            ("binary", "==", ("reg", column), planned.typed_constant(value, types[column]))
             for column, value in constants
         ]
         checks += map(compiled, tests.values())

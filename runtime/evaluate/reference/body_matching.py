@@ -88,7 +88,7 @@ class BodyPlan:
         self._ranged = frozenset().union(*map(generated_variables, rule.body))
         self.layout = MatchLayout()
         self._deferred: list[Step] = []
-        self._steps = [self._compile_step(literal) for literal in self._order()]
+        self._steps = [self._compile_step(literal) for literal in self._literal_order()]
         self._steps += self._deferred
         self.head = [self._compile_head(arg) for arg in rule.args]
 
@@ -102,7 +102,7 @@ class BodyPlan:
 
     # ---------------------------------------------------------------- order
 
-    def _order(self) -> list[int]:
+    def _literal_order(self) -> list[int]:
         """Return the places of the literals in the order of this plan.
 
         The deciding order is simple: first all positive atoms, in the order of the rule's text.
@@ -325,7 +325,7 @@ class BodyPlan:
         places = tuple(place for place, _, _ in keys)
         identities = tuple(identity for _, _, identity in keys)
 
-        def absent(match: Match, index: dict[Any, list[Row]]) -> bool:
+        def is_absent(match: Match, index: dict[Any, list[Row]]) -> bool:
             at = tuple(identity(compiled(match)) for _, compiled, identity in keys)
             return at not in index
 
@@ -334,7 +334,7 @@ class BodyPlan:
             return [
                 kept
                 for match in matches
-                if (kept := self._apply_test(lambda at: absent(at, index), match)) is not None
+                if (kept := self._apply_test(lambda at: is_absent(at, index), match)) is not None
             ]
 
         return step
@@ -359,7 +359,7 @@ class BodyPlan:
                     self._test_step(self._column_equality_test(slot, item, ir.Plain("Any")))
                 )
 
-        def ranged(match: Match) -> list[Row]:
+        def ranged_rows(match: Match) -> list[Row]:
             try:
                 return elements(source(match), count)
             except EvaluationFailure as failure:
@@ -372,7 +372,7 @@ class BodyPlan:
             for match in matches:
                 if len(joined) > self._most + len(matches):
                     raise TooManyMatches
-                for items in ranged(match):
+                for items in ranged_rows(match):
                     first = items[0]
                     if type(first) is FailedValue:
                         joined.append((match[0] or first.failure, *match[1:], *items))

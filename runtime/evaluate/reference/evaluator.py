@@ -34,7 +34,7 @@ from bloomish.ir.service import CALL_ID, TIMED
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import LEAVES, walk
 from bloomish.lattices.values import Values, ValueTypeError
-from bloomish.runtime.evaluate.call_budget import budget_of
+from bloomish.runtime.evaluate.call_budget import service_call_budget
 from bloomish.runtime.evaluate.call_timeouts import CallOverdue, CallWatchdog
 from bloomish.runtime.evaluate.evaluator import (
     FRAME_LIMIT,
@@ -122,7 +122,7 @@ class ReferenceEvaluator:
     ) -> None:
         self.node = node
         self.program = program
-        self._budget = budget_of(program)
+        self._budget = service_call_budget(program)
         self.stopwatch = CallWatchdog()
         self.left_out = SkippedMatchFailures()
         self._overdue: dict[object, TickFailed] = {}
@@ -492,10 +492,10 @@ class TickRun:
             if self._facts_apply(facts):
                 self._add_rows(facts.collection, rows, "a fact", facts.span)
         for collection, row in self._arrivals:
-            self._insert(self._writable_relation(collection), [row], "an arrival")
+            self._insert_derived_rows(self._writable_relation(collection), [row], "an arrival")
         for name, staged in self._before.staged.items():
             waiting = staged.events + staged.view
-            self._insert(self._writable_relation(name), waiting, "<+ of the last tick")
+            self._insert_derived_rows(self._writable_relation(name), waiting, "<+ of the last tick")
 
     def _facts_apply(self, facts: ir.Facts) -> bool:
         collection = self._node._schemas[facts.collection].collection
@@ -528,12 +528,12 @@ class TickRun:
         if version == before and added is rows:
             self._db[name] = result.copy()
             return result.version != before
-        changed = self._insert(relation, rows, origin, span)
+        changed = self._insert_derived_rows(relation, rows, origin, span)
         if name not in self._before.tables and not relation.schema.plain_places:
             kept[name, origin] = before, rows, relation.copy()
         return changed
 
-    def _insert(
+    def _insert_derived_rows(
         self, relation: Relation, rows: Iterable[Row], origin: str, span: ir.Span | None = None
     ) -> bool:
         """Add rows that `origin` derived, and return whether anything changed.
@@ -570,7 +570,7 @@ class TickRun:
 
     # --------------------------------------------------------- 2. the fixpoint
 
-    def _lookup(self, atom: ir.Atom) -> Relation:
+    def _lookup_relation(self, atom: ir.Atom) -> Relation:
         if atom.at is None or atom.at == self._number:
             return self._db[atom.collection]
         there = self._before.history.get((atom.collection, atom.at))
@@ -611,12 +611,12 @@ class TickRun:
         room = limits.tick_matches()
         news = {rule.rule.head: self._writable_relation(rule.rule.head) for rule in rules}
         for rounds in count(NAIVE_ROUNDS):
-            derived = [(rule.rule, rule.derive_from(news, self._lookup)) for rule in rules]
+            derived = [(rule.rule, rule.derive_from(news, self._lookup_relation)) for rule in rules]
             news = {head: Relation(relation.schema) for head, relation in news.items()}
             for rule, rows in derived:
                 relation = self._db[rule.head]
                 for row in rows:
-                    if not self._insert(relation, (row,), rule.name, rule.span):
+                    if not self._insert_derived_rows(relation, (row,), rule.name, rule.span):
                         continue
                     if rule.name in endless or (
                         rounds >= limits.ROUNDS and computes_new_values(rule)
@@ -637,7 +637,9 @@ class TickRun:
                 continue
             is_timed = evaluator.rule.name.startswith(TIMED)
             rows = (
-                self._run_with_time_limit(evaluator) if is_timed else evaluator.derive(self._lookup)
+                self._run_with_time_limit(evaluator)
+                if is_timed
+                else evaluator.derive(self._lookup_relation)
             )
             if isinstance(evaluator, LenientRule) and evaluator.failure is not None:
                 self._node.left_out.note(evaluator.failure)
@@ -653,7 +655,7 @@ class TickRun:
         for call in overdue.keys() & calls:
             raise overdue[call]
         try:
-            return self._node.stopwatch.run(evaluator.derive, self._lookup)
+            return self._node.stopwatch.run(evaluator.derive, self._lookup_relation)
         except CallOverdue as why:
             failure = TickFailed(rule.name, (), str(why), rule.span)
             overdue |= dict.fromkeys(calls, failure)
@@ -684,7 +686,7 @@ class TickRun:
         for rule, rows in self._derived_rows("<+-"):
             head = rule.head
             relation = replacing.setdefault(head, Relation(schemas[head]))
-            self._insert(relation, rows, rule.name, rule.span)
+            self._insert_derived_rows(relation, rows, rule.name, rule.span)
             for row in rows:
                 self._replacers.setdefault((head, relation.schema.key(row)), rule)
         for name, relation in replacing.items():
@@ -692,11 +694,11 @@ class TickRun:
                 tables[name].remove_key(row)
         for rule, rows in self._derived_rows("<+"):
             if rule.head in tables:
-                self._insert(tables[rule.head], rows, rule.name, rule.span)
+                self._insert_derived_rows(tables[rule.head], rows, rule.name, rule.span)
         for name, relation in replacing.items():
             for row in relation:
                 by = self._replacers[name, relation.schema.key(row)]
-                self._insert(tables[name], [row], by.name, by.span)
+                self._insert_derived_rows(tables[name], [row], by.name, by.span)
         return tables
 
     def _staged_rows(self) -> dict[str, StagedRows]:
@@ -708,7 +710,7 @@ class TickRun:
             if head in self._before.tables:
                 continue
             relation = staged.setdefault(head, Relation(self._node._schemas[head]))
-            self._insert(relation, rows, rule.name, rule.span)
+            self._insert_derived_rows(relation, rows, rule.name, rule.span)
             part = parts.get(head, StagedRows())
             if rule.name in self._node._ephemeral:
                 part = replace(part, events=self._distinct_rows(head, part.events, rows))
@@ -756,11 +758,13 @@ class TickRun:
             ephemeral = rule.name in self._node._ephemeral
             part = leaving if ephemeral else standing
             relation = part.setdefault(rule.head, Relation(SentSchema(schemas[rule.head])))
-            self._insert(relation, rows, rule.name, rule.span)
+            self._insert_derived_rows(relation, rows, rule.name, rule.span)
         for name, relation in standing.items():
             before = self._before.standing.get(name, Relation(relation.schema))
             new = difference(relation, before)[1]
-            self._insert(leaving.setdefault(name, Relation(relation.schema)), new, name)
+            self._insert_derived_rows(
+                leaving.setdefault(name, Relation(relation.schema)), new, name
+            )
         sends = [(name, row) for name, relation in leaving.items() for row in relation]
         return standing, sends
 
@@ -776,12 +780,12 @@ class TickRun:
             views[name] = Relation(schema, staged.view)
             for facts, rows in self._node._facts:
                 if facts.collection == name and self._facts_apply(facts):
-                    self._insert(views[name], rows, "a fact")
+                    self._insert_derived_rows(views[name], rows, "a fact")
         for rule, rows in self._derived_rows("<="):
             head = rule.head
             if head in views:
                 part = events if rule.name in self._node._ephemeral else views
-                self._insert(part[head], rows, rule.name, rule.span)
+                self._insert_derived_rows(part[head], rows, rule.name, rule.span)
         return events, views
 
     def _view_changes(

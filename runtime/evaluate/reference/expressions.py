@@ -105,48 +105,52 @@ class ExpressionCompiler:
         places of all values of the body's rows, in the order of the rule's text.
         """
 
-        def sub(inner: ir.Expr) -> Compiled:
+        def compile_inner(inner: ir.Expr) -> Compiled:
             return self.compile(inner, slots, types, rule, trail)
 
         match expr:
             case ir.Var(name):
-                return _variable(slots[name])
+                return _compile_variable(slots[name])
             case ir.Const(value):
                 constant = self.values.conform(ir.Plain("Any"))(value)
                 return lambda match: constant
             case ir.Unary("-", operand):
-                return _apply(_negate, sub(operand))
+                return _apply(_negate, compile_inner(operand))
             case ir.Unary(_, operand):
-                return _apply(lambda value: not truth_value(value), sub(operand))
+                return _apply(lambda value: not truth_value(value), compile_inner(operand))
             case ir.Binary("and", left, right):
-                first, second = sub(left), sub(right)
+                first, second = compile_inner(left), compile_inner(right)
                 return lambda match: truth_value(first(match)) and truth_value(second(match))
             case ir.Binary("or", left, right):
-                first, second = sub(left), sub(right)
+                first, second = compile_inner(left), compile_inner(right)
                 return lambda match: truth_value(first(match)) or truth_value(second(match))
             case ir.Binary("|", left, right):
-                return self._compile_merge(expr, sub(left), sub(right), types)
+                return self._compile_merge(expr, compile_inner(left), compile_inner(right), types)
             case ir.Binary(op, left, right):
-                return _apply(_BINARY[op], sub(left), sub(right))
+                return _apply(_BINARY[op], compile_inner(left), compile_inner(right))
             case ir.When(test, then, otherwise):
-                holds = sub(test)
-                yes = sub(then)
-                no = sub(otherwise)
+                holds = compile_inner(test)
+                yes = compile_inner(then)
+                no = compile_inner(otherwise)
                 if (common := self.widened_type(expr, types)) is not None:
                     widen = partial(_call_user_function, "when", self.values.conform(common))
                     yes, no = _apply(widen, yes), _apply(widen, no)
                 return lambda match: yes(match) if truth_value(holds(match)) else no(match)
             case ir.Call(function, args):
-                return _apply(self._compile_function(function, rule), *map(sub, args))
+                return _apply(self._compile_function(function, rule), *map(compile_inner, args))
             case ir.Method() if (spelled := self.expand_to_datetime(expr, types)) is not None:
-                return sub(spelled)
+                return compile_inner(spelled)
             case ir.Method(_, receiver, args):
-                return _apply(self.compile_method(expr, types), sub(receiver), *map(sub, args))
+                return _apply(
+                    self.compile_method(expr, types),
+                    compile_inner(receiver),
+                    *map(compile_inner, args),
+                )
             case ir.Size(of):
                 if isinstance(of, str):
                     roster = of
                     return lambda match: self.moment.rosters[roster]
-                return self._compile_size(of, sub(of), types)
+                return self._compile_size(of, compile_inner(of), types)
             case ir.Here():
                 return lambda match: self.moment.node
             case ir.Now():
@@ -157,17 +161,17 @@ class ExpressionCompiler:
                 places = tuple(trail)
                 return lambda match: self._compile_random(rule, [match[place] for place in places])
             case ir.TupleExpr(items):
-                return _apply(lambda *parts: parts, *map(sub, items))
+                return _apply(lambda *parts: parts, *map(compile_inner, items))
             case ir.SetExpr(items):
-                return _apply(lambda *parts: set_of(parts), *map(sub, items))
+                return _apply(lambda *parts: set_of(parts), *map(compile_inner, items))
             case ir.MapExpr(items):
-                pairs = [(sub(key), sub(value)) for key, value in items]
+                pairs = [(compile_inner(key), compile_inner(value)) for key, value in items]
                 return lambda match: tuple(
                     sorted(((key(match), value(match)) for key, value in pairs), key=order_key)
                 )
             case ir.Field(of, place, type_):
                 known = self.may_be_none(of, types)
-                return _apply(self.field(place, type_, known), sub(of))
+                return _apply(self.field(place, type_, known), compile_inner(of))
             case ir.Wild():
                 raise TypeError("`_` has no value")
             case _:
@@ -339,10 +343,10 @@ def pack(value: Any) -> bytes:
     """Return a value as MessagePack; a set becomes a sorted array."""
     import msgpack  # imported late: a node with the engine hardly ever needs it
 
-    return bytes(msgpack.packb(value, default=_packable, use_bin_type=True))
+    return bytes(msgpack.packb(value, default=_to_packable, use_bin_type=True))
 
 
-def _packable(value: Any) -> Any:
+def _to_packable(value: Any) -> Any:
     import msgpack
 
     if isinstance(value, frozenset):
@@ -357,7 +361,7 @@ def truth_value(value: Any) -> bool:
     raise EvaluationFailure(f"{value!r} is used as a condition and is not a bool")
 
 
-def _variable(place: int) -> Compiled:
+def _compile_variable(place: int) -> Compiled:
     return lambda match: value_or_raise(match[place])
 
 
@@ -389,10 +393,10 @@ def _call_user_function(name: str, function: Callable[..., Any], *args: Any) -> 
             watch.note(name, args, FaultCause.ERROR, how)
         shown = ", ".join(map(repr, args))
         failure = MachineFailure if isinstance(error, ERRORS) else EvaluationFailure
-        raise failure(f"{name}({shown}) {how}", _cause_of(error)) from error
+        raise failure(f"{name}({shown}) {how}", _error_cause(error)) from error
 
 
-def _cause_of(error: Exception) -> str:
+def _error_cause(error: Exception) -> str:
     match error:
         case scalars.Incomputable():
             return error.cause
@@ -441,7 +445,7 @@ def _apply_scalar_operation(
     try:
         result = function(name, values)
     except ValueError as fault:
-        raise EvaluationFailure(str(fault), _cause_of(fault)) from None
+        raise EvaluationFailure(str(fault), _error_cause(fault)) from None
     return checked_number(result) if is_number(result) else result
 
 
@@ -574,9 +578,9 @@ def aggregate(
         case "sum" | "avg" if any(type(value) in scalars.BY_CLASS for value in known):
             return _apply_scalar_operation(scalars.total, name, *known)
         case "sum":
-            return _sum(known) if known else None
+            return _exact_sum(known) if known else None
         case "avg":
-            return checked_number(_sum(known, exact=True) / len(known)) if known else None
+            return checked_number(_exact_sum(known, exact=True) / len(known)) if known else None
         case "min":
             return min(known, key=order_key, default=None)
         case "max":
@@ -593,7 +597,7 @@ def distinct(values: list[Any]) -> list[Any]:
     return [different[key] for key in sorted(different)]
 
 
-def _sum(values: list[Any], exact: bool = False) -> Any:
+def _exact_sum(values: list[Any], exact: bool = False) -> Any:
     """Add up values; the order never changes the result, because floats are rounded once."""
     for value in values:
         if not is_number(value):
@@ -603,4 +607,4 @@ def _sum(values: list[Any], exact: bool = False) -> Any:
     try:
         return checked_number(math.fsum(sorted(values)))
     except (OverflowError, ValueError) as error:
-        raise EvaluationFailure(f"sum: {error}", _cause_of(error)) from None
+        raise EvaluationFailure(f"sum: {error}", _error_cause(error)) from None

@@ -109,7 +109,7 @@ def decode_frame(
         return "", [], [Refusal(f"frame version {version!r}; this node speaks {FRAME_VERSION}")]
     if not isinstance(sender, str) or not isinstance(contents, _RawMap):
         return "", [], [Refusal("not an array [version, sender, {channel: rows}]")]
-    sender = _printable(sender)
+    sender = _replace_invalid_utf8(sender)
     taken: list[tuple[str, Row]] = []
     refused: list[Refusal] = []
     for wire, rows in contents.pairs:
@@ -128,7 +128,7 @@ def _decode_channel_rows(
     if not isinstance(wire, str):
         refused.append(Refusal(f"{wire!r} is not a channel's name"))
         return
-    wire = _printable(wire)
+    wire = _replace_invalid_utf8(wire)
     count = len(rows) if isinstance(rows, tuple) else 1
     schema = channels.get(wire)
     if schema is None:
@@ -150,6 +150,6 @@ def _decode_channel_rows(
         taken.append((schema.name, conformed))
 
 
-def _printable(text: str) -> str:
+def _replace_invalid_utf8(text: str) -> str:
     """Replace bytes that are not UTF-8 by question marks, for error messages."""
     return text.encode("utf-8", "replace").decode()

@@ -182,7 +182,7 @@ class RuleEvaluator:
             for place, arg in enumerate(args):
                 if isinstance(arg, ir.Aggregate) and arg.name != "index":
                     pairs = [values_of[place] for _, values_of in members]
-                    values[place] = self._aggregate(plan, match, arg, key, pairs)
+                    values[place] = self._compute_aggregate(plan, match, arg, key, pairs)
             kept = members if ranks else members[:1]
             for match, values_of in kept:
                 for place, rank in ranks.items():
@@ -192,7 +192,7 @@ class RuleEvaluator:
                     rows.append(row)
         return rows
 
-    def _aggregate(
+    def _compute_aggregate(
         self, plan: BodyPlan, match: Match, arg: ir.Aggregate, key: list[Any], pairs: list[Any]
     ) -> Any:
         def priority(value: Any) -> bytes:

@@ -217,7 +217,7 @@ class ClientRequests:
         if program.service is not None:
             stated = program.service.seconds
             timeout_of = self.questions.timeout_of
-            node.core.evaluator.stopwatch.enforce(lambda call: stated or timeout_of(call))
+            node.core.evaluator.stopwatch.set_time_limits(lambda call: stated or timeout_of(call))
 
     def hide_unread_outputs(self) -> None:
         """Tell the evaluator which outputs nobody watches, because listing rows takes time."""

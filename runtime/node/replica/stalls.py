@@ -83,11 +83,11 @@ class Stalls:
     def is_fault(self, failure: TickFailed) -> bool:
         """Return whether another replica may succeed where this one has failed."""
         is_too_large = bool(self) and failure.message.startswith(TOO_MANY_ROWS)
-        return is_too_large or bool(self.watch.cause_of(failure.message))
+        return is_too_large or bool(self.watch.fault_cause(failure.message))
 
     def is_interruption(self, failure: TickFailed) -> bool:
         """Return whether a tick has failed only because a function was interrupted or held back."""
-        return self.watch.cause_of(failure.message) not in (None, FaultCause.ERROR)
+        return self.watch.fault_cause(failure.message) not in (None, FaultCause.ERROR)
 
     def rows(self, skip: str, faults: Mapping[int, TickFailed]) -> list[Arrival]:
         """Return the input rows that make a log stall.  `faults` has the failure of each rank."""
@@ -95,12 +95,12 @@ class Stalls:
         tried = {
             rank: fault
             for rank, fault in faults.items()
-            if self.watch.cause_of(fault.message) is not FaultCause.UNTRIED
+            if self.watch.fault_cause(fault.message) is not FaultCause.UNTRIED
         }
         return [self._stall_row(skip, rank, fault) for rank, fault in (tried or faults).items()]
 
     def _stall_row(self, skip: str, rank: int, failure: TickFailed) -> Arrival:
-        cause = self.watch.cause_of(failure.message)
+        cause = self.watch.fault_cause(failure.message)
         pause = 0.0
         if cause in (FaultCause.RESTART, FaultCause.UNTRIED):
             pause = AFTER_RESTART
