@@ -71,7 +71,9 @@ class AttachedRepl:
             case "collections":
                 print_answer(list_collections(source), "text")
             case "rules":
-                heads = [source.collection(rest.strip())] if rest else source.collections.values()
+                heads = (
+                    [source.find_collection(rest.strip())] if rest else source.collections.values()
+                )
                 names = {collection.name for collection in heads}
                 for rule in source.program.rules:
                     if rule.head in names:
@@ -82,7 +84,9 @@ class AttachedRepl:
                 self._limit = int(rest)
             case "follow":
                 changes = ChangePrinter("text")
-                async for lost, gained in PreparedQuery(source, rest, warn=print_warning).changes():
+                async for lost, gained in PreparedQuery(
+                    source, rest, warn=print_warning
+                ).follow_changes():
                     changes.print_change(lost, gained)
             case "tick" | "run" | "waiting" | "drop" if not rest or rest.isdecimal():
                 raise BloomishError(f"`{word}` is for a node of your own: `bloomish repl TARGET`")
@@ -90,7 +94,7 @@ class AttachedRepl:
                 await self._call_input(call)
             case _:
                 question = PreparedQuery(source, line, limit=self._limit, warn=print_warning)
-                print_answer(await question.answer(), "text")
+                print_answer(await question.current_rows(), "text")
 
     def _as_call(self, line: str) -> ast.Call | None:
         """Return the line as a parsed call if it calls an input; otherwise None."""

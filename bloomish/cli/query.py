@@ -92,7 +92,7 @@ def query(
             if not follow:
                 return print_answer(await _answer_with_progress(question), form, exact)
             changes = ChangePrinter(form, exact)
-            async for lost, gained in question.changes():
+            async for lost, gained in question.follow_changes():
                 changes.print_change(lost, gained)
 
     asyncio.run(run())
@@ -101,7 +101,7 @@ def query(
 
 async def _answer_with_progress(question: PreparedQuery) -> QueryResult:
     with ProgressLine() as progress:
-        asking = asyncio.create_task(question.answer())
+        asking = asyncio.create_task(question.current_rows())
         while not (await asyncio.wait([asking], timeout=0.5))[0]:
             progress("reading many rows; a comparison with a value lets the node filter them")
         return asking.result()

@@ -16,7 +16,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.runtime.client.client import connect
 from bloomish.runtime.client.dialer import declared_roles
-from bloomish.runtime.inspect.query.row_source import RowSource, externals_in
+from bloomish.runtime.inspect.query.row_source import RowSource, target_externals
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.targets.load import Target, load
 from bloomish.targets.roles import roles
@@ -119,7 +119,7 @@ class ReadTarget:
         yield self._with_source_positions(source)
 
     def _externals(self, name: str) -> Externals:
-        return externals_in(self._target, name) if self._target else Externals()
+        return target_externals(self._target, name) if self._target else Externals()
 
     def _rosters(self, node: str) -> Mapping[str, Sequence[str]]:
         if self._parsed_cluster_file is None or self._target is None:

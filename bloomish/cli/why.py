@@ -16,7 +16,7 @@ from bloomish.cli.read_target import ReadTarget, read_target_options
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.inspect.why.explain import RowExplainer
 from bloomish.runtime.inspect.why.explanation_tree import LINES, render_lines
-from bloomish.runtime.inspect.why.live_state import state_of
+from bloomish.runtime.inspect.why.live_state import read_live_state
 from bloomish.runtime.inspect.why.question import WhyAnswer, answer_question, parse_question
 from bloomish.runtime.inspect.why.state import DerivableState
 
@@ -135,6 +135,6 @@ def _open_state(place: ReadTarget) -> Iterator[DerivableState]:
         stack = AsyncExitStack()
         source = runner.run(stack.enter_async_context(place.open()))
         try:
-            yield state_of(source, runner.run)
+            yield read_live_state(source, runner.run)
         finally:
             runner.run(stack.aclose())

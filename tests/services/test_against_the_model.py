@@ -40,11 +40,11 @@ def why_agrees(seed):
         where = f"{call} with {state}\n{text}"
         if outcome.kind != "ok":
             reason = outcome.reason if outcome.kind == "refused" else "fails in"
-            assert told.verdict is not None and reason in told.verdict.text, where
+            assert told.failure_reason is not None and reason in told.failure_reason.text, where
             continue
-        assert told.verdict is None, where
+        assert told.failure_reason is None, where
         if f"{call.operation}.answer" in machine.schemas:
-            assert set(told.answers()) == set(outcome.rows), where
+            assert set(told.answer_rows()) == set(outcome.rows), where
         after = StateAfterCall(told)
         tables = {name: after.rows(name, rules.wildcard_pattern(name)) for name in state.tables}
         assert machine.state(tables) == outcome.state, where

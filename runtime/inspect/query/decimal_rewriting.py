@@ -117,7 +117,7 @@ class _DecimalRewriter(ScopeWalker[NumberKind]):
         else:
             raise _unsupported_error(node, "write the joins without brackets")
         return [
-            (name, self._unify(_column_expressions(node, place)))
+            (name, self._unify_kinds(_column_expressions(node, place)))
             for place, name in enumerate(names)
         ]
 
@@ -136,7 +136,7 @@ class _DecimalRewriter(ScopeWalker[NumberKind]):
             self._tables[name] = columns
 
     def _visit_result(self, cell: exp.Expr) -> NumberKind:
-        return self._unify([self._visit_expression(cell)])
+        return self._unify_kinds([self._visit_expression(cell)])
 
     def _visit_join(self, join: exp.Join, columns: Columns[NumberKind]) -> None:
         if merges_columns(join) and NumberKind.DECIMAL in dict(columns).values():
@@ -184,7 +184,9 @@ class _DecimalRewriter(ScopeWalker[NumberKind]):
         chosen = [part for part in parts if part.arg_key in _CHOICES.get(name, ())]
         for part in [part for part in parts if part.arg_key not in _CHOICES.get(name, ())]:
             self._convert_argument(part, node)
-        return self._annotate(node, NumberKind.FLOAT if name in _OF_FLOATS else self._unify(chosen))
+        return self._annotate(
+            node, NumberKind.FLOAT if name in _OF_FLOATS else self._unify_kinds(chosen)
+        )
 
     def _replace_with_call(
         self, name: str, node: exp.Expr, kind: NumberKind, *arguments: exp.Expr
@@ -198,11 +200,11 @@ class _DecimalRewriter(ScopeWalker[NumberKind]):
         call.set("expressions", [*arguments] or [node])
         return self._annotate(call, kind)
 
-    def _convert(self, node: exp.Expr, kind: NumberKind) -> exp.Expr:
+    def _convert_to_kind(self, node: exp.Expr, kind: NumberKind) -> exp.Expr:
         """Rewrite an expression so that its result has this `kind`: a Decimal or a float."""
         old = self._annotation_of(node)
         if isinstance(node, exp.Alias) and old != kind:
-            self._convert(node.this, kind)
+            self._convert_to_kind(node.this, kind)
         elif kind == NumberKind.DECIMAL and old == NumberKind.FRACTION:
             return self._replace_with_call("of", node, kind, exp.Literal.string(str(node.to_py())))
         elif kind == NumberKind.DECIMAL != old and not isinstance(node, exp.Null):
@@ -213,12 +215,12 @@ class _DecimalRewriter(ScopeWalker[NumberKind]):
             return self._replace_with_call("float", node, kind)
         return self._annotate(node, kind)
 
-    def _unify(self, nodes: Sequence[exp.Expr]) -> NumberKind:
+    def _unify_kinds(self, nodes: Sequence[exp.Expr]) -> NumberKind:
         """Convert expressions to one kind, and return it."""
         kind = max(map(self._annotation_of, nodes), default=NumberKind.OTHER)
         kind = NumberKind.DECIMAL if kind == NumberKind.FRACTION else kind
         for node in nodes:
-            self._convert(node, kind)
+            self._convert_to_kind(node, kind)
         return kind
 
     def _convert_argument(self, part: exp.Expr, node: exp.Expr) -> None:
@@ -236,19 +238,19 @@ class _DecimalRewriter(ScopeWalker[NumberKind]):
         elif name in _OF_TEXT or name.startswith("json"):
             self._replace_with_call("text", part, NumberKind.OTHER)
         elif name in _OF_FLOATS:
-            self._convert(part, NumberKind.FLOAT)
+            self._convert_to_kind(part, NumberKind.FLOAT)
         else:
             raise _unsupported_error(node)
 
     def _rewrite_operation(self, node: exp.Expr, name: str, parts: Sequence[exp.Expr]) -> exp.Expr:
         if name in _OPERATORS:
-            if (kind := self._unify(parts)) != NumberKind.DECIMAL:
+            if (kind := self._unify_kinds(parts)) != NumberKind.DECIMAL:
                 return self._annotate(node, kind)
             op = exp.Literal.string(_OPERATORS[name])
             return self._replace_with_call("arithmetic", node, kind, op, *node.iter_expressions())
         for places in parts[1:]:
             self._convert_argument(places, node)
-        if (kind := self._unify(parts[:1])) != NumberKind.DECIMAL:
+        if (kind := self._unify_kinds(parts[:1])) != NumberKind.DECIMAL:
             return self._annotate(node, NumberKind.FLOAT if name == "avg" else kind)
         arguments = node.iter_expressions()
         return self._replace_with_call(
@@ -259,7 +261,7 @@ class _DecimalRewriter(ScopeWalker[NumberKind]):
         value = node.this
         target = node.to
         if target.is_type("DECIMAL"):
-            value = self._convert(value, NumberKind.DECIMAL)
+            value = self._convert_to_kind(value, NumberKind.DECIMAL)
             scale = target.expressions[1:]
             if scale:
                 return self._replace_with_call(
@@ -269,7 +271,7 @@ class _DecimalRewriter(ScopeWalker[NumberKind]):
         is_float = target.is_type(*exp.DataType.FLOAT_TYPES)
         if self._annotation_of(value) == NumberKind.DECIMAL:
             if is_float:
-                self._convert(value, NumberKind.FLOAT)
+                self._convert_to_kind(value, NumberKind.FLOAT)
             elif target.is_type(*exp.DataType.INTEGER_TYPES):
                 self._replace_with_call("int", value, NumberKind.OTHER)
             elif target.is_type(*exp.DataType.TEXT_TYPES):
@@ -287,7 +289,7 @@ class _DecimalRewriter(ScopeWalker[NumberKind]):
             self._rewrite_comparison(node, [node.this, *(branch.this for branch in branches)])
         results = [*(branch.args["true"] for branch in branches), node.args.get("default")]
         return self._annotate(
-            node, self._unify([result for result in results if result is not None])
+            node, self._unify_kinds([result for result in results if result is not None])
         )
 
     def _rewrite_comparison(self, node: exp.Expr, parts: Sequence[exp.Expr]) -> None:
@@ -310,7 +312,7 @@ class _DecimalRewriter(ScopeWalker[NumberKind]):
         if NumberKind.DECIMAL in map(self._annotation_of, parts):
             if isinstance(node, exp.In) and (query := node.args.get("query")):
                 parts = [node.this, *_column_expressions(query, 0)]
-            self._unify(parts)
+            self._unify_kinds(parts)
         return None
 
     def _rewrite_empty_frame_total(self, node: exp.Window) -> exp.Expr | None:

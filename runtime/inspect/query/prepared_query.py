@@ -103,7 +103,7 @@ class PreparedQuery:
             self._ask = self._prepare_sql(text) if SQL.match(text) else self._prepare_rule(text)
 
     def _check_holds_rows(self, name: str) -> None:
-        kind = self._source.collection(name).kind
+        kind = self._source.find_collection(name).kind
         service = self._source.program.service
         if not service or kind != "input":
             return
@@ -119,7 +119,8 @@ class PreparedQuery:
         async def ask() -> QueryResult:
             (rows,) = await self._source.rows([selection], self._seconds)
             return self._answer_of(
-                self._source.collection(selection.collection).columns, require_within_limit(rows)
+                self._source.find_collection(selection.collection).columns,
+                require_within_limit(rows),
             )
 
         return ask
@@ -140,7 +141,7 @@ class PreparedQuery:
         async def ask() -> QueryResult:
             (rows,) = await source.rows([Selection(ANSWER, (), self._asked)], self._seconds)
             return self._answer_of(
-                *unwrap_lattices(source.collection(ANSWER), require_within_limit(rows))
+                *unwrap_lattices(source.find_collection(ANSWER), require_within_limit(rows))
             )
 
         return ask
@@ -160,9 +161,9 @@ class PreparedQuery:
                 select.counted_collection
                 and (size := await source.count(select.counted_collection)) is not None
             ):
-                names, _ = select.answer([()], self._seconds)
+                names, _ = select.columns_and_rows([()], self._seconds)
                 return QueryResult(names, [[size]])
-            names, rows = select.answer(
+            names, rows = select.columns_and_rows(
                 await source.rows(select.needed, self._seconds), self._seconds, self._asked
             )
             taken: set[str] = set()
@@ -175,13 +176,13 @@ class PreparedQuery:
 
         return ask
 
-    async def answer(self) -> QueryResult:
+    async def current_rows(self) -> QueryResult:
         """Return the rows as they are now."""
         found = await self._ask()
         more = self._limit is not None and len(found.rows) > self._limit
         return replace(found, rows=found.rows[: self._limit], more=more)
 
-    async def changes(self) -> AsyncIterator[tuple[QueryResult, QueryResult]]:
+    async def follow_changes(self) -> AsyncIterator[tuple[QueryResult, QueryResult]]:
         """Yield the rows that the answer has lost and gained; at first, all rows as gained.
 
         An output of events yields every event.  Any other answer is asked for again and again, so a
@@ -199,7 +200,7 @@ class PreparedQuery:
         before: Sequence[Sequence[Any]] | None = None
         while True:
             began = time.monotonic()
-            now = await self.answer()
+            now = await self.current_rows()
             lost = _multiset_difference(before or (), now.rows)
             gained = _multiset_difference(now.rows, before or ())
             if before is None or lost or gained:
@@ -212,7 +213,7 @@ class PreparedQuery:
         node = self._source.remote
         name = selection.collection
         assert node is not None
-        collection = self._source.collection(name)
+        collection = self._source.find_collection(name)
         values = Values(self._source.program.lattices)
         if collection.kind not in ("output", "invariant"):
             raise BloomishError(
@@ -260,8 +261,8 @@ def parse_comparison(
         )
     name, op, cell = found.groups()
     op = {"=": "==", "<>": "!="}.get(op, op)
-    _, column = source.column(collection, name)
-    names = {declared_column.name for declared_column in source.collection(collection).columns}
+    _, column = source.find_column(collection, name)
+    names = {declared_column.name for declared_column in source.find_collection(collection).columns}
     if (quoted := _strip_quotes(cell)) is None and not names.isdisjoint(
         _SECOND_FILTER.findall(cell)
     ):

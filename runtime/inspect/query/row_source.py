@@ -88,7 +88,7 @@ class RowSource:
         """The collections of the program, by name."""
         return {collection.name: collection for collection in self.program.collections}
 
-    def collection(self, name: str) -> ir.Collection:
+    def find_collection(self, name: str) -> ir.Collection:
         """Return a collection, or raise BloomishError."""
         if name not in self.collections:
             known = ", ".join(collection.name for collection in self.user_collections()) or "none"
@@ -114,9 +114,9 @@ class RowSource:
     @cached_property
     def externals(self) -> Externals:
         """The Python functions and lattices of the program."""
-        return self._externals_of(self.program)
+        return self._program_externals(self.program)
 
-    def _externals_of(self, program: ir.Program) -> Externals:
+    def _program_externals(self, program: ir.Program) -> Externals:
         """Return the Python functions and lattices that a program needs.
 
         bloomish's own functions are imported by their paths.  The user's functions must come from
@@ -150,21 +150,21 @@ class RowSource:
             self.make_comparison(collection, name, "==", value)
             for name, value in (where or {}).items()
         )
-        self.collection(collection)
+        self.find_collection(collection)
         (rows,) = await self.rows([Selection(collection, tuple(tests), limit)])
         return rows
 
     def make_comparison(self, collection: str, column: str, op: str, value: object) -> Comparison:
         """Return the comparison of a column with a value, or raise BloomishError."""
-        place, declared = self.column(collection, column)
+        place, declared = self.find_column(collection, column)
         try:
             return Comparison(place, op, Values(self.program.lattices).lift(value, declared.type))
         except ValueTypeError as misfit:
             raise BloomishError(f"{collection}.{column}: {misfit}") from None
 
-    def column(self, collection: str, name: str) -> tuple[int, ir.Column]:
+    def find_column(self, collection: str, name: str) -> tuple[int, ir.Column]:
         """Return a column with its number, or raise BloomishError."""
-        columns = self.collection(collection).columns
+        columns = self.find_collection(collection).columns
         for place, column in enumerate(columns):
             if column.name == name:
                 return place, column
@@ -188,7 +188,7 @@ class RowSource:
         found = await self._stored_rows([*direct, *views.needed])
         below = found[len(direct) :]
         computed = iter(
-            views.compute_rows(below, self._externals_of, self.node, self.rosters, seconds)
+            views.compute_rows(below, self._program_externals, self.node, self.rosters, seconds)
         )
         held = iter(found)
         return [
@@ -285,7 +285,7 @@ class RowSource:
 
     def values(self) -> Values:
         """Return the `Values` that handles the program's types, including its own lattices."""
-        lattices = self._externals_of(replace(self.program, functions=())).lattices
+        lattices = self._program_externals(replace(self.program, functions=())).lattices
         return Values(self.program.lattices, lattices)
 
 
@@ -308,7 +308,7 @@ async def _fetch_selections(node: RemoteNode, selections: Sequence[Selection]) -
     ]
 
 
-def externals_in(target: Target, name: str) -> Externals:
+def target_externals(target: Target, name: str) -> Externals:
     """Return the Python code of the program with this name, or else that of the whole target."""
     named = [
         compiled for compiled in target.programs if compiled.program.name == name

@@ -289,12 +289,12 @@ class _RuleParser:
         """Return an atom.  A date or a Decimal may be written as text."""
         types = {column.name: column.type for column in collection.columns}
 
-        def typed(value: object, type_: ir.Type | None) -> object:
+        def convert_to_type(value: object, type_: ir.Type | None) -> object:
             return json_to_typed_value(value, type_) if isinstance(value, (str, float)) else value
 
-        given = map(typed, args, chain(types.values(), repeat(None)))
+        given = map(convert_to_type, args, chain(types.values(), repeat(None)))
         return collection(
-            *given, **{key: typed(value, types.get(key)) for key, value in named.items()}
+            *given, **{key: convert_to_type(value, types.get(key)) for key, value in named.items()}
         )
 
     def _make_function_call(self, name: str, *args: object) -> terms.Term:

@@ -32,7 +32,12 @@ from bloomish.runtime.inspect.query.sqlite_dialect import (
     parse_statements,
     statement_text,
 )
-from bloomish.runtime.inspect.query.sqlite_types import define, display_value, fill_table, sql_type
+from bloomish.runtime.inspect.query.sqlite_types import (
+    define_sqlite_functions,
+    display_value,
+    fill_table,
+    sql_type,
+)
 from bloomish.runtime.inspect.query.type_rewriting import TypeRewriter
 from bloomish.runtime.inspect.query.view_evaluation import (
     MIRRORED,
@@ -143,12 +148,12 @@ class Select:
             kind = sql_type(column.type)
             if column.name.lower() == left.name.lower() and kind not in ("Any", "bytes", ""):
                 with suppress(ValueError):
-                    found = [_value_of(constant, column) for constant in constants]
+                    found = [_constant_column_value(constant, column) for constant in constants]
                     value = frozenset(found) if op == AMONG else found[0]
                     return comparison_to_filter(place, column, op, value, self._values)
         return None
 
-    def answer(
+    def columns_and_rows(
         self, rows: Sequence[Sequence[Row]], seconds: float, limit: int | None = None
     ) -> tuple[list[str], list[Sequence[Any]]]:
         """Return the names of the columns, and the first rows.
@@ -164,13 +169,13 @@ class Select:
         if is_exact or self._typing.has_changed:
             # Run the statement as it was written, to get the column names, and errors in the user's
             # own words.
-            names, _ = self._run(self._text, [()] * len(rows), seconds, 0)
+            names, _ = self._run_in_sqlite(self._text, [()] * len(rows), seconds, 0)
             text = (
                 rewrite_for_decimals(self._tree, types) if is_exact else statement_text(self._tree)
             )
-            _, found = self._run(text, rows, seconds, limit)
+            _, found = self._run_in_sqlite(text, rows, seconds, limit)
         else:
-            names, found = self._run(self._text, rows, seconds, limit)
+            names, found = self._run_in_sqlite(self._text, rows, seconds, limit)
         if is_exact:
             found = [[*map(sqlite_decimals.decode_decimal, row)] for row in found]
         return names, self._restore_types(found)
@@ -201,11 +206,11 @@ class Select:
             for row in rows
         ]
 
-    def _run(
+    def _run_in_sqlite(
         self, text: str, rows: Sequence[Sequence[Row]], seconds: float, limit: int | None
     ) -> tuple[list[str], list[Sequence[Any]]]:
         with closing(sqlite3.connect(":memory:", detect_types=sqlite3.PARSE_DECLTYPES)) as db:
-            faults = define(db)
+            faults = define_sqlite_functions(db)
             end = float("inf")
             try:
                 for name, table in self.tables.items():
@@ -220,7 +225,7 @@ class Select:
                 end = time.monotonic() + seconds
                 db.set_progress_handler(lambda: time.monotonic() > end, 10_000)
                 db.setlimit(sqlite3.SQLITE_LIMIT_LENGTH, 64 * MIB)
-                db.set_authorizer(self._authorize)
+                db.set_authorizer(self._authorize_reads_only)
                 cursor = db.execute(text)
                 names = [column[0] for column in cursor.description]
                 found = require_within_limit(islice(islice(cursor, MOST_ROWS + 1), limit))
@@ -236,7 +241,9 @@ class Select:
             raise too_big_error(f"{MOST_ROWS:,} rows")
         return names, found
 
-    def _authorize(self, action: int, table: str | None, column: str | None, *_: object) -> int:
+    def _authorize_reads_only(
+        self, action: int, table: str | None, column: str | None, *_: object
+    ) -> int:
         """Allow only reading.  Forbid `rowid`, which would count only the fetched rows."""
         collection = self.tables.get(table or "")
         is_rowid = (
@@ -247,7 +254,7 @@ class Select:
         return sqlite3.SQLITE_OK if action in _READING and not is_rowid else sqlite3.SQLITE_DENY
 
 
-def _value_of(constant: exp.Expr, column: ir.Column) -> object:
+def _constant_column_value(constant: exp.Expr, column: ir.Column) -> object:
     """Return a constant as a value of a column.  Raise ValueError."""
     kind = sql_type(column.type)
     value = constant.to_py()

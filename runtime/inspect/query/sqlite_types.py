@@ -213,7 +213,7 @@ def is_whole_days(number: float, unit: str) -> bool:
     return unit in MONTHS or number * SECONDS[unit] % SECONDS["day"] == 0
 
 
-def define(db: sqlite3.Connection) -> list[str]:
+def define_sqlite_functions(db: sqlite3.Connection) -> list[str]:
     """Add collations and functions.  Return a list that gets the errors of the functions."""
     for scalar in TABLE:
         db.create_collation(scalar.name, partial(_compare_collated, scalar))

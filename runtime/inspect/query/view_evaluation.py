@@ -59,7 +59,7 @@ class ViewPlan:
             tests = tests if len(seen) < FEW else set()
             seen[:] = [*(other for other in seen if not tests <= other), tests]
             if not is_held(name):
-                for rule in self._rules_of(name):
+                for rule in self._view_rules(name):
                     work += self._pushed_down_reads(rule, tests)
         self.needed = [
             Selection(name, tuple(tests))
@@ -68,7 +68,7 @@ class ViewPlan:
             for tests in seen
         ]
 
-    def _rules_of(self, view: str) -> list[ir.Rule]:
+    def _view_rules(self, view: str) -> list[ir.Rule]:
         """Return the rules that derive rows of `view` in a tick without messages or inputs."""
         if view not in self._rules:
             rules = self._rules[view] = [
@@ -178,7 +178,7 @@ class ViewPlan:
 def _run_with_timeout(seconds: float, compute: Callable[[], Result]) -> Result:
     """Compute in a process of its own, because nothing can interrupt a tick of the engine."""
 
-    def child() -> None:
+    def run_in_child() -> None:
         for number in (signal.SIGALRM, signal.SIGINT):
             signal.signal(number, signal.SIG_DFL)
         signal.setitimer(signal.ITIMER_REAL, min(seconds, 1e6))
@@ -188,7 +188,7 @@ def _run_with_timeout(seconds: float, compute: Callable[[], Result]) -> Result:
 
     context = multiprocessing.get_context("fork")
     receiver, sender = context.Pipe(duplex=False)
-    process = context.Process(target=child, daemon=True)
+    process = context.Process(target=run_in_child, daemon=True)
     with receiver:
         with sender:
             process.start()

@@ -202,23 +202,23 @@ class RuleMatcher:
         self._orders: dict[Hashable, list[int]] = {}
 
     @cached_property
-    def slots(self) -> dict[str, int]:
+    def variable_slots(self) -> dict[str, int]:
         """The place of each variable in a match."""
         return {name: slot for slot, name in enumerate(sorted(variables_of(self.rule)), start=1)}
 
     @cached_property
-    def types(self) -> Mapping[str, ir.Type]:
+    def variable_types(self) -> Mapping[str, ir.Type]:
         """The type of each variable."""
         return self.rules.checker.rule(self.rule)
 
     @cached_property
-    def _spans(self) -> dict[int, slice]:
+    def _literal_slices(self) -> dict[int, slice]:
         """For each atom and each `each` in the body: the slice of a `Match` with its values."""
         spans = {}
-        start = len(self.slots) + 1
+        start = len(self.variable_slots) + 1
         for place, literal in enumerate(self.rule.body):
             if ranges(literal):
-                spans[place] = slice(start, start := start + len(_arguments(literal)))
+                spans[place] = slice(start, start := start + len(_literal_arguments(literal)))
         return spans
 
     @cached_property
@@ -227,7 +227,10 @@ class RuleMatcher:
 
     @cached_property
     def _width(self) -> int:
-        return max((span.stop for span in self._spans.values()), default=len(self.slots) + 1)
+        return max(
+            (span.stop for span in self._literal_slices.values()),
+            default=len(self.variable_slots) + 1,
+        )
 
     @cached_property
     def group_columns(self) -> list[int]:
@@ -254,7 +257,7 @@ class RuleMatcher:
 
     def _is_copied_to_column(self, arg: ir.Expr, column: ir.Type) -> bool:
         """Return whether an argument is a variable whose value goes into a column as it is."""
-        type_ = self.types.get(arg.name) if isinstance(arg, ir.Var) else None
+        type_ = self.variable_types.get(arg.name) if isinstance(arg, ir.Var) else None
         return type_ == column or (type_ in TEXTS and column in TEXTS)
 
     def crossed_protocol(self, atom: ir.Atom) -> str:
@@ -265,9 +268,9 @@ class RuleMatcher:
     def value(self, state: AtomReader, expr: ir.Expr, match: Match) -> Any:
         """Return the value of one of the rule's expressions; raise Failure."""
         if id(expr) not in self._compiled:  # not by equality, for which 1 and 1.0 are the same
-            trail = range(len(self.slots) + 1, self._width)
+            trail = range(len(self.variable_slots) + 1, self._width)
             self._compiled[id(expr)] = self.rules.expressions.compile(
-                expr, self.slots, self.types, self.rule.name, trail
+                expr, self.variable_slots, self.variable_types, self.rule.name, trail
             )
         moment = self.rules.moment
         moment.node = state.node
@@ -278,20 +281,22 @@ class RuleMatcher:
     def is_bound(self, expr: ir.HeadArg, match: Match) -> bool:
         """Return whether a match has values for all variables of an expression."""
         if isinstance(expr, ir.Var):
-            return match[self.slots[expr.name]] is not OPEN
+            return match[self.variable_slots[expr.name]] is not OPEN
         if isinstance(expr, ir.Wild | ir.Aggregate):
             return False
         if self._uses_random and mentions(
             expr, ir.Random
         ):  # `random()` depends on all rows of the body
-            return OPEN not in match[len(self.slots) + 1 :]
-        return all(match[self.slots[name]] is not OPEN for name in variables_of(expr))
+            return OPEN not in match[len(self.variable_slots) + 1 :]
+        return all(match[self.variable_slots[name]] is not OPEN for name in variables_of(expr))
 
-    def row_at(self, place: int, match: Match) -> Row:
+    def matched_row(self, place: int, match: Match) -> Row:
         """Return the row that a match has for a literal."""
-        return tuple(match[self._spans[place]])
+        return tuple(match[self._literal_slices[place]])
 
-    def pattern(self, state: AtomReader, name: str, args: Sequence[Any], match: Match) -> Pattern:
+    def row_pattern(
+        self, state: AtomReader, name: str, args: Sequence[Any], match: Match
+    ) -> Pattern:
         """Return `args` of an atom or a head as a pattern, with the values that `match` gives."""
         pattern = []
         for arg, type_ in zip(args, self.rules.schemas[name].types, strict=True):
@@ -342,7 +347,7 @@ class RuleMatcher:
             elif isinstance(arg, ir.TupleExpr) and isinstance(type_, ir.TupleOf):
                 rest += zip(arg.items, type_.items, value, strict=False)
             elif isinstance(arg, ir.Var) and self._is_copied_to_column(arg, type_):
-                slot = self.slots[arg.name]
+                slot = self.variable_slots[arg.name]
                 if match[slot] is not OPEN and not is_same_value(match[slot], value):
                     return None
                 match[slot] = value
@@ -363,7 +368,9 @@ class RuleMatcher:
         """
         if start is None:
             return
-        known = frozenset(name for name, slot in self.slots.items() if start[slot] is not OPEN)
+        known = frozenset(
+            name for name, slot in self.variable_slots.items() if start[slot] is not OPEN
+        )
         if (key := (known, frozenset(without))) not in self._orders:
             self._orders[key] = self._order_literals(set(known), without)
         order = self._orders[key]
@@ -418,8 +425,8 @@ class RuleMatcher:
             return 0 if narrow or event or not args else 1
         name, value = as_assignment(literal, known) or ("", ir.Wild())
         if name in later:  # `==` treats 1 and 1.0 as equal, but a column does not
-            type_ = self.rules.expressions.type(value, self.types)
-            return 0 if type_ == self.types.get(name) and not has_any(type_) else 2
+            type_ = self.rules.expressions.type(value, self.variable_types)
+            return 0 if type_ == self.variable_types.get(name) and not has_any(type_) else 2
         return 0
 
     def _match_literal(self, state: AtomReader, place: int, match: Match) -> Iterator[Match]:
@@ -437,31 +444,31 @@ class RuleMatcher:
                 rows = elements(self.value(state, literal.source, match), len(literal.items))
                 pattern: Pattern = (OPEN,) * len(literal.items)
             else:
-                pattern = self.pattern(state, literal.collection, literal.args, match)
+                pattern = self.row_pattern(state, literal.collection, literal.args, match)
                 rows = state.read(literal, pattern)
             for row in rows:
                 more = self._extend_match(state, literal, pattern, row, match)
                 if more is not None and not ranges(literal):
                     return
                 if more is not None:
-                    more[self._spans[place]] = row
+                    more[self._literal_slices[place]] = row
                     yield more
             if not ranges(literal):
                 yield match
         except EvaluationFailure as failure:
             failed = [match[0] or failure, *match[1:]]
             for name in variables_of(literal):
-                if failed[self.slots[name]] is OPEN:
-                    failed[self.slots[name]] = FailedValue(failure)
+                if failed[self.variable_slots[name]] is OPEN:
+                    failed[self.variable_slots[name]] = FailedValue(failure)
             yield failed
 
     def _match_condition(
         self, state: AtomReader, literal: ir.Condition, match: Match
     ) -> Iterator[Match]:
-        known = {name for name, slot in self.slots.items() if match[slot] is not OPEN}
+        known = {name for name, slot in self.variable_slots.items() if match[slot] is not OPEN}
         if (pair := as_assignment(literal, known)) is not None:
             more = list(match)
-            more[self.slots[pair[0]]] = self.value(state, pair[1], match)
+            more[self.variable_slots[pair[0]]] = self.value(state, pair[1], match)
             yield more
         elif truth_value(self.value(state, literal.test, match)):
             yield match
@@ -477,9 +484,9 @@ class RuleMatcher:
         """Return the match with the values of a row; None if they contradict it."""
         more = list(match)
         compared = []
-        for place, arg in enumerate(_arguments(literal)):
-            if isinstance(arg, ir.Var) and more[self.slots[arg.name]] is OPEN:
-                more[self.slots[arg.name]] = row[place]
+        for place, arg in enumerate(_literal_arguments(literal)):
+            if isinstance(arg, ir.Var) and more[self.variable_slots[arg.name]] is OPEN:
+                more[self.variable_slots[arg.name]] = row[place]
             elif pattern[place] is OPEN and not isinstance(arg, ir.Wild):
                 compared.append((place, arg))
         for place, arg in compared:
@@ -488,7 +495,7 @@ class RuleMatcher:
                 value = self.value(state, arg, more)
             else:
                 agree = is_same_value
-                value = self.pattern(state, literal.collection, literal.args, more)
+                value = self.row_pattern(state, literal.collection, literal.args, more)
                 value = self.value(state, arg, more) if value[place] is OPEN else value[place]
             if not agree(row[place], value):
                 return None
@@ -511,7 +518,7 @@ class RuleMatcher:
                 )
             else:
                 yield from self._derived_row(state, values, [match])
-        ranks = self._ranks([values for group in groups.values() for _, values in group])
+        ranks = self._index_ranks([values for group in groups.values() for _, values in group])
         for group in groups.values():
             try:
                 totals = self._aggregate_values([values for _, values in group])
@@ -550,7 +557,7 @@ class RuleMatcher:
             if arg.name != "index"
         }
 
-    def _ranks(self, rows: Sequence[Sequence[Any]]) -> dict[int, dict[Hashable, int]]:
+    def _index_ranks(self, rows: Sequence[Sequence[Any]]) -> dict[int, dict[Hashable, int]]:
         """Return for each `index(v, per=g)` the rank of each pair (v, g)."""
         ranks: dict[int, dict[Hashable, int]] = {}
         for place, arg in self.aggregates.items():
@@ -574,6 +581,6 @@ class RuleMatcher:
                 state.failures.setdefault(self.rule.name, str(misfit))
 
 
-def _arguments(literal: ir.Literal) -> tuple[ir.Expr, ...]:
+def _literal_arguments(literal: ir.Literal) -> tuple[ir.Expr, ...]:
     assert not isinstance(literal, ir.Condition)
     return literal.items if isinstance(literal, ir.Each) else literal.args

@@ -93,7 +93,7 @@ class CallState(DerivableState):
             for derived in matcher.derive(self, matcher.matches(self, matcher.empty_match()))
         ]
 
-    def answers(self) -> Iterable[Row]:
+    def answer_rows(self) -> Iterable[Row]:
         """Return the rows of the answer."""
         name = part_name(self.name, ANSWER)
         if not (self.operation.first or self.rules.schemas[name].merged):
@@ -120,7 +120,7 @@ class CallState(DerivableState):
         return self.operation.kind != "timer" or self.first_row(due, self.args) is not None
 
     @cached_property
-    def verdict(self) -> CallRejection | None:
+    def failure_reason(self) -> CallRejection | None:
         """Why the call is refused or fails; None if it succeeds."""
         if not self.is_due:
             return CallRejection(NOT_DUE)
@@ -265,7 +265,7 @@ class StateAfterCall(DerivableState):
             if rule.op == "<-" and (body := blind_delete_body(service, rule)) is not None:
                 fetch = {place for place, literal in enumerate(rule.body) if literal not in body}
                 for match in matcher.matches(call, matcher.empty_match(), without=fetch):
-                    key = matcher.pattern(call, rule.head, rule.args, match)
+                    key = matcher.row_pattern(call, rule.head, rule.args, match)
                     if call.first_row(rule.head, key) is None:
                         yield Derivation(call, matcher, key, ())
 
@@ -332,13 +332,13 @@ class StateAfterCall(DerivableState):
                 start = matcher.bind_arguments(zip(atom.args, types, pattern, strict=True))
                 if start is None:
                     continue
-                known = matcher.pattern(self, rule.head, head, start)
+                known = matcher.row_pattern(self, rule.head, head, start)
                 if known.count(OPEN) == head.count(ir.Wild()):
                     yield known
                     continue
                 for state in (self, self._call):
                     for match in matcher.matches(state, start):
-                        yield matcher.pattern(state, rule.head, head, match)
+                        yield matcher.row_pattern(state, rule.head, head, match)
 
     def state_when_added(self, name: str, row: Row) -> DerivableState:
         is_old = self._changed.has(name) and self._call.first_row(name, row) is not None

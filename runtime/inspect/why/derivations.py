@@ -53,7 +53,7 @@ class Derivation(NamedTuple):
     whole: bool = True
 
 
-def fact_of(state: DerivableState, name: str, row: Row) -> Fact:
+def row_as_fact(state: DerivableState, name: str, row: Row) -> Fact:
     """Return a row as a `Fact` of the state in which the row first appeared."""
     return Fact(state.state_when_added(name, row), name, row)
 
@@ -65,7 +65,7 @@ def previous_value(fact: Fact) -> Fact | None:
     if before is None or not (state.rules.schemas[name].merged or name in state.rules.counters):
         return None
     old = before.first_row(name, project_pattern(row, state.rules.key_places(name)))
-    return None if old is None else fact_of(before, name, old)
+    return None if old is None else row_as_fact(before, name, old)
 
 
 def deciding_match(way: Derivation) -> Match | None:
@@ -96,22 +96,22 @@ class DerivationSearch:
     def __init__(self) -> None:
         self._chosen: dict[Hashable, list[Derivation]] = {}
 
-    def derivations_of(self, fact: Fact) -> list[Derivation]:
+    def explain_fact(self, fact: Fact) -> list[Derivation]:
         """Return the ways that explain a fact: one, or several whose values merge or add up."""
         if fact.key not in self._chosen:
             if fact.name in fact.state.rules.cycles:
-                self._search(fact)
+                self._search_goal(fact)
             else:
                 self._chosen[fact.key] = _minimal_derivations(fact, _all_derivations(fact))[0]
         return self._chosen[fact.key]
 
-    def _search(self, goal: Fact) -> None:
+    def _search_goal(self, goal: Fact) -> None:
         queue = deque([goal])
         found: dict[Hashable, list[Derivation]] = {goal.key: []}
         founded: dict[Hashable, list[Derivation]] = {}
         waiting: dict[Hashable, list[tuple[Fact, Derivation, set[Hashable]]]] = {}
 
-        def offer(fact: Fact, ways: list[Derivation], stored: bool = False) -> None:
+        def accept_derivations(fact: Fact, ways: list[Derivation], stored: bool = False) -> None:
             """Accept derivations whose premises are explained, then any that waited for them."""
             work = deque([(fact, ways)])
             while work:
@@ -130,14 +130,14 @@ class DerivationSearch:
 
         while queue and goal.key not in self._chosen:
             fact = queue.popleft()
-            offer(fact, [])
+            accept_derivations(fact, [])
             for way in _all_derivations(fact):
                 if fact.key in self._chosen:
                     break
                 found[fact.key].append(way)
                 missing = {
                     premise.key: premise
-                    for premise in _premises(fact, way)
+                    for premise in _recursive_premises(fact, way)
                     if premise.key not in self._chosen
                 }
                 keys = set(missing)
@@ -147,9 +147,9 @@ class DerivationSearch:
                         found[key] = []
                         queue.append(premise)
                 if not missing:
-                    offer(fact, [way])
+                    accept_derivations(fact, [way])
             if not found[fact.key]:
-                offer(fact, [], stored=True)
+                accept_derivations(fact, [], stored=True)
         if goal.key not in self._chosen:
             # No derivation was found that avoids the goal itself. Two lattice values may have grown
             # from earlier values of each other, which are gone. And a table may keep a row whose
@@ -159,15 +159,15 @@ class DerivationSearch:
             self._chosen[goal.key] = _minimal_derivations(goal, ways)[0]
 
 
-def _premises(fact: Fact, way: Derivation) -> Iterator[Fact]:
+def _recursive_premises(fact: Fact, way: Derivation) -> Iterator[Fact]:
     """Yield the premises of a derivation that are in the same recursion as `fact`."""
     cycle = fact.state.rules.cycles[fact.name]
     for place, literal in enumerate(way.matcher.rule.body):
         if way.state is fact.state and is_positive(literal) and literal.collection in cycle:
             for match in way.matches:
                 state = way.state.state_read_by(literal)
-                row = way.matcher.row_at(place, match)
-                if (premise := fact_of(state, literal.collection, row)).state is fact.state:
+                row = way.matcher.matched_row(place, match)
+                if (premise := row_as_fact(state, literal.collection, row)).state is fact.state:
                     yield premise
 
 

@@ -23,8 +23,8 @@ from bloomish.runtime.inspect.why.derivations import (
     DerivationSearch,
     Fact,
     deciding_match,
-    fact_of,
     previous_value,
+    row_as_fact,
 )
 from bloomish.runtime.inspect.why.explanation_tree import ExplanationNode
 from bloomish.runtime.inspect.why.near_misses import (
@@ -59,12 +59,12 @@ class RowExplainer:
 
     def explain_row(self, state: DerivableState, name: str, row: Row) -> ExplanationNode:
         """Return why a row is there."""
-        fact = fact_of(state, name, row)
+        fact = row_as_fact(state, name, row)
         if fact.key not in self._steps:
             step = self._steps[fact.key] = ExplanationNode(
                 state.rules.format_row(name, row), at=fact.state.label
             )
-            if self._ways.derivations_of(fact) or previous_value(fact):
+            if self._ways.explain_fact(fact) or previous_value(fact):
                 step.more = partial(self._explain_fact, fact)
             else:
                 key = project_pattern(row, state.rules.key_places(name))
@@ -87,7 +87,7 @@ class RowExplainer:
             yield ExplanationNode("...", "more rows")
 
     def _explain_fact(self, fact: Fact) -> Iterator[ExplanationNode]:
-        ways = self._ways.derivations_of(fact)
+        ways = self._ways.explain_fact(fact)
         old = previous_value(fact)
         counts = fact.name in fact.state.rules.counters
         for way in ways[:ROWS]:
@@ -142,25 +142,29 @@ class RowExplainer:
             if name in state.rules.operations and not literal.args:
                 continue  # the user has not written this literal
             if literal.negated:
-                pattern = matcher.pattern(state, name, literal.args, match)
+                pattern = matcher.row_pattern(state, name, literal.args, match)
                 step = ExplanationNode(f"notin({state.rules.format_row(name, pattern)})")
                 if (
                     deep
                     and state.rules.kind(name) == "scratch"
                     and not matcher.crossed_protocol(literal)
                 ):
-                    step.more = partial(self._reasons_missing, [there], name, pattern, near=False)
+                    step.more = partial(
+                        self._explain_missing_row, [there], name, pattern, near=False
+                    )
                 yield step
             elif deep and (protocol := matcher.crossed_protocol(literal)):
-                row = matcher.row_at(place, match)
+                row = matcher.matched_row(place, match)
                 handed = partial(self._explain_submitted_command, there, row)
                 yield ExplanationNode(
                     state.rules.format_row(name, row), f"from the protocol {protocol}", handed
                 )
             elif deep:
-                yield self.explain_row(there, name, matcher.row_at(place, match))
+                yield self.explain_row(there, name, matcher.matched_row(place, match))
             else:
-                yield ExplanationNode(state.rules.format_row(name, matcher.row_at(place, match)))
+                yield ExplanationNode(
+                    state.rules.format_row(name, matcher.matched_row(place, match))
+                )
 
     def _explain_submitted_command(
         self, state: DerivableState, row: Row
@@ -179,13 +183,13 @@ class RowExplainer:
             self._steps[key] = ExplanationNode(
                 state.rules.format_row(name, pattern),
                 "FAILS: no such row",
-                partial(self._reasons_missing, states, name, pattern),
+                partial(self._explain_missing_row, states, name, pattern),
                 state.rules.schemas[name].collection.span,
                 state.label,
             )
         return self._steps[key]
 
-    def _reasons_missing(
+    def _explain_missing_row(
         self, states: Sequence[DerivableState], name: str, pattern: Pattern, near: bool = True
     ) -> Iterator[ExplanationNode]:
         state = states[-1]
@@ -273,7 +277,7 @@ class RowExplainer:
             )
             yield ExplanationNode(_head_text(way), note, partial(self._explain_matches, way))
             is_wanted = matches_pattern(way.row, pattern) and not is_cause
-            if is_wanted and isinstance(state, CallState) and state.verdict is not None:
+            if is_wanted and isinstance(state, CallState) and state.failure_reason is not None:
                 yield self.explain_call(state)
         if best.derived and not (matcher.aggregates or matcher.head.merged):
             return
@@ -303,7 +307,7 @@ class RowExplainer:
         """Yield the calls and messages that a rule waits for."""
         for atom in filter(is_positive, (matcher.rule.body[place] for place in places)):
             name = atom.collection
-            pattern = matcher.pattern(state, name, atom.args, match)
+            pattern = matcher.row_pattern(state, name, atom.args, match)
             if name in state.rules.operations and note != "assumed" and OPEN not in pattern:
                 step = self.explain_call(CallState(state, name, pattern))
                 yield replace(step, note=f"{note} call; {step.note}")
@@ -331,7 +335,7 @@ class RowExplainer:
         else:
             name = literal.collection
             there = state.state_read_by(literal)
-            pattern = matcher.pattern(state, name, literal.args, match)
+            pattern = matcher.row_pattern(state, name, literal.args, match)
             if literal.negated:
                 rows = partial(
                     self.explain_rows, there, name, islice(there.rows(name, pattern), SHOWN)
@@ -351,7 +355,7 @@ class RowExplainer:
                 for attempt in reversed(attempts)
                 if attempt.state.node == state.node
                 and any(
-                    matcher.pattern(attempt.state, name, literal.args, other.match) == pattern
+                    matcher.row_pattern(attempt.state, name, literal.args, other.match) == pattern
                     for other in attempt.stops
                 )
             )
@@ -361,20 +365,21 @@ class RowExplainer:
 
     def explain_call(self, call: CallState) -> ExplanationNode:
         """Return what refuses a call, or else what it answers and writes."""
-        verdict = call.verdict
+        verdict = call.failure_reason
         note = "succeeds" if verdict is None else verdict.text
         more = partial(self._explain_effects if verdict is None else self._explain_refusal, call)
         text = call.rules.format_row(call.name, call.args)
         return ExplanationNode(text, note if call.has_past else f"now: {note}", more, at=call.label)
 
     def _explain_refusal(self, call: CallState) -> Iterator[ExplanationNode]:
-        assert call.verdict is not None
+        assert call.failure_reason is not None
         if not call.is_due:
             yield self.explain_missing([call], part_name(call.name, DUE), call.args)
         yield from (
-            self._explain_derivation(way, _write_text(way)) for way in call.verdict.writes[:ROWS]
+            self._explain_derivation(way, _write_text(way))
+            for way in call.failure_reason.writes[:ROWS]
         )
-        yield from (self.explain_row(*fact) for fact in call.verdict.facts)
+        yield from (self.explain_row(*fact) for fact in call.failure_reason.facts)
         for matcher in call.own:
             if matcher.rule.name in call.failures:
                 yield self.explain_attempt(
@@ -383,7 +388,7 @@ class RowExplainer:
 
     def _explain_effects(self, call: CallState) -> Iterator[ExplanationNode]:
         if (answer := part_name(call.name, ANSWER)) in call.rules.schemas:
-            steps = list(self.explain_rows(call, answer, iter(call.answers())))
+            steps = list(self.explain_rows(call, answer, iter(call.answer_rows())))
             yield from steps or [
                 self.explain_missing([call], answer, call.rules.wildcard_pattern(answer))
             ]

@@ -13,13 +13,13 @@ from bloomish.runtime.inspect.why.row_patterns import FetchingSource, WorkBudget
 from bloomish.runtime.inspect.why.state import DerivableState
 
 
-def state_of(
+def read_live_state(
     source: RowSource, run: Callable[[Coroutine[Any, Any, list[Row]]], list[Row]]
 ) -> DerivableState:
     """Return the state of a source.  `run` runs a coroutine in the event loop of the source."""
 
     def select(name: str, where: Mapping[int, object], limit: int) -> list[Row]:
-        columns = source.collection(name).columns
+        columns = source.find_collection(name).columns
         named = {columns[place].name: value for place, value in where.items()}
         return run(source.select(name, named, limit))
 

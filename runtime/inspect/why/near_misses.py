@@ -60,7 +60,7 @@ class DerivationAttempt:
     """The number of columns in which the closest derived row agrees with the wanted row."""
 
     @property
-    def progress(self) -> tuple[int, int]:
+    def closeness_key(self) -> tuple[int, int]:
         """A sort key: it is greater for an attempt that comes closer to the wanted row."""
         return self.agreement, len(self.stops[0].held) if self.stops else -1
 
@@ -92,8 +92,8 @@ def best_attempts(
     attempts = [
         _attempt_derivation(matcher, state, start, pattern) for state in reversed(states[-STATES:])
     ]
-    best = max(attempt.progress for attempt in attempts)
-    return [attempt for attempt in attempts if attempt.progress == best]
+    best = max(attempt.closeness_key for attempt in attempts)
+    return [attempt for attempt in attempts if attempt.closeness_key == best]
 
 
 def _attempt_derivation(

@@ -164,9 +164,9 @@ def answer_question(
             return WhyAnswer(None, [explainer.explain_call(state)])
     rows = state.rows(name, pattern)
     if isinstance(state, CallState) and name == part_name(state.name, ANSWER):
-        if state.verdict is not None:
+        if state.failure_reason is not None:
             return WhyAnswer(False, [explainer.explain_call(state)])
-        rows = (row for row in state.answers() if matches_pattern(row, pattern))
+        rows = (row for row in state.answer_rows() if matches_pattern(row, pattern))
     if (first := next(rows, None)) is not None:
         return WhyAnswer(True, list(explainer.explain_rows(state, name, chain([first], rows))))
     if isinstance(state, CallState) and (cut := state.first_row(name, pattern)) is not None:

@@ -32,7 +32,7 @@ def format_with_values(
     writer = _ValueSubstitutingWriter(state, matcher, match)
     if isinstance(literal, ir.Condition):
         written = expr_text(literal.test)
-        valued = writer.test(literal.test)
+        valued = writer.format_test(literal.test)
     else:
         written = literal_text(literal)
         valued = writer.literal(literal)
@@ -48,16 +48,16 @@ class _ValueSubstitutingWriter(TextWriter):
         self._match = match
 
     def variable(self, name: str) -> str:
-        value = self._match[self._matcher.slots[name]]
-        type_ = self._matcher.types.get(name)
+        value = self._match[self._matcher.variable_slots[name]]
+        type_ = self._matcher.variable_types.get(name)
         return name if value is OPEN or isinstance(value, FailedValue) else cell_text(value, type_)
 
-    def test(self, test: ir.Expr) -> str:
+    def format_test(self, test: ir.Expr) -> str:
         match test:
             case ir.Binary("or", left, right):
-                return f"either({self.test(left)}, {self.test(right)})"
+                return f"either({self.format_test(left)}, {self.format_test(right)})"
             case ir.Binary("and", left, right):
-                return f"({self.test(left)}) & ({self.test(right)})"
+                return f"({self.format_test(left)}) & ({self.format_test(right)})"
             case ir.Binary(op, left, right) if op in COMPARISONS:
                 return f"{self._format_side(left)} {op} {self._format_side(right)}"
         return self.expr(test)

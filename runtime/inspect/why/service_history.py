@@ -139,7 +139,7 @@ class ServiceTick(DerivableState):
             (call, matcher)
             for call in self.calls
             for matcher in rules
-            if matcher in call.own and call.verdict is None
+            if matcher in call.own and call.failure_reason is None
         ]
 
     def state_when_added(self, name: str, row: Row) -> DerivableState:

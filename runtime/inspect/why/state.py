@@ -109,7 +109,7 @@ class DerivableState:
         if cycle is not None:
             recursion = self._recursions[cycle] = _TabledEvaluation(self)
             try:
-                self._found |= recursion.solve(name, wide)
+                self._found |= recursion.solve_patterns(name, wide)
             finally:
                 del self._recursions[cycle]
         elif schema.merged:
@@ -199,7 +199,7 @@ class _TabledEvaluation:
         self._readers[goal] |= self._current
         return list(self._rows[goal].values())
 
-    def solve(self, name: str, pattern: Pattern) -> dict[Goal, list[Row]]:
+    def solve_patterns(self, name: str, pattern: Pattern) -> dict[Goal, list[Row]]:
         """Return the rows of all patterns that were met."""
         self.rows(name, pattern)
         while self._work:

@@ -48,7 +48,7 @@ def add_derivations(diagram: Diagram, run: TracedRun) -> None:
 def _new_rows(
     run: TracedRun,
 ) -> Iterator[tuple[bool, float, DerivableState, TickState, str, Sequence[object]]]:
-    for node, states in run.states.items():
+    for node, states in run.ticks_by_node.items():
         for state, tick in zip(states, run.history.nodes[node].ticks, strict=True):
             rules = state.rules
             for name, rows in (*tick.record.added.items(), *tick.record.events.items()):

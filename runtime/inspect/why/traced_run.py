@@ -49,7 +49,7 @@ class TracedRun:
         self.explainer = RowExplainer()
 
     @cached_property
-    def states(self) -> dict[str, Sequence[DerivableState]]:
+    def ticks_by_node(self) -> dict[str, Sequence[DerivableState]]:
         """The ticks of each node that has ticks.  A service's ticks use the rules as written."""
         found: dict[str, Sequence[DerivableState]] = {}
         services: dict[SourceRules, tuple[SourceRules, list[ReplicaHistory]]] = {}
@@ -121,22 +121,24 @@ class TracedRun:
     ) -> list[tuple[WhyQuestion, Sequence[DerivableState]]]:
         """Return the question for each node that it may be about, with the ticks up to `tick`."""
         nodes = [
-            address for address in self.states if node in ("", address, address.rpartition("-")[0])
+            address
+            for address in self.ticks_by_node
+            if node in ("", address, address.rpartition("-")[0])
         ]
         if not nodes:
-            known = ", ".join(self.states) or "none"
+            known = ", ".join(self.ticks_by_node) or "none"
             raise BloomishError(f"the trace has no ticks of {node or 'any node'}; it has: {known}")
         found = []
         unknown = []
         for name in nodes:
-            states = self.states[name]
+            states = self.ticks_by_node[name]
             try:
                 asked = parse_question(text, states[-1].rules)
             except UnknownCollection as error:
                 unknown.append(error)
                 continue
             is_channel = asked.name and states[-1].rules.kind(asked.name) == "channel"
-            if is_channel and not node and asked.pattern[0] in self.states.keys() - {name}:
+            if is_channel and not node and asked.pattern[0] in self.ticks_by_node.keys() - {name}:
                 continue
             ends = [end for end, state in enumerate(states, start=1) if tick in (None, state.tick)]
             found += [(asked, states[:end]) for end in ends[-1:]]

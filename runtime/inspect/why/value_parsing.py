@@ -26,10 +26,12 @@ def parse_constant(node: ast.expr) -> Any:
         case ast.Tuple(items) | ast.List(items):
             return [parse_constant(item) for item in items]
         case ast.Set(items):
-            return frozenset(_hashable(parse_constant(item)) for item in items)
+            return frozenset(_to_hashable(parse_constant(item)) for item in items)
         case ast.Dict(keys, values) if None not in keys:
             pairs = zip(filter(None, keys), values, strict=True)
-            return {_hashable(parse_constant(key)): parse_constant(value) for key, value in pairs}
+            return {
+                _to_hashable(parse_constant(key)): parse_constant(value) for key, value in pairs
+            }
         case ast.Name(name) if name in NAMES and not callable(NAMES[name]):
             return NAMES[name]
         case ast.Call(ast.Name(name), args, keywords) if name in _CALLABLE:
@@ -40,8 +42,8 @@ def parse_constant(node: ast.expr) -> Any:
     raise ValueError(f"`{ast.unparse(node)}` is not a value")
 
 
-def _hashable(value: Any) -> Any:
-    return tuple(map(_hashable, value)) if isinstance(value, list) else value
+def _to_hashable(value: Any) -> Any:
+    return tuple(map(_to_hashable, value)) if isinstance(value, list) else value
 
 
 def decode_trace_row(schema: CollectionSchema, row: Sequence[object], node: str) -> Row:

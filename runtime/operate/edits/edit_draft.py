@@ -71,7 +71,7 @@ class EditDraft:
         ]
         similar = [name for name in names if name.lower() == column.lower()]
         name = similar[0] if len(similar) == 1 else column
-        return self.editor.source.column(table, name)[0]
+        return self.editor.source.find_column(table, name)[0]
 
     # -- reading
 

@@ -163,11 +163,11 @@ async def _run_select(
     )
     draft.warnings += select.warnings
     for name in select.unknown:
-        draft.editor.source.collection(name)
+        draft.editor.source.find_collection(name)
     for name in select.tables:
         if collections[name].kind == "input":
             raise BloomishError(f"{name} is no table and no view\n  {_HELP}")
-    if numbered and select.answer([[] for _ in select.needed], draft.seconds)[1]:
+    if numbered and select.columns_and_rows([[] for _ in select.needed], draft.seconds)[1]:
         raise BloomishError("SET has an aggregate", cure="put it into a subquery: `(SELECT ...)`")
     found = await draft.rows(select.needed) if select.needed else []
     if untyped := [at for at, column in enumerate(columns) if sql_type(column.type) == "Any"]:
@@ -183,7 +183,7 @@ async def _run_select(
             rows[:] = [
                 (*row, numbers.setdefault(repr(row), (len(numbers), row))[0]) for row in rows
             ]
-    return select.answer(found, draft.seconds)[1], [row for _, row in numbers.values()]
+    return select.columns_and_rows(found, draft.seconds)[1], [row for _, row in numbers.values()]
 
 
 def _check_copies(parts: Sequence[exp.Expr], select: Select, found: Sequence[list[Row]]) -> None:

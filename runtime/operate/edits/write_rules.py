@@ -119,7 +119,7 @@ async def _derive_write(draft: EditDraft, text: str) -> _Write:
     rule = f"row__({named or 'holds=True'}) <= ({body}\n)"
     source = replace(source, program=add_query_rule(source.program, rule))
     (found,) = await source.rows([Selection(ANSWER)], draft.seconds)
-    _, rows = unwrap_lattices(source.collection(ANSWER), found)
+    _, rows = unwrap_lattices(source.find_collection(ANSWER), found)
     cells = [_convert_cells(draft, table, dict(zip(given, row, strict=False))) for row in rows]
     return _Write(table, operator, cells)
 

@@ -18,10 +18,10 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.selection import LIMIT, Selection
 from bloomish.runtime.input.json_values import json_value
 from bloomish.runtime.inspect.query.prepared_query import parse_comparison
-from bloomish.runtime.inspect.query.row_source import RowSource, externals_in
+from bloomish.runtime.inspect.query.row_source import RowSource, target_externals
 from bloomish.runtime.inspect.why.explain import RowExplainer
 from bloomish.runtime.inspect.why.explanation_tree import render_lines
-from bloomish.runtime.inspect.why.live_state import state_of
+from bloomish.runtime.inspect.why.live_state import read_live_state
 from bloomish.runtime.inspect.why.question import answer_question, parse_question
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.cluster.status_polling import Notice
@@ -91,7 +91,7 @@ class NodeReader:
                 "the functions of the program have changed since the console has loaded them",
                 cure="start the console again",
             )
-        return externals_in(load(self._file().spec.text), program.name)
+        return target_externals(load(self._file().spec.text), program.name)
 
     async def _drop_connection(self, name: str) -> None:
         if (source := self._sources.pop(name, None)) and source.remote:
@@ -109,7 +109,7 @@ class NodeReader:
         if start + ROWS >= LIMIT:
             raise BloomishError(f"only the first {LIMIT:,} rows are shown", cure="filter them")
         async with self.source(node) as source:
-            columns = source.collection(table).columns
+            columns = source.find_collection(table).columns
             tests = tuple(
                 parse_comparison(source, table, f"{name}{'=' * (text[0] not in '=!<>')}{text}", "")
                 for name, given in filters.items()
@@ -128,7 +128,7 @@ class NodeReader:
         async with self.source(node, EXPLAINING) as source:
 
             def explain() -> dict[str, Any]:
-                state = state_of(
+                state = read_live_state(
                     source, lambda work: asyncio.run_coroutine_threadsafe(work, loop).result()
                 )
                 found = answer_question(parse_question(text, state.rules), [state], RowExplainer())

@@ -144,7 +144,7 @@ async def test_the_node_filters(folder, text, sent):
             return found
 
         node.selected = counting
-        assert (await PreparedQuery(source, text).answer()).rows
+        assert (await PreparedQuery(source, text).current_rows()).rows
     assert sum(counts) == sent
 
 
@@ -246,8 +246,10 @@ def test_the_repl_attaches(command, at):
 @async_test
 async def test_following(folder, capsys):
     async with ReadTarget(str(folder / "cluster.toml")).open() as source:
-        counts = PreparedQuery(source, "SELECT count(*) AS n FROM recent WHERE n >= 30").changes()
-        events = PreparedQuery(source, "arrived", ["n>30"], 2).changes()
+        counts = PreparedQuery(
+            source, "SELECT count(*) AS n FROM recent WHERE n >= 30"
+        ).follow_changes()
+        events = PreparedQuery(source, "arrived", ["n>30"], 2).follow_changes()
         as_json, as_csv = ChangePrinter("json"), ChangePrinter("csv")
         as_json.print_change(*await anext(counts))
         first = await anext(events)

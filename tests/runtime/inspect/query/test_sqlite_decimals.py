@@ -26,7 +26,10 @@ ROWS = [
 
 def answer(text, rows=ROWS):
     select = Select(text, {"sales": SALES}, Values())
-    return [tuple(row) for row in select.answer([one.apply(rows) for one in select.needed], 60)[1]]
+    return [
+        tuple(row)
+        for row in select.columns_and_rows([one.apply(rows) for one in select.needed], 60)[1]
+    ]
 
 
 @pytest.fixture(scope="module")

@@ -73,7 +73,10 @@ def table(**columns):
 
 def answer(text, collection, rows):
     select = Select(text, {"t": collection}, Values())
-    return [tuple(row) for row in select.answer([one.apply(rows) for one in select.needed], 60)[1]]
+    return [
+        tuple(row)
+        for row in select.columns_and_rows([one.apply(rows) for one in select.needed], 60)[1]
+    ]
 
 
 def generated(chance, constants):

@@ -116,14 +116,14 @@ def test_calls_end_as_on_one_machine(service: Any) -> None:
         call = CallState(state_of(rules, tables, number / 10), name, args, f"id {number}")
         seen[outcome.kind] += 1
         if outcome.kind == "ok":
-            assert call.verdict is None
-            assert not outcome.rows or set(call.answers()) == set(outcome.rows)
+            assert call.failure_reason is None
+            assert not outcome.rows or set(call.answer_rows()) == set(outcome.rows)
             after = StateAfterCall(call)
             for held, rows in outcome.state.tables.items():
                 assert set(after.rows(held, rules.wildcard_pattern(held))) == set(rows)
         else:
             reason = outcome.reason if outcome.kind == "refused" else "fails in"
-            assert call.verdict is not None and reason in call.verdict.text
+            assert call.failure_reason is not None and reason in call.failure_reason.text
         assert len(render_lines([RowExplainer().explain_call(call)])) > 1
         tables = outcome.state
     assert seen["ok"] and seen["refused"] + seen["failed"]

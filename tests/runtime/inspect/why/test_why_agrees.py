@@ -54,7 +54,7 @@ def played(one: Case) -> tuple[TracedRun, list[tuple[DerivableState, Contents]]]
     run = TracedRun(
         records, {NODE: Compiled(one.program, one.externals)}, dict(one.rosters), one.seed
     )
-    return run, list(zip(run.states.get(NODE, ()), contents, strict=True))
+    return run, list(zip(run.ticks_by_node.get(NODE, ()), contents, strict=True))
 
 
 def in_a_circle(step: ExplanationNode, above: tuple[ExplanationNode, ...] = ()) -> bool:

@@ -96,7 +96,7 @@ def test_generated_values_go_to_a_real_server_and_come_back(capsys):
     exported = written(QueryResult.from_rows(columns, rows, tagged=True), capsys)
     assert Counter(read(exported, True, **types)) == Counter(rows)
     select = Select("SELECT * FROM t", {"t": ir.Collection("t", "table", (*columns,))}, Values())
-    names, cells = select.answer([rows], 60)
+    names, cells = select.columns_and_rows([rows], 60)
     cells = [[{"bytes": one.hex()} if type(one) is bytes else one for one in row] for row in cells]
     by_sql = written(QueryResult(names, cells, types=select.result_types(names)), capsys)
     assert Counter(read(by_sql, True, **types)) == Counter(rows)
