@@ -108,7 +108,7 @@ class RemoteNode(SharedState):
         self.address: str = welcome["node"]
         self.identity: str | None = welcome.get("identity")
         """If the node is a replica: the identity with which its cluster was founded."""
-        self.origin = Origin.of(welcome)
+        self.origin = Origin.from_handshake(welcome)
         self.clock: float | None = welcome.get("clock")
         """What the node's clock showed when the connection began."""
         self.program: str = welcome["program"]

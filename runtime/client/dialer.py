@@ -14,7 +14,7 @@ from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.client.parallel_dialing import best_connection
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.native_tls import contexts_of
+from bloomish.runtime.network.native_tls import load_tls_contexts
 from bloomish.runtime.network.node_directory import (
     Directory,
     UnknownNode,
@@ -109,7 +109,7 @@ class Dialer:
         For a replicated node or role, return the members of its groups.
         """
         if directory is not None and self._address in directory.groups:
-            return directory.processes(self._address)
+            return directory.process_names(self._address)
         if directory is None or directory.knows(self._address):
             return [self._address]
         roles = declared_roles(directory.nodes)
@@ -170,7 +170,7 @@ class Dialer:
             tls = (
                 None
                 if credentials is None
-                else contexts_of(credentials).client_context(native=False)
+                else load_tls_contexts(credentials).client_context(native=False)
             )
             async with asyncio.timeout(seconds):
                 connecting = asyncio.get_running_loop().create_connection(

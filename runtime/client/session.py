@@ -179,7 +179,7 @@ class Session:
 
     def _record_origin(self, answer: asyncio.Future[Any]) -> None:
         if not answer.cancelled() and answer.exception() is None:
-            self._origin = Origin.of(answer.result())
+            self._origin = Origin.from_handshake(answer.result())
 
     def _on_connected(self, connection: NodeConnection) -> None:
         """Use a new connection, which may have failed already."""
@@ -222,7 +222,7 @@ class Session:
 
     def _is_foreign(self, connection: NodeConnection) -> bool:
         """Return whether a connection leads to another cluster than the earlier ones."""
-        origin = Origin.of(connection.welcome.result())
+        origin = Origin.from_handshake(connection.welcome.result())
         is_foreign = origin.is_foreign_to(self._origin)
         if not (is_foreign or self._origin.name) and origin.identity is not None:
             self._origin = origin

@@ -37,7 +37,9 @@ def add_certificates(folder: Path, names: Iterable[str]) -> list[str]:
     if missing == wanted and not has_authority:
         make_folder(folder)
         authority = _Authority.create()
-        own_pair = _pair(folder, AUTHORITY, authority.key, authority.certificate)
+        own_pair = _key_and_certificate_files(
+            folder, AUTHORITY, authority.key, authority.certificate
+        )
         replace_files([*own_pair, *_new_pairs(folder, authority, missing)])
         return [AUTHORITY, *missing]
     replace_files(_new_pairs(folder, _Authority.read(folder), missing))
@@ -132,7 +134,7 @@ def _new_pairs(folder: Path, authority: _Authority, names: list[str]) -> Iterato
             certificate = authority.sign(key, name)
         except ValueError as fault:  # such as a name with an umlaut
             raise BloomishError(f"no certificate can name {name!r}: {fault}") from fault
-        yield from _pair(folder, name, key, certificate)
+        yield from _key_and_certificate_files(folder, name, key, certificate)
 
 
 def _file_path(folder: Path, name: str, kind: str) -> Path:
@@ -152,7 +154,7 @@ def _has_certificate(folder: Path, name: str) -> bool:
     )
 
 
-def _pair(
+def _key_and_certificate_files(
     folder: Path, name: str, key: ec.EllipticCurvePrivateKey, certificate: x509.Certificate
 ) -> list[NewFile]:
     """Return the file of a key, which only its owner can read, and that of its certificate."""

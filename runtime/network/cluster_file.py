@@ -88,7 +88,7 @@ class ClusterFile:
         try:
             text = read_text(path)
             data = directory_as_cluster_file(text) or tomllib.loads(text)
-            return _parse(data, file.absolute(), needs_nodes)
+            return _parse_cluster_file(data, file.absolute(), needs_nodes)
         except BadText as fault:
             raise BadClusterFile(str(fault)) from None
         except RecursionError:
@@ -137,15 +137,15 @@ class LiveDirectory(Directory):
     def knows(self, address: str) -> bool:
         """Return whether the cluster has this node, even if it was just added to the file."""
         if not super().knows(address):
-            self._refresh()
+            self._reload_if_changed()
         return super().knows(address)
 
     def find(self, address: str) -> HostPort:
         """Return the host and port of a node, or raise UnknownNode."""
-        self._refresh()
+        self._reload_if_changed()
         return super().find(address)
 
-    def _refresh(self) -> None:
+    def _reload_if_changed(self) -> None:
         """Read the file again if it has changed.  If it cannot be read, keep the last contents."""
         if self.path is None:
             return
@@ -165,7 +165,7 @@ def _toml_line(key: str, value: object) -> str:
     )
 
 
-def _parse(data: Mapping[str, Any], path: Path, needs_nodes: bool) -> ClusterFile:
+def _parse_cluster_file(data: Mapping[str, Any], path: Path, needs_nodes: bool) -> ClusterFile:
     """Check the content of a cluster file.  Raise ValueError if something is wrong."""
     folder = path.parent
     _refuse_unknown_keys(data, KEYS, "")

@@ -20,7 +20,7 @@ class Origin(NamedTuple):
     adopted: str = ""
 
     @staticmethod
-    def of(greeting: Mapping[str, Any]) -> Origin:
+    def from_handshake(greeting: Mapping[str, Any]) -> Origin:
         """Return the origin in a HELLO or WELCOME message."""
         return Origin(greeting.get("identity"), greeting.get("adopted", ""))
 

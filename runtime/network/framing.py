@@ -226,7 +226,7 @@ class FramedConnection(asyncio.BufferedProtocol):
 
     It reads straight into one buffer, because asyncio's plain Protocol allocates a new
     buffer for every read.  Subclasses implement `frame_received` and `protocol_error`,
-    and may implement `frame_announced`, `take_frames` and `batch_done`.
+    and may implement `on_partial_frame`, `take_frames` and `batch_done`.
     """
 
     transport: asyncio.Transport
@@ -261,7 +261,7 @@ class FramedConnection(asyncio.BufferedProtocol):
         self._gathered_bytes = 0
 
     @property
-    def unhandled(self) -> int:
+    def unhandled_bytes(self) -> int:
         """Number of bytes that have arrived and were not passed on."""
         return self._end - self._start
 
@@ -271,7 +271,7 @@ class FramedConnection(asyncio.BufferedProtocol):
         """Handle one frame."""
         raise NotImplementedError
 
-    def frame_announced(self, size: int) -> None:
+    def on_partial_frame(self, size: int) -> None:
         """React to a frame that has arrived only in part.  This may happen many times per frame."""
 
     def take_frames(self, buffer: bytearray, span: tuple[int, int]) -> int:
@@ -496,7 +496,7 @@ class FramedConnection(asyncio.BufferedProtocol):
             stop = start + 4 + size
             if stop > end:
                 self._need = size + 4
-                self.frame_announced(size)
+                self.on_partial_frame(size)
                 break
             if self.has_checksums:
                 middle = max(stop - CHECKSUM.size, start + 4)

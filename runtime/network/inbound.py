@@ -5,7 +5,7 @@ other side must identify itself first, frames have a maximum size, and a peer ma
 rows only in its own name.  A connection that breaks these rules is closed, counted and
 logged; the node and its other connections go on.
 
-A frame of rows takes this way: `frame_received` -> `_rows_received` ->
+A frame of rows takes this way: `frame_received` -> `_handle_rows` ->
 `TickLoop.rows_arrived`, where the evaluator checks each row against its channel.  After the
 last frame of a read, `batch_done` -> `TickLoop.batch_arrived` starts the tick.
 """
@@ -137,7 +137,9 @@ class InboundConnection(FramedConnection):
         self.inbound.unidentified[self] = None
         if len(self.inbound.unidentified) > max_pending_handshakes():
             # Peers say HELLO at once, so this cannot lock them out.
-            next(iter(self.inbound.unidentified))._refuse("too many others wait to say HELLO", True)
+            next(iter(self.inbound.unidentified))._refuse_connection(
+                "too many others wait to say HELLO", True
+            )
         name = self.transport.get_extra_info("peername")
         if isinstance(name, tuple):
             self.name = f"{name[0]}:{name[1]}"
@@ -146,9 +148,11 @@ class InboundConnection(FramedConnection):
         )
 
     def _on_hello_timeout(self) -> None:
-        self._refuse(f"no HELLO message within {self.context.limits.handshake:g} s", True)
+        self._refuse_connection(
+            f"no HELLO message within {self.context.limits.handshake:g} s", True
+        )
 
-    def _refuse(self, reason: str, *more: object) -> None:
+    def _refuse_connection(self, reason: str, *more: object) -> None:
         """Refuse a connection before its WELCOME.  `more` are the further fields of REFUSED."""
         if not self.open:
             return
@@ -162,7 +166,7 @@ class InboundConnection(FramedConnection):
         """Count and log what is wrong, tell the other side, and close the connection."""
         self.context.counters.frames_refused += 1
         if not self.peer and not self.is_client:
-            self._refuse(reason)
+            self._refuse_connection(reason)
             return
         self.context.warn("protocol", f"closed the connection from {self.name}: {reason}")
         self.send(pack([MessageKind.REFUSED, reason]))
@@ -173,7 +177,7 @@ class InboundConnection(FramedConnection):
     def frame_received(self, body: bytes) -> None:
         """Handle one message: rows of a peer, a request of a client, or HELLO."""
         if self.rows_prefix and body.startswith(self.rows_prefix):
-            self._rows_received(body)
+            self._handle_rows(body)
             return
         try:
             # Be lenient with clients, so that a wrong value fails only its own request.
@@ -226,7 +230,7 @@ class InboundConnection(FramedConnection):
             self._on_long_frame_done()
         return self.context.clients.take_questions(self, buffer, span)
 
-    def frame_announced(self, size: int) -> None:
+    def on_partial_frame(self, size: int) -> None:
         """Let only a few clients send long frames at the same time, because these take memory."""
         inbound = self.inbound
         if not self.is_client or size < LONG or self in inbound.sending:
@@ -244,7 +248,7 @@ class InboundConnection(FramedConnection):
         for connection in waiting:  # a connection that finds no room waits again
             connection.release("long frames")
 
-    def _rows_received(self, body: bytes) -> None:
+    def _handle_rows(self, body: bytes) -> None:
         position = self._position
         assert position is not None
         self.context.loop.rows_arrived(self.peer, position.incarnation, position.position + 1, body)
@@ -280,11 +284,11 @@ class InboundConnection(FramedConnection):
                 self.context.counters.frames_missed += missed
             self._position.position = int(message[1]) - 1
         elif kind == MessageKind.ROWS and len(message) == 3 and message[1] == self.peer:
-            self._rows_received(body)  # valid, but not in the shortest encoding
+            self._handle_rows(body)  # valid, but not in the shortest encoding
         elif kind == MessageKind.ROWS and len(message) == 3:
             raise MalformedMessage(f"{self.peer} sent rows in the name of {message[1]!r}")
         elif kind in (MessageKind.KEPT, MessageKind.COMMITTED):
-            self._rows_received(body)
+            self._handle_rows(body)
         else:
             raise MalformedMessage(f"a peer cannot send a message of kind {kind} here")
 
@@ -303,26 +307,30 @@ class InboundConnection(FramedConnection):
             self._checked_hello = body
         claimed = str(hello["from"])
         if claimed:
-            self.origin = Origin.of({"identity": ""} | hello)  # older releases send none
+            self.origin = Origin.from_handshake(
+                {"identity": ""} | hello
+            )  # older releases send none
         if hello["protocol"] != PROTOCOL:
-            self._refuse(
+            self._refuse_connection(
                 f"it uses protocol version {hello['protocol']}, this node version {PROTOCOL}"
             )
         elif hello["to"] not in ("", context.address):
-            self._refuse(f"it wants to reach {hello['to']!r}, but this is {context.address}")
+            self._refuse_connection(
+                f"it wants to reach {hello['to']!r}, but this is {context.address}"
+            )
         elif hello["cluster"] != directory.cluster and (claimed or hello["cluster"]):
-            self._refuse(f"it belongs to another cluster ({hello['cluster']!r})")
+            self._refuse_connection(f"it belongs to another cluster ({hello['cluster']!r})")
         elif claimed and not directory.knows(claimed):
-            self._refuse(f"this cluster has no node {claimed!r}")
+            self._refuse_connection(f"this cluster has no node {claimed!r}")
         elif claimed and (wrong := self._certificate_mismatch(claimed, hello.get("member"))):
-            self._refuse(f"it claims to be {claimed}, but {wrong}")
+            self._refuse_connection(f"it claims to be {claimed}, but {wrong}")
         elif self.is_foreign:
-            self._refuse(
+            self._refuse_connection(
                 f"{claimed} and {context.address} have disks of different clusters\n"
                 "  help: `bloomish status` says which replica has the wrong one"
             )
         elif claimed and (why := context.on_handshake(claimed, hello.get("greeting"))):
-            self._refuse(why, False, context.handshake_fields(claimed))
+            self._refuse_connection(why, False, context.handshake_fields(claimed))
         elif claimed:
             self._welcome_peer(claimed, int(hello["incarnation"]))
         else:
@@ -410,7 +418,9 @@ class InboundConnection(FramedConnection):
     def _welcome_client(self, brief: bool, is_operator: bool) -> None:
         most = self.inbound.max_clients
         if self.inbound.clients >= most + OPERATORS * is_operator:
-            self._refuse(f"{self.context.address} has {most:,} clients, and accepts no more")
+            self._refuse_connection(
+                f"{self.context.address} has {most:,} clients, and accepts no more"
+            )
             return
         self.inbound.clients += 1
         self.is_client = self.gathers = self.takes_frames = True
@@ -444,7 +454,7 @@ class InboundConnection(FramedConnection):
 
     def _transfer_progress(self) -> tuple[int, int]:
         """Return how much the client has read, and how much of its next frame has arrived."""
-        return self._sent - self.transport.get_write_buffer_size(), self.unhandled
+        return self._sent - self.transport.get_write_buffer_size(), self.unhandled_bytes
 
     def _check_progress(self, before: tuple[int, int]) -> None:
         """Disconnect a client that holds memory, and has neither read nor sent since `before`."""

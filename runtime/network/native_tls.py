@@ -41,7 +41,7 @@ class NativeContext(ssl.SSLContext):
     """When the first root certificate expires. rustls does not check that."""
 
     @classmethod
-    def beside(cls, usual: ssl.SSLContext, credentials: Credentials) -> Self | None:
+    def create_if_supported(cls, usual: ssl.SSLContext, credentials: Credentials) -> Self | None:
         """Return a context for rustls, or None if rustls cannot use these certificates."""
         if not is_engine_built():
             return None
@@ -82,7 +82,7 @@ class TlsContexts:
     def __init__(self, credentials: Credentials) -> None:
         self._server = credentials.server()
         self._client = credentials.client()
-        self._native = NativeContext.beside(self._client, credentials)
+        self._native = NativeContext.create_if_supported(self._client, credentials)
         if self._native is not None:
             self._client.set_alpn_protocols([OFFER])
 
@@ -101,7 +101,7 @@ class TlsContexts:
         return native if native is not None and time.time() < native.expires else usual
 
 
-def contexts_of(credentials: Credentials) -> TlsContexts:
+def load_tls_contexts(credentials: Credentials) -> TlsContexts:
     """Return the settings for the files as they are now.  Raise OSError if they cannot be used."""
     files = credentials.authority, credentials.certificate, credentials.key
     return _cached_contexts(credentials, hash(tuple(Path(file).read_bytes() for file in files)))

@@ -50,7 +50,7 @@ class Directory:
         named = (role_name(node) if role_name(node) in self.groups else node for node in self.nodes)
         return [*dict.fromkeys(named)]
 
-    def processes(self, address: str) -> list[str]:
+    def process_names(self, address: str) -> list[str]:
         """Return the names in `nodes` at which a node may be found."""
         if address not in self.groups:
             return [address]

@@ -31,7 +31,7 @@ from bloomish.runtime.network.framing import (
     pack,
     unpack,
 )
-from bloomish.runtime.network.native_tls import contexts_of
+from bloomish.runtime.network.native_tls import load_tls_contexts
 from bloomish.runtime.network.node_directory import UnknownNode
 from bloomish.runtime.network.reachability import connect_unless_peer_returns, set_send_timeout
 from bloomish.runtime.network.tls import certificate_name_error
@@ -88,7 +88,7 @@ class OutboundConnection(FramedConnection):
         if context.credentials is not None:
             wrong = certificate_name_error(self.transport.get_extra_info("peercert"), process)
             if wrong:
-                self._fail(wrong)
+                self._fail_connection(wrong)
                 return
         cluster = context.directory.cluster
         more = context.origin._asdict() | {"checksums": True}
@@ -118,13 +118,13 @@ class OutboundConnection(FramedConnection):
                 if message[1]["node"] != peer:
                     raise MalformedMessage(f"this is {message[1]['node']!r}")
                 if why := context.on_handshake(peer, message[1].get("greeting")):
-                    self._fail(why)
+                    self._fail_connection(why)
                 else:
                     self.welcome.set_result(int(message[1]["position"]))
             elif kind == MessageKind.REFUSED:
                 if len(message) > 3:
                     context.on_handshake(peer, message[3])
-                self._fail(f"it refuses the connection: {message[1]}")
+                self._fail_connection(f"it refuses the connection: {message[1]}")
             else:
                 raise MalformedMessage(f"unexpected message of kind {kind}")
         except (MalformedMessage, LookupError, TypeError, ValueError) as fault:
@@ -133,9 +133,9 @@ class OutboundConnection(FramedConnection):
     def protocol_error(self, reason: str) -> None:
         """Count what is wrong and close the connection."""
         self.outbound.context.counters.frames_refused += 1
-        self._fail(reason)
+        self._fail_connection(reason)
 
-    def _fail(self, reason: str) -> None:
+    def _fail_connection(self, reason: str) -> None:
         if not self.welcome.done():
             self.welcome.set_exception(ConnectionRefusedError(reason))
         else:
@@ -172,7 +172,7 @@ class Outbound:
         """Whether the node's log says that the peer cannot be reached."""
         if self._is_group:
             known = context.primaries.get(peer)
-            self.process = known.member if known else context.directory.processes(peer)[0]
+            self.process = known.member if known else context.directory.process_names(peer)[0]
         self._is_resting = False
         """Whether the task that dials waits between two attempts."""
         self.last_number = 0
@@ -282,9 +282,9 @@ class Outbound:
 
     def _dial(self) -> None:
         if self._dialing is None or self._dialing.done():
-            self._dialing = asyncio.get_running_loop().create_task(self._connect())
+            self._dialing = asyncio.get_running_loop().create_task(self._connect_with_retries())
 
-    async def _connect(self) -> None:
+    async def _connect_with_retries(self) -> None:
         """Retry until connected, and then continue after the last frame that the peer has got."""
         context = self.context
         limits = self.context.limits
@@ -350,7 +350,9 @@ class Outbound:
         seconds = self.context.limits.handshake
         first = self.process
         others = [
-            process for process in self.context.directory.processes(self.peer) if process != first
+            process
+            for process in self.context.directory.process_names(self.peer)
+            if process != first
         ]
         faults: dict[str, str] = {}
         while True:
@@ -386,7 +388,7 @@ class Outbound:
         try:
             host, port = context.directory.find(self.process)
             own = context.credentials
-            tls = None if own is None else contexts_of(own).client_context(self._tries_native)
+            tls = None if own is None else load_tls_contexts(own).client_context(self._tries_native)
             started = loop.time()
             connecting = loop.create_connection(lambda: connection, host, port, ssl=tls)
             await connect_unless_peer_returns(connecting, host, port)
@@ -402,7 +404,7 @@ class Outbound:
         """Queue the unacknowledged frames again and reconnect."""
         if connection is not self._connection:
             return
-        self._detach()
+        self._detach_connection()
         if self.queue:
             self._dial()
         else:
@@ -414,7 +416,7 @@ class Outbound:
         if self._connection is not None:
             self._connection.abort()
 
-    def _detach(self) -> None:
+    def _detach_connection(self) -> None:
         """Forget the current connection.  Its unacknowledged frames go back to the queue."""
         self._connection = None
         self.context.counters.connections_lost += 1
@@ -465,7 +467,7 @@ class Outbound:
         self.unreachable = self._silent = True
         if connection is not None:
             self.context.counters.peers_disconnected += 1
-            self._detach()
+            self._detach_connection()
             connection.abort()
             self._dial()
         self.context.warn(

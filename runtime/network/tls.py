@@ -48,11 +48,11 @@ class Credentials:
 
     def server(self) -> ssl.SSLContext:
         """Return the TLS settings of the side that listens."""
-        return self._context(ssl.PROTOCOL_TLS_SERVER)
+        return self._make_context(ssl.PROTOCOL_TLS_SERVER)
 
     def client(self) -> ssl.SSLContext:
         """Return the TLS settings of the side that connects."""
-        return self._context(ssl.PROTOCOL_TLS_CLIENT)
+        return self._make_context(ssl.PROTOCOL_TLS_CLIENT)
 
     def days_left(self) -> float | None:
         """Return the days until the certificate or its authority expires; None if unreadable."""
@@ -70,7 +70,7 @@ class Credentials:
             return None
         return (min(*own, max(authorities)).timestamp() - time.time()) / 86_400
 
-    def _context(self, protocol: int) -> ssl.SSLContext:
+    def _make_context(self, protocol: int) -> ssl.SSLContext:
         context = ssl.SSLContext(protocol)
         # Certificates carry node addresses, not host names; `certificate_name_error` compares them.
         context.check_hostname = False

@@ -13,7 +13,7 @@ from bloomish.runtime.network.connection_context import ConnectionContext, Prima
 from bloomish.runtime.network.fork_safety import close_on_fork
 from bloomish.runtime.network.framing import FramedConnection
 from bloomish.runtime.network.inbound import Inbound, InboundConnection, max_pending_handshakes
-from bloomish.runtime.network.native_tls import contexts_of
+from bloomish.runtime.network.native_tls import load_tls_contexts
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.outbound import Outbound
 from bloomish.runtime.network.reachability import enable_tcp_keepalive
@@ -32,12 +32,12 @@ class ServerTls:
     def __init__(self, credentials: Credentials, warn: Callable[[str, str], None]) -> None:
         self._credentials = credentials
         self._warn = warn
-        self._contexts = contexts_of(credentials)
+        self._contexts = load_tls_contexts(credentials)
 
     def context_for(self, first_message: bytes) -> ssl.SSLContext:
         """Return the settings for a connection.  If new files cannot be used, keep the old ones."""
         try:
-            self._contexts = contexts_of(self._credentials)
+            self._contexts = load_tls_contexts(self._credentials)
         except OSError as fault:
             self._warn("certificate", f"keeps its old certificate; the new one fails: {fault}")
         return self._contexts.server_context(first_message)
@@ -89,9 +89,9 @@ class Transport:
         credentials = self.context.credentials
         tls = ServerTls(credentials, self.context.warn) if credentials is not None else None
         loop = asyncio.get_running_loop()
-        self._accepting.append(loop.create_task(self._accept(listener, tls)))
+        self._accepting.append(loop.create_task(self._accept_connections(listener, tls)))
 
-    async def _accept(self, listener: socket.socket, tls: ServerTls | None) -> None:
+    async def _accept_connections(self, listener: socket.socket, tls: ServerTls | None) -> None:
         """Accept connections, and go on after any failure.
 
         asyncio's own server drops a connection silently if its TLS handshake fails.

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from bloomish.runtime.network.connection_context import ConnectionLimits
 from bloomish.runtime.network.framing import MessageKind, add_length_prefix, hello_message
-from bloomish.runtime.network.native_tls import OFFER, NativeContext, contexts_of
+from bloomish.runtime.network.native_tls import OFFER, NativeContext, load_tls_contexts
 from bloomish.runtime.network.reachability import accepts_connections
 from bloomish.runtime.network.tls import Credentials
 from tests.runtime.network.test_bounds import running
@@ -109,7 +109,7 @@ async def test_a_late_first_byte_gives_a_stranger_no_more_time(tmp_path):
 def test_the_engine_dials_no_node_without_a_valid_certificate(kind, tmp_path):
     write_certificates(tmp_path, {"sender-0": "usual", "receiver-0": kind})
     own, sent, received = Credentials.of(tmp_path, "sender-0"), ssl.MemoryBIO(), ssl.MemoryBIO()
-    client = NativeContext.beside(own.client(), own).wrap_bio(received, sent)
+    client = NativeContext.create_if_supported(own.client(), own).wrap_bio(received, sent)
     server = Credentials.of(tmp_path, "receiver-0").server().wrap_bio(sent, received, True)
     for side in (client, server):
         with suppress(ssl.SSLWantReadError):
@@ -171,7 +171,7 @@ def test_both_libraries_accept_the_same_chains(tmp_path_factory, signers, uses, 
     chain += [root, signed("unused", plain, [AUTHORITY])] * sends_more
     write_chains(folder, {"ca": [root, plain], "own": [signed("own", plain)], "other": chain})
     own, other = (Credentials.of(folder, name) for name in ("own", "other"))
-    native = NativeContext.beside(own.server(), own)
+    native = NativeContext.create_if_supported(own.server(), own)
     for usual, peer, serves in (
         (own.server, other.client, True),
         (own.client, other.server, False),
@@ -183,7 +183,7 @@ def test_both_libraries_accept_the_same_chains(tmp_path_factory, signers, uses, 
 def test_the_engine_dials_a_node_that_does_not_know_it(tmp_path):
     """A node of 0.5.0 listens with these settings."""
     write_certificates(tmp_path, {"new": "usual", "old": "usual"})
-    new = contexts_of(Credentials.of(tmp_path, "new")).client_context(native=True)
+    new = load_tls_contexts(Credentials.of(tmp_path, "new")).client_context(native=True)
     assert isinstance(new, NativeContext)
     assert accepts_the_other(Credentials.of(tmp_path, "old").server(), new, True)
 
@@ -191,7 +191,7 @@ def test_the_engine_dials_a_node_that_does_not_know_it(tmp_path):
 def test_the_engine_trusts_no_root_that_has_expired(tmp_path, monkeypatch):
     write_certificates(tmp_path, {"node-0": "usual"}, root_seconds=600)
     own, later = Credentials.of(tmp_path, "node-0"), time.time() + 601
-    contexts = contexts_of(own)
+    contexts = load_tls_contexts(own)
     native = contexts.server_context(OFFER.encode())
     assert isinstance(native, NativeContext) and contexts.client_context(native=True) is native
     monkeypatch.setattr(time, "time", lambda: later)
@@ -199,13 +199,13 @@ def test_the_engine_trusts_no_root_that_has_expired(tmp_path, monkeypatch):
         contexts.server_context(OFFER.encode()),
         contexts.client_context(native=True),
     )
-    assert NativeContext.beside(own.server(), own) is None
+    assert NativeContext.create_if_supported(own.server(), own) is None
 
 
 def test_settings_are_made_once_for_each_version_of_the_files(tmp_path):
     write_certificates(tmp_path, {"node-0": "usual"})
     own = Credentials.of(tmp_path, "node-0")
-    first = contexts_of(own)
-    assert contexts_of(Credentials.of(tmp_path, "node-0")) is first
+    first = load_tls_contexts(own)
+    assert load_tls_contexts(Credentials.of(tmp_path, "node-0")) is first
     write_certificates(tmp_path, {"node-0": "usual"})
-    assert contexts_of(own) is not first
+    assert load_tls_contexts(own) is not first

@@ -82,7 +82,7 @@ async def test_a_peer_warns_only_of_a_long_election(dead, end):
                 raise TimeoutError
             raise ConnectionRefusedError(f"{self.process} {NOT_PRIMARY} shard-0")
 
-    connecting = asyncio.create_task(Refused(context, "shard-0")._connect())
+    connecting = asyncio.create_task(Refused(context, "shard-0")._connect_with_retries())
     await asyncio.sleep(ELECTION - 1)
     assert warnings == []
     await asyncio.sleep(ELECTION)
