@@ -22,7 +22,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import Statuses
 from bloomish.runtime.node.status.clocks import format_duration
-from bloomish.runtime.node.status.group_status import hosted_nodes, member_reports, primaries
+from bloomish.runtime.node.status.group_status import hosted_nodes, member_reports, primary_by_node
 from bloomish.runtime.node.status.health import assess_health, newest_backup
 from bloomish.runtime.node.status.pipe_status import sink_text, source_text
 from bloomish.runtime.operate.cluster.status_polling import (
@@ -158,7 +158,7 @@ def _escrow_rights_lines(statuses: Statuses) -> Iterator[str]:
 def _primary_lines(statuses: Statuses) -> Iterator[str]:
     hosted = hosted_nodes(statuses)
     members = member_reports(statuses)
-    for node, name in primaries(statuses).items():
+    for node, name in primary_by_node(statuses).items():
         line = f"{node}: the primary is {name}, in reign {members[node][name]['reign']:,}"
         rejected = hosted[node]["rejected_rows"]
         yield line + f"; {pluralize(rejected, 'rejected row')}" * bool(rejected)
@@ -217,7 +217,7 @@ def _node_table(statuses: Statuses) -> Table:
     table = Table(box=None, padding=(0, 2, 0, 0))
     for column in COLUMNS:
         table.add_column(column, justify="left" if column in ("node", "state") else "right")
-    hosts = primaries(statuses).values()
+    hosts = primary_by_node(statuses).values()
     for name, node_status in statuses.items():
         if isinstance(node_status, str):
             table.add_row(escape_control_characters(name), node_state_label(node_status))

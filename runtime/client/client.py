@@ -85,7 +85,7 @@ class RemoteNode(SharedState):
 
     def __init__(self, dial: Dial, patience: float) -> None:
         self._session = Session(dial, patience, self._on_welcome)
-        self._dial = dial
+        self._open_connection = dial
 
     @cached_property
     def calls(self) -> ServiceCaller:
@@ -94,7 +94,7 @@ class RemoteNode(SharedState):
             ServiceCaller,  # most clients never need it
         )
 
-        return ServiceCaller(self._session, lambda: self.collections, self._dial)
+        return ServiceCaller(self._session, lambda: self.collections, self._open_connection)
 
     async def open(self) -> None:
         """Connect, or raise NodeUnavailable."""
@@ -377,12 +377,12 @@ class RemoteNode(SharedState):
         """Return a new connection to a group of the same partitioned service."""
         from bloomish.runtime.client.dialer import Dialer  # late, as in `connect`
 
-        if not (isinstance(self._dial, Dialer) and self._dial.has_cluster):
+        if not (isinstance(self._open_connection, Dialer) and self._open_connection.has_cluster):
             raise RequestFailed(
                 "this needs a connection to each group",
                 cure='connect with the cluster file: `connect("cluster.toml")`',
             )
-        other = RemoteNode(self._dial.for_role(role), self._dial.timeout)
+        other = RemoteNode(self._open_connection.for_role(role), self._open_connection.timeout)
         await other.open()
         return other
 

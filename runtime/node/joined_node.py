@@ -29,7 +29,7 @@ class JoinedNode(RemoteNode):
     def __init__(
         self, file: ClusterFile, name: str, options: NodeOptions, listener: socket.socket
     ) -> None:
-        super().__init__(self._dial, 10.0)
+        super().__init__(self._open_connection, 10.0)
         self._listener = listener
         self._process = os.getpid()
         self._file = file
@@ -44,7 +44,7 @@ class JoinedNode(RemoteNode):
         """Run the node until it stops, or until the event loop of the program ends."""
         loop = asyncio.get_running_loop()
 
-        def starts(node: Node) -> None:
+        def on_start(node: Node) -> None:
             loop.call_soon_threadsafe(self._on_started, node)
 
         # Load the program in this thread, because the user's file may set signal handlers, or this
@@ -58,7 +58,7 @@ class JoinedNode(RemoteNode):
         options = replace(options, task_loop=loop)
         told = self._told_to_stop
         node = run_until_stopped(
-            self._file, self._name, options, self._listener, told, starts, program
+            self._file, self._name, options, self._listener, told, on_start, program
         )
         running = asyncio.wrap_future(self._thread.start(node))
         # The program may go on after its node has failed.  With an open port, peers and operators
@@ -90,7 +90,7 @@ class JoinedNode(RemoteNode):
         self._node = node
         self._starts.set()
 
-    async def _dial(self, receiver: Receiver) -> NodeConnection:
+    async def _open_connection(self, receiver: Receiver) -> NodeConnection:
         """Connect to the node over a pair of sockets.  A fork connects to the node's address."""
         if self._process != os.getpid():
             tls = Credentials.of(self._file.tls, self._name) if self._file.tls else None

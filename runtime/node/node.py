@@ -166,9 +166,9 @@ class Node:
         self.copies = StoreCopyServer(context.address, self, upkeep, clients.replies)
         self.memory = MemoryMonitor(program, self, core, context, loop.wake)
         self.holds = BackupBarriers(self)
-        clients.verbs |= self.administration.verbs | self.memory.verbs
+        clients.verbs |= self.administration.verbs | self.memory.request_handlers
         if disk is None:  # otherwise the keeper has the store
-            clients.verbs |= self.copies.verbs | self.holds.verbs
+            clients.verbs |= self.copies.request_handlers | self.holds.request_handlers
         context.loop = loop
         context.clients = loop.audience = clients
         self._periodics = [
@@ -189,7 +189,7 @@ class Node:
         for periodic in self._periodics:
             periodic.start()
         self.loop.tick_now()
-        self.administration.followers.begin()
+        self.administration.followers.resume_log_retention()
         if self.founding is not None:
             self.founding.begun = True
         self.clients.take_early_requests()

@@ -56,9 +56,9 @@ def plan_for_store(newest: Target, file: ClusterFile, name: str, data: Path) -> 
         if not hosted and dropped_coordination(stored, program):
             version = plan_like_stored(stored, program, file, name, plan.own_timers)
             program = version.program if version else program
-        return len(_outline(stored) ^ _outline(program))
+        return len(_plan_outline(stored) ^ _plan_outline(program))
 
-    nearest = min(_plans(newest, file), key=distance)
+    nearest = min(_candidate_plans(newest, file), key=distance)
     if nearest.remark:
         log.warning("%s %s", name, nearest.remark)
     return nearest
@@ -72,7 +72,7 @@ def plan_for_export(newest: Target, file: ClusterFile, name: str, tables: Set[st
     def tables_of(target: Target) -> set[str]:
         return {*durable_tables(_program_of(target, file, name))}
 
-    plans = [*_plans(newest, file)]
+    plans = [*_candidate_plans(newest, file)]
     planned = {table for plan in plans for table in tables_of(plan.target)}
     own = {
         collection.name for collection in _program_of(load(file.spec.text), file, name).collections
@@ -82,7 +82,7 @@ def plan_for_export(newest: Target, file: ClusterFile, name: str, tables: Set[st
     return min(plans, key=lambda plan: len(tables ^ tables_of(plan.target)))
 
 
-def _plans(newest: Target, file: ClusterFile) -> Iterator[TimerPlan]:
+def _candidate_plans(newest: Target, file: ClusterFile) -> Iterator[TimerPlan]:
     """Yield the newest plan, and then one for each set of roles that could do without its guess."""
     yield TimerPlan(newest)
     rivals = guessed_rivals(file.spec)
@@ -108,7 +108,7 @@ def _remark(role: str, tables: str) -> str:
     )
 
 
-def _outline(program: ir.Program) -> set[object]:
+def _plan_outline(program: ir.Program) -> set[object]:
     """Return what tells the programs of two plans apart."""
     return {
         (collection.name, collection.role, collection.durable, collection.fifo)

@@ -39,7 +39,7 @@ from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.node.safety_checks.requirements import fixed_rosters
 from bloomish.runtime.node.safety_checks.stored_rosters import roster_difference
 from bloomish.runtime.node.startup import load_node_program
-from bloomish.runtime.node.status.group_status import primaries
+from bloomish.runtime.node.status.group_status import primary_by_node
 from bloomish.runtime.node.status.health import has_votes
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import fetch_all_copies, run_in_thread
@@ -144,7 +144,7 @@ def _require_majority(who: str, members: Sequence[str], up: Sequence[str]) -> No
 def _find_primary(node: str, members: Sequence[str], statuses: Statuses) -> str:
     up = [name for name in members if not isinstance(statuses[name], str)]
     _require_majority(f"the members of {node}", members, up)
-    if (name := primaries(statuses).get(node)) is None:
+    if (name := primary_by_node(statuses).get(node)) is None:
         raise _RetryableFailure(
             f"{node} has no primary", cure=f"{SEE_STATUS}, or a majority of its group"
         )

@@ -59,7 +59,7 @@ class SimulatedFiles:
         theirs = giver.core.snapshots.files.given if is_offered else None
         if theirs is None or theirs[log + APPLIED] != [(reached.position,)]:
             self._is_taking = False
-            self._files.give_up(by_rows=is_offered)
+            self._files.abandon_file_transfer(by_rows=is_offered)
             machine._tick()
             return
         for member, _ in Configuration(*reached.configuration).members:

@@ -56,7 +56,7 @@ class Quota:
         self._answers = self._answers + answers
         self._bytes = self._bytes + size
 
-    def renew(self) -> None:
+    def renew_quota(self) -> None:
         """Reset a used-up quota, and adapt its size to the answers since then, if any."""
         if self._answers:
             fitting = self._answers * ANSWER_BYTES // self._bytes

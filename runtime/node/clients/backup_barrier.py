@@ -51,7 +51,7 @@ class BackupBarriers:
         """The name of the copy for which a node holds, and that node."""
 
     @property
-    def verbs(self) -> dict[str, Callable[..., None]]:
+    def request_handlers(self) -> dict[str, Callable[..., None]]:
         """The function that answers each request."""
         return {"hold": self._handle_hold, "release": self._handle_release}
 
@@ -61,7 +61,7 @@ class BackupBarriers:
         speaker = self.speaker()
         if speaker is None or speaker.stopped is not None or not node.commits.commit_for_clients():
             raise RequestError(f"{node.address} does not run its node now")
-        if speaker.greetings is not None and (why := speaker.greetings.refusal):
+        if speaker.greetings is not None and (why := speaker.greetings.refusal_reason):
             raise RequestError(why)
         if self._held is None and (name := node.copies.open()) is not None:
             self._held = name, speaker

@@ -120,7 +120,7 @@ class BackupFollowers:
         """The function that answers each request."""
         return {"follow_log": self._handle_follow_log}
 
-    def begin(self) -> None:
+    def resume_log_retention(self) -> None:
         """Keep log entries for the backup that followed this node before its restart.
 
         Call this after the first tick.

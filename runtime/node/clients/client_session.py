@@ -71,7 +71,7 @@ class ClientSession:
         """Note the client's time-out in `seconds`, for its questions from `request` on."""
         self._timeouts.append((request, min(seconds, LONGEST)))
 
-    def timeout_of(self, request: int) -> float:
+    def question_timeout(self, request: int) -> float:
         """Return for how many seconds the client waits for the answer to a question."""
         return next((time for first, time in reversed(self._timeouts) if first < request), LONGEST)
 
@@ -143,7 +143,7 @@ class ClientSession:
         """Return whether the node still has every answer after the first `answers` ones."""
         return answers >= self._confirmed
 
-    def begin(self, name: str, answers: int) -> None:
+    def begin_session(self, name: str, answers: int) -> None:
         """Name the session.  `answers` is how many answers the client got before a restart."""
         self.name = name
         self._confirmed = answers

@@ -137,14 +137,14 @@ class IncrementalReads:
                 if (sent := sent + size) > ANSWER_MAXIMUM:
                     raise TooBigToAnswer(f"its rows have more than {ANSWER_MAXIMUM // MIB} MiB")
 
-    async def stream(self, client: ClientConnection, steps: Iterator[int]) -> None:
+    async def stream_answer(self, client: ClientConnection, steps: Iterator[int]) -> None:
         """Run the steps that send an answer of any size, no faster than the client reads it."""
         async with self._acquire_slot(client):
             while client.open and await self._run_step(steps) is not None:
                 while client.open and client.initial_bytes:
                     await asyncio.sleep(UNREAD)
 
-    async def work(self, steps: Iterator[int]) -> None:
+    async def run_steps_with_pauses(self, steps: Iterator[int]) -> None:
         """Run steps that send nothing, with pauses for the node's own work."""
         while await self._run_step(steps) is not None:
             pass

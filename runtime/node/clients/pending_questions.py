@@ -111,11 +111,13 @@ class PendingQuestions:
             )
         return [output for output in self.outputs if output in reached]
 
-    def timeout_of(self, name: str) -> float:
+    def question_timeout(self, name: str) -> float:
         """Return the time-out of a question; for an unknown name, the longest of any question."""
         known = ChainMap(self.asked, self.asked_natively())
         asked = [known[name]] if name in known else known.values()
-        return max((session.timeout_of(number) for session, number, _ in asked), default=LONGEST)
+        return max(
+            (session.question_timeout(number) for session, number, _ in asked), default=LONGEST
+        )
 
     def ask(self, name: str, session: ClientSession, number: int, input_: str) -> None:
         """Record a question, so that a later tick's answer is sent to its session."""
@@ -148,22 +150,22 @@ class PendingQuestions:
         """Return how many questions of a session have no answer."""
         return sum(asker is session for asker, _, _ in self.asked.values())
 
-    def give_up(self, session: ClientSession, number: int) -> None:
+    def forget_question(self, session: ClientSession, number: int) -> None:
         """Forget a question of a session."""
         if (name := f"{session.prefix}.{number}") in self.asked:
-            self.fail(name, _GIVEN_UP)
+            self.fail_question(name, _GIVEN_UP)
 
     def forget_session(self, session: ClientSession) -> None:
         """Forget all questions and answers of a session."""
         for name in [name for name, (asker, _, _) in self.asked.items() if asker is session]:
-            self.fail(name, _GIVEN_UP)
+            self.fail_question(name, _GIVEN_UP)
         self._behind.pop(session, None)
         session.unsent.clear()
 
-    def fail(self, name: str, reason: str) -> None:
+    def fail_question(self, name: str, reason: str) -> None:
         """Tell the client that there will be no answer."""
         session, number, since = self.asked.pop(name)
-        self._traffic.unanswered(name, time.monotonic() - since)
+        self._traffic.count_unanswered(name, time.monotonic() - since)
         session.send(pack([MessageKind.REPLY, number, reason, None]))
 
     def find_answers(self, ticks: Sequence[Tick]) -> None:

@@ -88,7 +88,7 @@ class RequestedRange(NamedTuple):
     end: object
 
     @property
-    def bounds(self) -> tuple[Key, Key]:
+    def order_key_bounds(self) -> tuple[Key, Key]:
         """The order keys of `start` and `end`.  An open side gets `LEAST` or `GREATEST`."""
         return (
             LEAST if self.start is None else order_key(self.start),
@@ -154,7 +154,7 @@ class _ObjectChangeLog:
         if self.rows is not None:
             _apply_changes(changes, self.rows)
 
-    def since(self, after: int) -> list[Change] | None:
+    def changes_since(self, after: int) -> list[Change] | None:
         """Return the changes after a tick, in order; None if some are forgotten."""
         if not 0 <= self.last - after <= len(self._history):
             return None
@@ -276,7 +276,7 @@ class RangeRequests:
             async with line.places:
                 if line.length > CROWD and (sorting := self._sorting.get(asked[:2])):
                     await asyncio.wait([sorting])
-                await self._reading.stream(client, steps)
+                await self._reading.stream_answer(client, steps)
         finally:
             line.length -= 1
             if not line.length:
@@ -292,7 +292,7 @@ class RangeRequests:
         followed = self.followed.get(asked.view, {}).get(asked.name)
         if followed is not None and followed.rows is not None:
             followed.used = time.monotonic()
-            found = followed.rows.between(*asked.bounds, limit)
+            found = followed.rows.rows_between(*asked.order_key_bounds, limit)
             yield from (found[at : at + STEP] for at in range(0, len(found), STEP))
             return
         took, count = yield from self._scan_range(asked, limit if least else None)
@@ -342,7 +342,7 @@ class RangeRequests:
                     for row in found[at : at + STEP]:
                         rows.put(order_key(row[0]), row)
                     yield 0
-            while changes := followed.since(applied):
+            while changes := followed.changes_since(applied):
                 applied = followed.last
                 _apply_changes(changes[: STEP * 10], rows)
                 for at in range(STEP * 10, len(changes), STEP * 10):
@@ -351,7 +351,7 @@ class RangeRequests:
             followed.rows = rows if changes is not None else None
             followed.sorting = False
 
-        task = asyncio.get_running_loop().create_task(self._reading.work(steps()))
+        task = asyncio.get_running_loop().create_task(self._reading.run_steps_with_pauses(steps()))
         self._sorting[whole[:2]] = task
         task.add_done_callback(lambda _: self._sorting.pop(whole[:2], None))
 
@@ -414,7 +414,7 @@ class RangeRequests:
                 wait = wait and len(followed.questions) < WAITING
                 until = now + LONG_POLL_TIMEOUT if wait else now
                 followed.questions.append(
-                    _WaitingQuestion(client, request, asked.bounds, after, until)
+                    _WaitingQuestion(client, request, asked.order_key_bounds, after, until)
                 )
                 if after != followed.last or not wait:
                     self._answer_soon(followed)
@@ -452,7 +452,7 @@ class RangeRequests:
                     asking.setdefault(question.after, []).append(question)
             followed.questions = []
             for after, questions in asking.items():
-                self._answer_waiting(followed, followed.since(after), questions)
+                self._answer_waiting(followed, followed.changes_since(after), questions)
         self._resting = time.monotonic() + REST * (time.thread_time() - began)
 
     def _answer_waiting(

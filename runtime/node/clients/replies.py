@@ -64,7 +64,7 @@ class Replies:
             except RequestError as fault:
                 send_error(client, request, str(fault), fault.kind)
 
-        def ended(task: asyncio.Task[None]) -> None:
+        def on_task_done(task: asyncio.Task[None]) -> None:
             tasks.remove(task)
             client.release("working")
             if not tasks:
@@ -72,7 +72,7 @@ class Replies:
 
         tasks = self._answering.setdefault(client, set())
         tasks.add(task := asyncio.get_running_loop().create_task(answer()))
-        task.add_done_callback(ended)
+        task.add_done_callback(on_task_done)
         if len(tasks) >= WORKING:
             client.hold("working")
 

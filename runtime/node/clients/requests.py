@@ -216,7 +216,7 @@ class ClientRequests:
         self._watched_queries = WatchedQueries(program)
         if program.service is not None:
             stated = program.service.seconds
-            timeout_of = self.questions.timeout_of
+            timeout_of = self.questions.question_timeout
             node.core.evaluator.stopwatch.set_time_limits(lambda call: stated or timeout_of(call))
 
     def hide_unread_outputs(self) -> None:
@@ -233,7 +233,7 @@ class ClientRequests:
         Return None if some client's request needs Python to handle the next tick.
         """
         traffic = self.traffic
-        if self._inserts or self._undecided or self._throttled or self._refusal:
+        if self._inserts or self._undecided or self._throttled or self._insert_refusal_reason:
             return None
         outputs = [name for name in self._watchers if name not in self._observed]
         inserts_wait = bool(self._postponed) or self.congested
@@ -243,9 +243,9 @@ class ClientRequests:
         )
 
     @property
-    def _refusal(self) -> str:
+    def _insert_refusal_reason(self) -> str:
         """Why the node takes no rows of clients, or ""."""
-        return self._node.greetings.refusal if self._node.greetings else ""
+        return self._node.greetings.refusal_reason if self._node.greetings else ""
 
     def watchers_of(self, output: str) -> Iterable[tuple[ClientConnection, int]] | None:
         """Return the clients that watch an output, each with the id of its request.
@@ -374,7 +374,7 @@ class ClientRequests:
         session = self.session_of(client)
         if not node.begun or node.stopped is not None or self._is_traced:
             return 0
-        if session is None or self._core.suspended.views or self._refusal:
+        if session is None or self._core.suspended.views or self._insert_refusal_reason:
             return 0
         size, count = self.questions.take(self._core.evaluator, session, buffer, span)
         if size:
@@ -425,7 +425,7 @@ class ClientRequests:
             self.questions.forget_session(session)
             session = None
         if session is None:
-            new.begin(name, answers)
+            new.begin_session(name, answers)
             self._sessions[name] = new
             send_reply(client, request, None)
             return
@@ -463,8 +463,8 @@ class ClientRequests:
                 f"clients can insert only into inputs; "
                 f"{collection} is {with_article(declared.kind)}"
             )
-        if self._refusal:
-            raise RequestError(self._refusal)
+        if self._insert_refusal_reason:
+            raise RequestError(self._insert_refusal_reason)
         self._core.evaluator.insert(collection, rows)
         self._loop.on_insert(collection, rows)
 
@@ -493,7 +493,7 @@ class ClientRequests:
 
     def _handle_give_up(self, client: ClientConnection, request: int, question: int) -> None:
         """Forget a question, because its client has stopped waiting."""
-        self.questions.give_up(self._clients[client], question)
+        self.questions.forget_question(self._clients[client], question)
         send_reply(client, request, None)
 
     def _handle_timeout(self, client: ClientConnection, request: int, seconds: float) -> None:
@@ -720,13 +720,13 @@ class ClientRequests:
                 name = str(entry.row[0]) if entry.collection in self.questions.inputs else ""
                 if name in self.questions:
                     why = [[entry.row, entry.reason]]
-                    self.questions.fail(name, f"the node rejected it: {why}")
+                    self.questions.fail_question(name, f"the node rejected it: {why}")
             if ticks:
                 self.questions.find_answers(ticks)
             for client, request in decided:
                 send_reply(client, request, None)
             for session, client in throttled:
-                session.quota.renew()
+                session.quota.renew_quota()
                 client.release("quota")
 
         return tell

@@ -42,7 +42,7 @@ class SortedRows:
                 self._keys[part : part + 1] = keys[:half], keys[half:]
                 self._rows[part : part + 1] = rows[:half], rows[half:]
 
-    def between(self, start: Key, end: Key, limit: int | None) -> list[Row]:
+    def rows_between(self, start: Key, end: Key, limit: int | None) -> list[Row]:
         """Return the first rows from the key `start` on, and before `end`."""
         found: list[Row] = []
         for part in range(bisect_right(self._firsts, start), bisect_right(self._firsts, end) + 1):

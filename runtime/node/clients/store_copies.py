@@ -46,7 +46,7 @@ class StoreCopyServer:
         self._open: dict[str, _OpenCopy] = {}
 
     @property
-    def verbs(self) -> dict[str, Callable[..., None]]:
+    def request_handlers(self) -> dict[str, Callable[..., None]]:
         """The function that answers each request."""
         return {
             "open_copy": self._handle_open_copy,

@@ -52,7 +52,7 @@ class FrameBatcher:
         if not (self.spare and may_wait and len(body) <= LONG):
             self._write(peer, self._held.pop(peer))
 
-    def look(self, commits: int, followers: Sequence[str]) -> None:
+    def choose_spare_followers(self, commits: int, followers: Sequence[str]) -> None:
         """Choose the spare followers, given the commits since the last look.
 
         `followers` must be empty if one of them is suspected.

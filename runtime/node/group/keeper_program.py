@@ -50,7 +50,7 @@ class LogHead(NamedTuple):
     number: int
 
     @staticmethod
-    def from_keeper(keeper: Evaluator) -> LogHead:
+    def from_storage_node(keeper: Evaluator) -> LogHead:
         """Return the head, as far as a member has applied the log."""
         rows: list[Any] = keeper.contents(HEAD)
         return LogHead(*rows[0][1:]) if rows else LogHead(0, "", "", 0)
@@ -87,7 +87,7 @@ def portable_name(version: Version) -> str:
 
 def keeper_program_for(hosted: Version) -> Version:
     """Return the program with which the members of a group host a program."""
-    program = cached_object("the keeper of a group", _keeper_ir)
+    program = cached_object("the keeper of a group", _storage_program_ir)
     functions = {function.name: find_external(function) for function in program.functions}
     functions |= {_PREFIX + name: function for name, function in hosted.externals.functions.items()}
     carried = (
@@ -105,7 +105,7 @@ def keeper_program_for(hosted: Version) -> Version:
     return version_of(program, Externals(functions, hosted.externals.lattices))
 
 
-def _keeper_ir() -> ir.Program:
+def _storage_program_ir() -> ir.Program:
     # This import builds the rules of the log, which takes longer than reading them from the cache.
     from bloomish.programs.protocols.keeper import Keeper
 

@@ -110,23 +110,23 @@ class GroupMember:
         """Set when a claim or the first commit may have taken effect, or a reign has ended."""
         self._has_ended = asyncio.Event()
         self._seed = find_initial_store(hosting.data, hosting.node)
-        keeper.transport.context.hosted = self._inbound
-        keeper.administration.group = self._status
+        keeper.transport.context.hosted = self._hosted_inbound
+        keeper.administration.group = self._group_status
         keeper.holds.speaker = self._running_node
 
     def _running_node(self) -> Node | None:
         node = self._node
         return node if node is not None and node.begun and node.stopped is None else None
 
-    def _inbound(self) -> Inbound | str:
+    def _hosted_inbound(self) -> Inbound | str:
         """Return what accepts the connections to the hosted node, or why nothing does."""
         if self._node is None or self._node.stopped is not None:
             return f"{self._keeper.address} {NOT_PRIMARY} {self._hosting.node}"
         assert isinstance(self._node.transport, Transport)
         return self._node.transport.inbound
 
-    def _status(self) -> GroupStatus:
-        head = LogHead.from_keeper(self._keeper.evaluator)
+    def _group_status(self) -> GroupStatus:
+        head = LogHead.from_storage_node(self._keeper.evaluator)
         node = self._running_node()
         hosted = node.administration.status() if node else None
         if node and hosted and node.gate.is_syncing:
@@ -157,7 +157,7 @@ class GroupMember:
         try:
             while True:
                 await self._wait_for_news()
-                head = LogHead.from_keeper(self._keeper.evaluator)
+                head = LogHead.from_storage_node(self._keeper.evaluator)
                 if (head.reign, head.life) == self._claim and head.life:
                     await self._run_as_primary(head.reign)
                     self._claim = (head.reign, "")
@@ -185,7 +185,7 @@ class GroupMember:
             self._insert(CLAIM, (*self._claim, patience))
 
     def _make_head_callback(self) -> Callable[[], None]:
-        return partial(self._on_log_applied, LogHead.from_keeper(self._keeper.evaluator))
+        return partial(self._on_log_applied, LogHead.from_storage_node(self._keeper.evaluator))
 
     def _on_log_applied(self, head: LogHead) -> None:
         """Take note of a head that is on this member's disk."""
@@ -215,7 +215,10 @@ class GroupMember:
             disk.start_commit()
             while disk.is_committing and not self._has_ended.is_set():
                 await self._wait_for_news()
-            if self._has_ended.is_set() or LogHead.from_keeper(keeper.evaluator).reign != reign:
+            if (
+                self._has_ended.is_set()
+                or LogHead.from_storage_node(keeper.evaluator).reign != reign
+            ):
                 return
             if self._seed is not None and not disk.is_new:
                 retire_initial_store(self._seed)
@@ -227,7 +230,7 @@ class GroupMember:
                 keeper.stop(f"{hosting.node} has failed: {node.stopped}")
         finally:
             watching.cancel()
-            bundles.look(0, ())
+            bundles.choose_spare_followers(0, ())
             keeper.sender.bundles = None
             ended = self._node
             self._node = None
@@ -296,7 +299,7 @@ class GroupMember:
         while looks < STEP_DOWN:
             await asyncio.sleep(LOOK)
             before, commits = commits, self._disk.number if self._disk else 0
-            bundles.look(commits - before, self._trusted_followers())
+            bundles.choose_spare_followers(commits - before, self._trusted_followers())
             command = self._disk.commands if self._disk and self._disk.is_committing else None
             waiting, looks = command, (looks + 1) * (command is not None and command == waiting)
         self._keeper.log.warning("the group takes no commit, so this member steps down")

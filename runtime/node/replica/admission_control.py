@@ -13,7 +13,12 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.ir.service import ADD, SERVING, Written, part_name
 from bloomish.programs.serving.records import Call
-from bloomish.runtime.node.replica.log_rule_builder import INT, WILD, LogRuleBuilder, comparison
+from bloomish.runtime.node.replica.log_rule_builder import (
+    INT,
+    WILD,
+    LogRuleBuilder,
+    make_comparison,
+)
 
 SHORTAGE = "-shortage"
 """The input with the reason why operations that only add rows are turned away.  "" ends that."""
@@ -52,11 +57,11 @@ def add_admission_rules(program: ir.Program) -> ir.Program:
     known = ("ready_call", "known_result", "local_result", "fresh_request", "excess_request")
     if not (source and new.has_collections(*known)):
         return program
-    has = new.atom
+    has = new.make_atom
     lacks = new.negated_atom
     rule = new.add_rule
     request, call, why = map(ir.Var, ("request", "call", "why"))
-    new.declare(_TURNED_AWAY, "scratch", request=_STR, why=_STR)
+    new.declare_collection(_TURNED_AWAY, "scratch", request=_STR, why=_STR)
     refused = has(_TURNED_AWAY, request, why)
     facts = [*program.facts]
     operation = ir.Field(call, Call._fields.index("operation"), _STR)
@@ -64,11 +69,11 @@ def add_admission_rules(program: ir.Program) -> ir.Program:
     for given in (SHORTAGE, DIRE_SHORTAGE):
         short = f"{given}_now"
         adding = f"{given}_stops"
-        new.declare(given, "input", why=_STR)
-        new.declare(short, "table", ir.Column("one", INT, key=True), why=_STR)
-        new.declare(adding, "const", operation=_STR)
+        new.declare_collection(given, "input", why=_STR)
+        new.declare_collection(short, "table", ir.Column("one", INT, key=True), why=_STR)
+        new.declare_collection(adding, "const", operation=_STR)
         reason = has(short, ir.Const(0), why)
-        rule(reason, "<+-", has(given, why), comparison(why, "!=", ir.Const("")))
+        rule(reason, "<+-", has(given, why), make_comparison(why, "!=", ir.Const("")))
         rule(reason, "<-", has(given, ir.Const("")), reason)
         is_stopped = (has(short, WILD, why), *is_new, has(adding, operation))
         rule(refused, "<=", *is_stopped, lacks("excess_request", request))
@@ -77,11 +82,11 @@ def add_admission_rules(program: ir.Program) -> ir.Program:
     result = ir.TupleExpr((ir.Const(NO_MEMORY), why, ir.Const(())))
     rule(has("local_result", request, result), "<=", refused)
 
-    def gated(original: ir.Rule) -> ir.Rule:
+    def guard_rule(original: ir.Rule) -> ir.Rule:
         if original.head != f"{SERVING}.fresh_request" or isinstance(
             original.args[0], ir.Aggregate
         ):
             return original
         return replace(original, body=(*original.body, lacks(_TURNED_AWAY, original.args[0])))
 
-    return replace(new.program(map(gated, program.rules)), facts=tuple(facts))
+    return replace(new.program(map(guard_rule, program.rules)), facts=tuple(facts))

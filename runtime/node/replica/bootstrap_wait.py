@@ -67,7 +67,7 @@ class BootstrapWait:
         self.restored: Path | None = None
         """The store with which the node must start again."""
 
-    def why(self) -> str:
+    def waiting_reason(self) -> str:
         """Return what the replica waits for."""
         if silent := ", ".join(self._silent):
             return (
@@ -85,7 +85,7 @@ class BootstrapWait:
         while self.is_on:
             known = await ask_all(self._context, [*self._others, *self._neighbours], identity_of)
             self._silent = [other for other in self._others if other not in known]
-            self.follow(known.values())
+            self.adopt_restored_store(known.values())
             has_begun = any(known.get(other) is not None for other in self._others)
             if self.restored or self._is_ordered or has_begun:
                 break
@@ -97,7 +97,7 @@ class BootstrapWait:
         """Whether a restore has begun to send a store, which may replace the empty one."""
         return self.is_on and bool(self._restore_folders())
 
-    def follow(self, identities: Collection[str | None]) -> None:
+    def adopt_restored_store(self, identities: Collection[str | None]) -> None:
         """Take the store of a restore with which another node has started."""
         for folder in self._restore_folders():
             if folder.suffix[1:] in identities:
@@ -120,11 +120,13 @@ class BootstrapWait:
 
     # -- orders; each may raise BloomishError or OSError
 
-    async def found(self) -> None:
+    async def found_log(self) -> None:
         """Let the replica found its log with the others."""
         self._is_ordered = True
 
-    async def take(self, identity: str, ending: str, offset: int, piece: bytes) -> None:
+    async def receive_store_piece(
+        self, identity: str, ending: str, offset: int, piece: bytes
+    ) -> None:
         """Write a piece of the store for the restored cluster with this identity."""
         store = self._require_waiting(identity)
         if ending not in SENT:
@@ -136,7 +138,7 @@ class BootstrapWait:
             file.seek(offset)
             file.write(piece)
 
-    async def keep(self, identity: str, sizes: Sequence[int]) -> None:
+    async def verify_and_sync_store(self, identity: str, sizes: Sequence[int]) -> None:
         """Check that a restored store has arrived in full, and sync it to disk."""
         store = self._require_waiting(identity)
         files = [store.with_suffix(ending) for ending in SENT]

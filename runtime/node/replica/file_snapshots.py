@@ -88,14 +88,14 @@ def add_file_snapshot_rules(program: ir.Program) -> ir.Program:
     new = LogRuleBuilder(program, logs[0], "files")
     if not (new.has_collections(*_OF_THE_LOG) and _has_only_stored_parts(program, log)):
         return program
-    has = new.atom
+    has = new.make_atom
     lacks = new.negated_atom
     rule = new.add_rule
     for name in (ENABLE, ARRIVES, OUTDATE):
-        new.declare(name, "input", yes=BOOL)
-    new.declare(FAILS, "input", by_rows=BOOL)
+        new.declare_collection(name, "input", yes=BOOL)
+    new.declare_collection(FAILS, "input", by_rows=BOOL)
     for name in (_ENABLED, _BY_FILE, _INSTALLED):
-        new.declare(name, "table", yes=BOOL)
+        new.declare_collection(name, "table", yes=BOOL)
     reached = ir.Var("reached")
     row = ir.Var("row")
     rule(has(_ENABLED, YES), "<+", has(ENABLE))
@@ -112,7 +112,7 @@ def add_file_snapshot_rules(program: ir.Program) -> ir.Program:
     _add_offer_cooldown_rules(new)
     emptying = {emptying_rule.name for emptying_rule in _emptying_rules(program)}
 
-    def gated(old: ir.Rule) -> ir.Rule:
+    def guard_rule(old: ir.Rule) -> ir.Rule:
         reads = {atom.collection.removeprefix(log) for atom in atoms_of(old)}
         is_impatient = old.head == log + "idle" and BEAT in reads
         if old.name in emptying:
@@ -121,7 +121,7 @@ def add_file_snapshot_rules(program: ir.Program) -> ir.Program:
             return replace(old, body=(*old.body, lacks(_BY_FILE)))
         return old
 
-    return new.program(map(gated, program.rules))
+    return new.program(map(guard_rule, program.rules))
 
 
 def _add_offer_cooldown_rules(new: LogRuleBuilder) -> None:
@@ -132,11 +132,11 @@ def _add_offer_cooldown_rules(new: LogRuleBuilder) -> None:
     Old offers may still be on their way, and one member may lack the entries that others keep. A
     replica that stalls or is being repaired cannot use entries, so it still accepts offers.
     """
-    has = new.atom
+    has = new.make_atom
     giver = ir.Var("giver")
     left = "-settling"
-    new.declare(SETTLE, "input", yes=BOOL)
-    new.declare(left, "table", ir.Column("one", INT, key=True), beats=INT)
+    new.declare_collection(SETTLE, "input", yes=BOOL)
+    new.declare_collection(left, "table", ir.Column("one", INT, key=True), beats=INT)
     anew = has(left, ir.Const(0), ir.Const(SETTLING))
     new.add_rule(anew, "<+-", has(SETTLE))
     new.add_rule(anew, "<+-", has("entry"), has(left))
@@ -210,7 +210,7 @@ class FileSnapshots:
         current: list[Any] = self._evaluator.contents(self.log + CURRENT)
         return bool(reached.position > applied[0][0] or reached.slot > current[0][0])
 
-    def give_up(self, by_rows: bool) -> None:
+    def abandon_file_transfer(self, by_rows: bool) -> None:
         """Give up the file.  With `by_rows`, ask the same donor for rows; else await an offer."""
         self._evaluator.insert(self.log + FAILS, [(by_rows,)])
 

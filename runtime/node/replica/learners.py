@@ -26,8 +26,8 @@ from bloomish.runtime.node.replica.log_rule_builder import (
     WILD,
     YES,
     LogRuleBuilder,
-    comparison,
-    plus,
+    make_addition,
+    make_comparison,
 )
 
 INVITE = "-invite"
@@ -61,13 +61,13 @@ def _add_learners_to_log(program: ir.Program, log: str) -> ir.Program:
 
 def _add_catch_up_rules(new: LogRuleBuilder) -> None:
     member, beats, slot, number = map(ir.Var, ("member", "beats", "slot", "number"))
-    has = new.atom
+    has = new.make_atom
     lacks = new.negated_atom
     rule = new.add_rule
     here = ir.Here()
-    new.declare(INVITE, "input", member=ADDRESS)
-    new.declare(_INVITED, "table", ir.Column("member", ADDRESS, key=True), beats=INT)
-    new.declare(_LEARNER, "scratch", yes=BOOL)
+    new.declare_collection(INVITE, "input", member=ADDRESS)
+    new.declare_collection(_INVITED, "table", ir.Column("member", ADDRESS, key=True), beats=INT)
+    new.declare_collection(_LEARNER, "scratch", yes=BOOL)
     invited = has(_INVITED, member, beats)
     beat = has(BEAT)
     at = has(CURRENT, slot)
@@ -79,42 +79,42 @@ def _add_catch_up_rules(new: LogRuleBuilder) -> None:
     idle = (lacks("acting"), lacks("halted"))
     rule(learner, "<=", has(_INVITED), *idle)
     rule(learner, "<=", has(MEMBERS, here), *idle)
-    others = (has(MEMBERS, member), comparison(member, "!=", here))
+    others = (has(MEMBERS, member), make_comparison(member, "!=", here))
     # A removed node may still find its name among the members, but it gets no heartbeats.
     for is_wanted in (has(_INVITED), lacks(SUSPECT, member)):
         rule(has("needs", member, here, slot), "<~", beat, learner, at, *others, is_wanted)
 
     # One request per heartbeat is too slow for a busy log.  So after an answer with FULL entries,
     # the learner sends the next request at once.
-    new.declare(_TEACHER, "table", ir.Column("one", INT, key=True), member=ADDRESS)
-    new.declare(_FETCHED, "scratch", last=INT, entries=INT)
+    new.declare_collection(_TEACHER, "table", ir.Column("one", INT, key=True), member=ADDRESS)
+    new.declare_collection(_FETCHED, "scratch", last=INT, entries=INT)
     teacher = (ir.Const(0), ir.Aggregate("max", member))
     new.add_aggregate_rule(_TEACHER, teacher, "<+-", has("progress", WILD, member), learner)
     fetched = (ir.Aggregate("max", slot), ir.Aggregate("count"))
     new.add_aggregate_rule(_FETCHED, fetched, "<=", has("entry", WILD, slot), learner)
     last = ir.Var("last")
-    is_full = (has(_FETCHED, last, number), comparison(number, ">=", FULL))
-    is_near = (at, comparison(last, "<", plus(slot, 10 * FULL)))
-    asking = has("fetch", member, here, plus(last, 1))
+    is_full = (has(_FETCHED, last, number), make_comparison(number, ">=", FULL))
+    is_near = (at, make_comparison(last, "<", make_addition(slot, 10 * FULL)))
+    asking = has("fetch", member, here, make_addition(last, 1))
     rule(asking, "<~", *is_full, *is_near, has(_TEACHER, WILD, member))
 
 
 def _add_retention_rules(new: LogRuleBuilder) -> None:
     replica, slot, beats, later = map(ir.Var, ("replica", "slot", "beats", "later"))
-    has = new.atom
+    has = new.make_atom
     lacks = new.negated_atom
     rule = new.add_rule
     key = ir.Column("replica", ADDRESS, key=True)
-    new.declare(KEEP, "input", replica=ADDRESS, slot=INT, beats=INT)
-    new.declare(_KEPT, "table", key, slot=INT, beats=INT)
+    new.declare_collection(KEEP, "input", replica=ADDRESS, slot=INT, beats=INT)
+    new.declare_collection(_KEPT, "table", key, slot=INT, beats=INT)
     back = f"{_KEPT}_ends"
-    new.declare(back, "scratch", replica=ADDRESS)
+    new.declare_collection(back, "scratch", replica=ADDRESS)
     kept = has(_KEPT, replica, slot, beats)
     asked = has(KEEP, replica, slot, beats)
     longest = (replica, ir.Aggregate("max", slot), ir.Aggregate("max", beats))
     new.add_aggregate_rule(_KEPT, longest, "<+-", asked)
     new.add_countdown(kept, lacks(KEEP, replica), lacks(back, replica))
     for news in (has(HEARD, replica, later), has("needs", WILD, replica, later)):
-        rule(has(back, replica), "<=", kept, news, comparison(later, ">", slot))
+        rule(has(back, replica), "<=", kept, news, make_comparison(later, ">", slot))
     rule(kept, "<-", kept, has(back, replica))
     rule(has("bound", slot), "<=", has(BEAT), kept)

@@ -148,7 +148,7 @@ class LogBootstrap:
 
     async def is_founder(self) -> bool:
         """Ask all other replicas whether this replica founds the log together with them."""
-        asking = [asyncio.ensure_future(self._introduce_to(other)) for other in self._others]
+        asking = [asyncio.ensure_future(self._exchange_disk_names(other)) for other in self._others]
         try:
             for answer in asyncio.as_completed(asking):
                 fits, identity = await answer
@@ -207,7 +207,7 @@ class LogBootstrap:
     def waiting_reason(self) -> str:
         """Return a text that says what a new log is waiting for."""
         if self.waiting.is_on:
-            return self.waiting.why()
+            return self.waiting.waiting_reason()
         if not self._missing and not self._is_first:
             first = ", ".join(self._first_log)
             return f"a new log takes the identity of its cluster from {first}; start all of them"
@@ -220,7 +220,7 @@ class LogBootstrap:
         text = f"{NEW_LOG}; missing: {missing}"
         return text + SAME_FILES * any(self._missing.values())
 
-    async def _introduce_to(self, other: str) -> tuple[bool, str]:
+    async def _exchange_disk_names(self, other: str) -> tuple[bool, str]:
         """Exchange the names of disks with the replica `other`, retrying until that succeeds.
 
         Return whether this replica may be a founder, and the cluster identity that `other` has.

@@ -32,20 +32,22 @@ class LogRuleBuilder:
         """
         return all(self._log + name in self.declared for name in names)
 
-    def declare(self, name: str, kind: ir.Kind, *columns: ir.Column, **plain: ir.Type) -> None:
+    def declare_collection(
+        self, name: str, kind: ir.Kind, *columns: ir.Column, **plain: ir.Type
+    ) -> None:
         """Add a collection."""
         named = (ir.Column(column, type_) for column, type_ in plain.items())
         self.collections.append(ir.Collection(self._log + name, kind, (*columns, *named)))
 
-    def atom(self, name: str, *args: ir.Expr) -> ir.Atom:
+    def make_atom(self, name: str, *args: ir.Expr) -> ir.Atom:
         """Return an atom.  Columns without an argument match anything."""
         known = {collection.name: collection for collection in self.collections}
         columns = (known.get(self._log + name) or self.declared[self._log + name]).columns
         return ir.Atom(self._log + name, (*args, *[WILD] * (len(columns) - len(args))))
 
     def negated_atom(self, name: str, *args: ir.Expr) -> ir.Atom:
-        """Return the negation of the atom that `atom` returns."""
-        return replace(self.atom(name, *args), negated=True)
+        """Return the negation of the atom that `make_atom` returns."""
+        return replace(self.make_atom(name, *args), negated=True)
 
     def add_rule(self, head: ir.Atom, op: ir.Operator, *body: ir.Literal) -> None:
         """Add a rule."""
@@ -61,9 +63,11 @@ class LogRuleBuilder:
     def add_countdown(self, row: ir.Atom, *unless: ir.Atom) -> None:
         """Lower the last column of a table's rows by 1 at each heartbeat, and delete them at 0."""
         *rest, beats = row.args
-        lower = ir.Atom(row.collection, (*rest, plus(beats, -1)))
-        self.add_rule(lower, "<+", self.atom(BEAT), row, comparison(beats, ">", 0), *unless)
-        self.add_rule(row, "<-", self.atom(BEAT), row)
+        lower = ir.Atom(row.collection, (*rest, make_addition(beats, -1)))
+        self.add_rule(
+            lower, "<+", self.make_atom(BEAT), row, make_comparison(beats, ">", 0), *unless
+        )
+        self.add_rule(row, "<-", self.make_atom(BEAT), row)
 
     def program(self, rules: Iterable[ir.Rule] | None = None) -> ir.Program:
         """Return the program with all additions.  If given, `rules` replace its original rules."""
@@ -75,13 +79,13 @@ class LogRuleBuilder:
         )
 
 
-def comparison(
+def make_comparison(
     left: ir.Expr, op: Literal["<", ">", ">=", "!="], right: ir.Expr | int
 ) -> ir.Condition:
     """Return a condition that compares two expressions."""
     return ir.Condition(ir.Binary(op, left, ir.Const(right) if isinstance(right, int) else right))
 
 
-def plus(number: ir.Expr, step: int) -> ir.Expr:
+def make_addition(number: ir.Expr, step: int) -> ir.Expr:
     """Return the expression `number + step`."""
     return ir.Binary("+", number, ir.Const(step))

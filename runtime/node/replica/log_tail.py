@@ -50,7 +50,7 @@ class LogChunk(NamedTuple):
     given_up: Any
 
     @property
-    def end(self) -> int:
+    def end_slot(self) -> int:
         """The slot after the last entry."""
         return self.first + len(self.entries)
 
@@ -96,7 +96,7 @@ class LogTail:
             self._store_entries(*self._latest)
             while self._size > LARGEST:
                 del self._readers[min(self._readers, key=self._readers.__getitem__)]
-                self._trim()
+                self._trim_entries()
 
     def clear(self) -> None:
         """Drop all entries and readers.  After a snapshot, the entries have a gap."""
@@ -115,7 +115,7 @@ class LogTail:
         if not self._readers:
             self._load_existing_entries(evaluator)
         self._readers[reader] = min(needed or end, end)
-        self._trim()
+        self._trim_entries()
         entries = []
         size = 0
         if wanted >= self.first:
@@ -162,7 +162,7 @@ class LogTail:
         if entry := self._entries.pop(slot, None):
             self._size -= _entry_size(entry)
 
-    def _trim(self) -> None:
+    def _trim_entries(self) -> None:
         """Drop the entries that no reader needs."""
         if not self._readers:
             self.clear()

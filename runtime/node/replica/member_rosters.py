@@ -48,14 +48,14 @@ def bind_rosters_to_members(program: ir.Program) -> ir.Program:
             return replace(literal, collection=CURRENT)
         return literal
 
-    def changed(rule: ir.Rule) -> ir.Rule:
+    def rewrite_rule(rule: ir.Rule) -> ir.Rule:
         body = tuple(map(following, rule.body))
         return rule if body == rule.body else replace(rule, body=body)
 
     node = (ir.Var("node"),)
     unknown = ir.Atom(log + CONFIGURATION, (ir.Wild(),), negated=True)
     rules = (
-        *map(changed, program.rules),
+        *map(rewrite_rule, program.rules),
         ir.Rule("-members", CURRENT, node, "<=", (ir.Atom(log + MEMBERS, node),)),
         ir.Rule("-declared", CURRENT, node, "<=", (ir.Atom(founders.name, node), unknown)),
     )

@@ -190,7 +190,7 @@ class SnapshotTransfers:
             if self.arrived is None:
                 self._remove_folders()
         if node.stopped is None:
-            self._files.give_up(by_rows)
+            self._files.abandon_file_transfer(by_rows)
             node.loop.tick_now()
             await loading_notices.announce_loading(
                 node.transport.context, loading_notices.DONE, size
@@ -250,7 +250,7 @@ class SnapshotTransfers:
     async def _open_and_verify(self, path: Path, giver: str) -> Store:
         """Open a copy in another thread, which checks each row."""
 
-        def opened() -> Store:
+        def open_store() -> Store:
             sync_file(path)
             return Store(path, giver, self._node.program, self._values, TABLES)
 
@@ -258,7 +258,7 @@ class SnapshotTransfers:
             with suppress(Exception, asyncio.CancelledError):
                 done.result().close()
 
-        opening = asyncio.get_running_loop().run_in_executor(None, opened)
+        opening = asyncio.get_running_loop().run_in_executor(None, open_store)
         try:
             return await asyncio.shield(opening)
         except asyncio.CancelledError:

@@ -72,8 +72,8 @@ def send_snapshots_in_blocks(program: ir.Program) -> ir.Program:
 
 def _rewrite_snapshot_rules(program: ir.Program, log: str) -> ir.Program:
     new = LogRuleBuilder(program, log, "giving")
-    declare = new.declare
-    has = new.atom
+    declare = new.declare_collection
+    has = new.make_atom
     lacks = new.negated_atom
     rule = new.add_rule
     declared = new.declared
@@ -195,7 +195,7 @@ class _TableCopy:
     garbage collector ignores them.
     """
 
-    def block(self, number: int) -> list[tuple[str, Row]]:
+    def block_rows(self, number: int) -> list[tuple[str, Row]]:
         """Return the rows of a block, or [] if the copy has no such block."""
         while len(self.blocks) <= number and (left := self.size - BLOCK * len(self.blocks)) > 0:
             # The last block asks for a row too many, to show that no row is left behind.
@@ -337,6 +337,6 @@ class Snapshots:
         copy = self._copies[log]
         insert = self._evaluator.insert
         insert(log + SERVED, [(taker, copy.name, block)])
-        for number, (source, row) in enumerate(copy.block(block), block * BLOCK):
+        for number, (source, row) in enumerate(copy.block_rows(block), block * BLOCK):
             insert(log + NUMBERS, [(block, number)])
             insert(source, [(number, *row)])

@@ -106,12 +106,12 @@ class TableDigests:
     def _scan(self, copies: Sequence[Iterator[list[Row]]], written: Counter[str]) -> Iterator[None]:
         base = {name: -written[name] for name in self._tables}
         for (name, table), steps in zip(self._tables.items(), copies, strict=True):
-            for digest in self._digests_of(table, steps):
+            for digest in self._incremental_digests(table, steps):
                 base[name] += digest
                 yield
         self._base = base
 
-    def _digests_of(self, table: StoredTable, steps: Iterator[list[Row]]) -> Iterator[int]:
+    def _incremental_digests(self, table: StoredTable, steps: Iterator[list[Row]]) -> Iterator[int]:
         """Yield the digest of a few rows at a time.  The engine makes no Python rows for that."""
         if (pack := getattr(steps, "packed", None)) is None:
             return (table.digest(table.to_sql(rows)) for rows in steps if rows)

@@ -12,7 +12,12 @@ from __future__ import annotations
 from bloomish import ir
 from bloomish.programs.log.interface import ABLE, MEMBERS, NEWEST
 from bloomish.runtime.node.replica.log_lookup import log_prefixes
-from bloomish.runtime.node.replica.log_rule_builder import BEAT, WILD, LogRuleBuilder, comparison
+from bloomish.runtime.node.replica.log_rule_builder import (
+    BEAT,
+    WILD,
+    LogRuleBuilder,
+    make_comparison,
+)
 
 BEATS = 3_000
 """For how many heartbeats after its start a replica keeps announcing a withdrawn offer."""
@@ -28,14 +33,14 @@ def add_withdrawal_rules(program: ir.Program) -> ir.Program:
         new = LogRuleBuilder(program, log, "withdrawing")
         if not new.has_collections(ABLE, NEWEST, _OFFERING, _CONSENTS, _IN_USE):
             continue
-        has = new.atom
-        differs = comparison(other, "!=", version)
+        has = new.make_atom
+        differs = make_comparison(other, "!=", version)
         # To withdraw its offers, a replica offers the version that is in use.
         new.add_rule(
             has(_OFFERING, replica, ir.Here(), version),
             "<~",
             has(BEAT, number),
-            comparison(number, "<", BEATS),
+            make_comparison(number, "<", BEATS),
             has(NEWEST, WILD, version),
             has(_IN_USE, version),
             has(ABLE, other),

@@ -120,7 +120,7 @@ class DiskHandshake:
         if store is not None and not has_log and not self._disk:
             self._disk = token_hex(8)
             try:
-                self._save()
+                self._save_known_disks()
             except StoreError as fault:
                 store.close()
                 raise BloomishError(str(fault)) from fault
@@ -144,7 +144,7 @@ class DiskHandshake:
             if address != self._context.address
         ]
 
-    def _save(self) -> None:
+    def _save_known_disks(self) -> None:
         """Write down what the node knows.  Raise StoreError if that fails."""
         if self._store is not None:
             own = {"disk": self._disk, "lost": self._lost, "replaces": self._replaces}
@@ -154,7 +154,7 @@ class DiskHandshake:
     # -- what others are told
 
     @property
-    def refusal(self) -> str:
+    def refusal_reason(self) -> str:
         """Why this node takes no rows, or ""."""
         return self._disk_loss_message() if self._is_guarded and self._lost else ""
 
@@ -170,7 +170,7 @@ class DiskHandshake:
                 f"this node has an empty disk, and has no answer from {', '.join(self._silent)}\n"
                 "  help: start all nodes; they may know an earlier disk of this one"
             )
-        return self.refusal
+        return self.refusal_reason
 
     def status(self) -> GuardsStatus:
         """Return what `health.py` needs to compare this node with the others."""
@@ -207,14 +207,14 @@ class DiskHandshake:
         handshake is malformed.
         """
         if greeting is None:
-            return self.refusal
+            return self.refusal_reason
         disk = str(greeting["disk"])
         yours = str(greeting["yours"])
         before = dict(self._known), dict(self._lost), self._history
         if why := self._record_peer_history(peer, greeting.get("history")):
             return why
         if self.waiting.is_on:
-            self.waiting.follow([self._history])
+            self.waiting.adopt_restored_store([self._history])
         if self.waiting.restored:
             return f"{self._context.address} is about to start with the store of a restore"
         if primary := greeting.get("primary"):
@@ -223,7 +223,7 @@ class DiskHandshake:
         is_other = self._record_peer_disk(peer, disk, greeting["replaces"], greeting["lost"])
         if before != (self._known, self._lost, self._history):
             try:
-                self._save()
+                self._save_known_disks()
             except StoreError as fault:  # the next commit stops the node, if the fault stays
                 self._context.warn("greeting", f"cannot write down the disk of {peer}: {fault}")
         rosters = {role: [*map(str, nodes)] for role, nodes in dict(greeting["rosters"]).items()}
@@ -235,7 +235,7 @@ class DiskHandshake:
             return self._other_rosters
         if greeting["guarded"] and (is_other or greeting["lost"]):
             return f"{peer} has lost its disk, so it gets no rows\n  help: {disk_loss_cure(peer)}"
-        return self.refusal
+        return self.refusal_reason
 
     def _record_peer_history(self, peer: str, history: str | None) -> str:
         """Take note of the history of a peer's disk.  Return why no rows may flow, or ""."""
@@ -330,7 +330,7 @@ class DiskHandshake:
             return False
         self._replaces = sorted({*self._replaces, *self._lost.values()})
         self._lost = {}
-        self._save()
+        self._save_known_disks()
         self._context.log.warning("an operator has accepted the loss of this node's earlier disk")
         await self._shake_hands_with(self._peers)
         return True

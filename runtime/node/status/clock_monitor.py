@@ -80,13 +80,13 @@ class ClockMonitor:
         offsets = [time.time() - began] if node.address in keepers else []
         node.loop.clock.record_offsets(offsets, len(keepers))
 
-        async def hear(other: RemoteNode) -> None:
+        async def ask_peer_clock(other: RemoteNode) -> None:
             if other.clock is not None and uptime() - began < REACH:
                 offsets.append(other.clock - uptime())
             if node.loop.clock.record_offsets(offsets, len(keepers)):
                 self._has_compared.set()
 
-        await ask_all(node.transport.context, sorted({*keepers} - {node.address}), hear)
+        await ask_all(node.transport.context, sorted({*keepers} - {node.address}), ask_peer_clock)
 
     def _warn_of_skew(self, ahead: float) -> None:
         side = "ahead of" if ahead > 0 else "behind"

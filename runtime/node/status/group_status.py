@@ -14,7 +14,7 @@ def member_reports(statuses: Statuses) -> dict[str, dict[str, GroupStatus]]:
     return groups
 
 
-def primaries(statuses: Statuses) -> dict[str, str]:
+def primary_by_node(statuses: Statuses) -> dict[str, str]:
     """Return the member that runs each replicated node, unless another knows of a later reign."""
     return {
         node: name
@@ -28,5 +28,7 @@ def primaries(statuses: Statuses) -> dict[str, str]:
 def hosted_nodes(statuses: Statuses) -> dict[str, Status]:
     """Return the status of each replicated node that has a primary."""
     members = member_reports(statuses)
-    hosted = {node: members[node][name]["hosted"] for node, name in primaries(statuses).items()}
+    hosted = {
+        node: members[node][name]["hosted"] for node, name in primary_by_node(statuses).items()
+    }
     return {node: status for node, status in hosted.items() if status}

@@ -119,7 +119,7 @@ class HttpServer:
                 return found[0]
         raise TimeoutError
 
-    def metrics(self) -> bytes:
+    def prometheus_text(self) -> bytes:
         """Return all metrics in the text format of Prometheus."""
         return generate_latest(self._registry)
 
@@ -196,7 +196,7 @@ def _node_metrics(reading: _MetricsSample) -> Iterator[Metric]:
         down.add_metric([peer], peer in status["unreachable"])
     yield from (queued, down)
     yield from _rule_metrics(reading)
-    yield from _gauges("log", "path", OF_LOGS, status["logs"])
+    yield from _make_gauges("log", "path", OF_LOGS, status["logs"])
     frontier = GaugeMetricFamily("bloomish_frontier", "Closed so far", labels=["stream"])
     held = GaugeMetricFamily("bloomish_frontier_held", "1: by", labels=["stream", "producer"])
     for frontier_status in status["frontiers"]:
@@ -212,8 +212,8 @@ def _node_metrics(reading: _MetricsSample) -> Iterator[Metric]:
     for drop in status.get("dropped_rows", ()):
         dropped.add_metric([drop["collection"], drop["kind"]], drop["rows"])
     yield dropped
-    yield from _gauges("source", "name", OF_SOURCES, status.get("sources", ()))
-    yield from _gauges("sink", "output", OF_SINKS, status.get("sinks", ()))
+    yield from _make_gauges("source", "name", OF_SOURCES, status.get("sources", ()))
+    yield from _make_gauges("sink", "output", OF_SINKS, status.get("sinks", ()))
     sizes = GaugeMetricFamily("bloomish_table_rows", "Rows of a table", labels=["table"])
     for name, count in reading.table_sizes.items():
         sizes.add_metric([name], count)
@@ -242,7 +242,7 @@ def _rule_metrics(reading: _MetricsSample) -> Iterator[CounterMetricFamily]:
         yield family
 
 
-def _gauges(
+def _make_gauges(
     kind: str, label: str, texts: Mapping[str, str], parts: Sequence[Mapping[str, Any]]
 ) -> Iterator[GaugeMetricFamily]:
     """Yield a gauge for each key of `texts`.  Its samples are the `parts`, named by `label`."""
@@ -263,7 +263,7 @@ def _make_request_handler(server: HttpServer) -> type[BaseHTTPRequestHandler]:
             path = urlsplit(self.path).path
             try:
                 if path == "/metrics":
-                    self._answer(200, server.metrics(), CONTENT_TYPE_PLAIN_0_0_4)
+                    self._answer(200, server.prometheus_text(), CONTENT_TYPE_PLAIN_0_0_4)
                 elif path == "/health":
                     server.status()
                     self._answer(200, b"healthy\n")

@@ -43,13 +43,13 @@ async def announce_loading(context: ConnectionContext, what: str, size: int) -> 
         request_if_supported,  # the client takes long to import
     )
 
-    async def tell(other: RemoteNode) -> None:
+    async def notify_peer(other: RemoteNode) -> None:
         await request_if_supported(other, "loading", context.address, what, size)
 
     others = [name for name in context.directory.nodes if name != context.address]
     with suppress(TimeoutError):
         async with asyncio.timeout(DELAY if what else None):
-            await ask_all(context, others, tell)
+            await ask_all(context, others, notify_peer)
 
 
 class LoadingNotices:

@@ -99,7 +99,7 @@ class MemoryMonitor:
         return self._levels[0].refusal
 
     @property
-    def verbs(self) -> dict[str, Callable[..., None]]:
+    def request_handlers(self) -> dict[str, Callable[..., None]]:
         """The function that answers each request."""
         return {level.verb: partial(self._handle_shortage_report, level) for level in self._levels}
 
@@ -142,7 +142,7 @@ class MemoryMonitor:
         self._core.evaluator.save_memory(memory_usage.memory_pressure_level(share), at_once)
 
     def _notify_members(self, level: _ShortageLevel, usage: str) -> None:
-        async def tell(other: RemoteNode) -> object:
+        async def notify_peer(other: RemoteNode) -> object:
             from bloomish.runtime.client.store_download import (
                 request_if_supported,  # takes long to import
             )
@@ -153,7 +153,7 @@ class MemoryMonitor:
         if now - level.told >= TELL and (level.telling is None or level.telling.done()):
             others = sorted(self._core.members - {self._context.address})
             level.told = now
-            level.telling = asyncio.create_task(ask_all(self._context, others, tell))
+            level.telling = asyncio.create_task(ask_all(self._context, others, notify_peer))
 
     def _handle_shortage_report(
         self, level: _ShortageLevel, client: ClientConnection, request: int, member: str, usage: str

@@ -34,14 +34,18 @@ def frontier_statuses(
         if path.startswith(INPUT) and own == "passed":
             feeding = [source for source in sources if source["watermark"] == path[len(INPUT) :]]
             holders = [source["name"] for source in feeding if source["holds_back"]]
-            found.append(_frontier_status(path[len(INPUT) :], _column(evaluator, name, 1), holders))
+            found.append(
+                _frontier_status(path[len(INPUT) :], _column_values(evaluator, name, 1), holders)
+            )
             if feeding and all(source["state"] == "ended" for source in feeding):
                 found[-1]["has_ended"] = True
         elif path.startswith(MARKS) and own == "holders":
-            times = _column(evaluator, f"{path}.frontier")
-            found.append(_frontier_status(path[len(MARKS) :], times, _column(evaluator, name)))
-        elif name == f"{ROUNDS}holders" and (holders := _column(evaluator, name)):
-            (step,) = _column(evaluator, f"{ROUNDS}current", 1)
+            times = _column_values(evaluator, f"{path}.frontier")
+            found.append(
+                _frontier_status(path[len(MARKS) :], times, _column_values(evaluator, name))
+            )
+        elif name == f"{ROUNDS}holders" and (holders := _column_values(evaluator, name)):
+            (step,) = _column_values(evaluator, f"{ROUNDS}current", 1)
             found.append(_frontier_status("rounds", [step], holders))
             found[-1]["time"] = f"step {step}"
     return found
@@ -68,7 +72,7 @@ def late_row_counts(program: ir.Program, evaluator: Evaluator) -> dict[str, int]
     return {str(input): rows for input, rows in counts}
 
 
-def _column(evaluator: Evaluator, collection: str, place: int = 0) -> list[Any]:
+def _column_values(evaluator: Evaluator, collection: str, place: int = 0) -> list[Any]:
     return [row[place] for row in evaluator.contents(collection)]
 
 

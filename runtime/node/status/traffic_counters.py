@@ -143,7 +143,7 @@ class TrafficCounters:
         for wire, number in rows:
             self._rows[wire] += number
 
-    def unanswered(self, question: str, seconds: float) -> None:
+    def count_unanswered(self, question: str, seconds: float) -> None:
         """Count a question that will get no answer."""
         if operation := self._open.pop(question, None):
             self._count(operation, "failed", seconds)

@@ -32,7 +32,7 @@ from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.node.group.keeper_program import LOG
 from bloomish.runtime.node.plan_validation import load_validated_target
 from bloomish.runtime.node.replica.log_lookup import log_prefixes
-from bloomish.runtime.node.status.group_status import hosted_nodes, primaries
+from bloomish.runtime.node.status.group_status import hosted_nodes, primary_by_node
 from bloomish.runtime.operate.cluster.errors import StartFailed
 from bloomish.runtime.operate.cluster.launcher import (
     Launcher,
@@ -437,7 +437,7 @@ class RunningCluster:
 
     async def primary_of(self, node: str) -> str:
         """Return the member that runs a replicated node.  Wait until there is one."""
-        while node not in (found := primaries(await self.status(1.0))):
+        while node not in (found := primary_by_node(await self.status(1.0))):
             await asyncio.sleep(0.1)
         return found[node]
 

@@ -245,7 +245,7 @@ class BackupFolder:
                     raise BackupDamaged(
                         path, f"is damaged after byte {start:,}", cure, segment.size
                     )
-                slot = piece.end
+                slot = piece.end_slot
                 yield piece, file.tell()
         if slot != segment.end:
             raise BackupDamaged(path, "is damaged: it has other entries than were written", cure)
@@ -314,7 +314,7 @@ class BackupFolder:
         with (self.path / segment.file).open("r+b") as file:
             file.seek(segment.size)
             file.writelines((_HEADER.pack(len(data), crc32(data)), data))
-        segment.end = piece.end
+        segment.end = piece.end_slot
         segment.size = segment.size + _HEADER.size + len(data)
         self._unsynced.add(segment.file)
 

@@ -189,7 +189,7 @@ class _FollowLoop:
             self._heard = time.monotonic()
             self._why_silent = "no replica leads"
         if report.piece and report.piece.entries:
-            self._has_more |= report.piece.end < report.slot
+            self._has_more |= report.piece.end_slot < report.slot
         for event in self._follower.process_report(report, time.monotonic()):
             if event.kind == "edit" and await self._is_refused(self._nodes[name], event):
                 with suppress(ValueError):

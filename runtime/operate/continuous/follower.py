@@ -120,7 +120,7 @@ class BackupFollower:
         if report.piece is None or report.cluster != segment.cluster:
             return []
         first, entries, given_up = report.piece
-        if first <= segment.end < report.piece.end:
+        if first <= segment.end < report.piece.end_slot:
             new = [row for row in given_up if row[2] >= segment.end]
             piece = LogChunk(segment.end, entries[segment.end - first :], new)
             events = self._record_events(piece, segment, report)

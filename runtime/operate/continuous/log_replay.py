@@ -28,7 +28,7 @@ from bloomish.runtime.evaluate.machine_faults import WATCH
 from bloomish.runtime.evaluate.reference.tick_series import SERIES_TICKS, single_tick_series
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.code_digests import short_hash
-from bloomish.runtime.node.replica.log_rule_builder import INT, LogRuleBuilder, comparison
+from bloomish.runtime.node.replica.log_rule_builder import INT, LogRuleBuilder, make_comparison
 from bloomish.runtime.node.replica.log_tail import ENTRIES, GIVEN_UP, backed_up_log
 from bloomish.runtime.node.replica.program_versions import Version, saved_version
 from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
@@ -159,13 +159,15 @@ def _add_replay_rules(program: ir.Program, log: str) -> ir.Program:
     """
     new = LogRuleBuilder(program, log, "replay")
     slot, batch, first, position, rank = map(ir.Var, "slot batch first position rank".split())
-    entry = new.atom(ENTRIES, slot, batch)
-    new.add_rule(entry, "<-", new.atom(CURRENT, first), entry, comparison(slot, "<", first))
+    entry = new.make_atom(ENTRIES, slot, batch)
+    new.add_rule(
+        entry, "<-", new.make_atom(CURRENT, first), entry, make_comparison(slot, "<", first)
+    )
     if new.has_collections(GIVEN_UP):
-        new.declare(LEAVE_OUT, "input", position=INT, rank=INT, slot=INT)
-        given = new.atom(LEAVE_OUT, position, rank, slot)
-        new.add_rule(new.atom(GIVEN_UP, position, rank, slot), "<+", given)
-        new.add_rule(new.atom(RENOUNCED, position, rank, ir.Const("")), "<+", given)
+        new.declare_collection(LEAVE_OUT, "input", position=INT, rank=INT, slot=INT)
+        given = new.make_atom(LEAVE_OUT, position, rank, slot)
+        new.add_rule(new.make_atom(GIVEN_UP, position, rank, slot), "<+", given)
+        new.add_rule(new.make_atom(RENOUNCED, position, rank, ir.Const("")), "<+", given)
     return new.program()
 
 

@@ -120,7 +120,7 @@ def _intact_segment(folder: BackupFolder, segment: Segment) -> tuple[Segment, Ba
     last = None
     try:
         for last, size in folder.pieces_with_ends(segment):
-            whole.end = last.end
+            whole.end = last.end_slot
             whole.size = size
     except BackupDamaged as damage:
         # A call is stamped before it enters the log, so all calls that were acknowledged before

@@ -145,7 +145,7 @@ class SimulatedGroup(SimulatedDisk):
 
 
 def _log_head(world: KeeperWorld, name: str) -> LogHead:
-    return LogHead.from_keeper(world.nodes[name].evaluator)
+    return LogHead.from_storage_node(world.nodes[name].evaluator)
 
 
 def _run_until(world: KeeperWorld, is_done: Callable[[], bool]) -> None:

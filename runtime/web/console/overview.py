@@ -10,7 +10,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import host_port_text, role_name
 from bloomish.runtime.network.node_status import Status, Statuses
 from bloomish.runtime.node.status.clocks import NOTICED
-from bloomish.runtime.node.status.group_status import hosted_nodes, primaries
+from bloomish.runtime.node.status.group_status import hosted_nodes, primary_by_node
 from bloomish.runtime.node.status.health import (
     BEHIND,
     DISK_FREE,
@@ -42,7 +42,7 @@ def overview(file: ClusterFile, statuses: Statuses, recent: TrafficInterval) -> 
     hosted = hosted_nodes(statuses)
     places = dict(file.nodes)
     statuses = dict(statuses)
-    for node, primary in primaries(statuses).items():  # each is listed after the members
+    for node, primary in primary_by_node(statuses).items():  # each is listed after the members
         places[node] = places[primary]
         statuses[node] = {**cast(Status, statuses[primary]), **hosted[node], "group": None}
     up = {name: status for name, status in statuses.items() if not isinstance(status, str)}

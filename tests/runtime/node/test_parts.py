@@ -74,7 +74,7 @@ class Line:
 def test_a_client_that_comes_back_gets_the_answers_that_it_lacks() -> None:
     first, second, third = Line(), Line(), Line()
     session = ClientSession(cast(ClientConnection, first))
-    session.begin("me", 7)  # it has seven answers of an earlier process of this node
+    session.begin_session("me", 7)  # it has seven answers of an earlier process of this node
     for body in (b"8", b"9", b"10"):
         session.send(body)
     session.confirm(9)
@@ -97,7 +97,7 @@ def test_a_session_keeps_no_answer_that_nobody_can_ask_for_again() -> None:
     for name in ("", "me"):
         line = Line()
         session = ClientSession(cast(ClientConnection, line))
-        session.begin(name, 0)
+        session.begin_session(name, 0)
         session.send(b"1")
         session.confirm(5 if name else 0)
         session.resend_answers()

@@ -202,7 +202,7 @@ def test_large_answers_shrink_the_quota():
     quota = Quota()
     assert quota.try_charge(128, 1)
     quota.record_answers(3, 3 * LONG)
-    quota.renew()
+    quota.renew_quota()
     assert quota.size == 5 and not quota.try_charge(4, 1)
 
 

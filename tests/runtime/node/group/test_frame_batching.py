@@ -39,7 +39,7 @@ def test_the_keeper_has_the_collections_that_the_bundles_need():
 @pytest.mark.parametrize("followers", ["", "b", "bc", "bcd", "bcde"])
 def test_a_majority_gets_each_proposal_at_once_and_a_beat_brings_the_rest(followers):
     leader = Leader(followers)
-    leader.bundles.look(BUSY, followers)
+    leader.bundles.choose_spare_followers(BUSY, followers)
     first = leader.sends(PROPOSAL, DECISION, PROPOSAL)
     assert 1 + len(first) == (len(followers) + 1) // 2 + 1
     rest = leader.sends(BEAT)
@@ -49,7 +49,7 @@ def test_a_majority_gets_each_proposal_at_once_and_a_beat_brings_the_rest(follow
 
 def test_a_decision_waits_but_a_long_proposal_does_not():
     leader, long = Leader(), frame("accept", bytes(LONG))
-    leader.bundles.look(BUSY, "bc")
+    leader.bundles.choose_spare_followers(BUSY, "bc")
     assert leader.sends(DECISION) == {}
     assert leader.sends(long) == {peer: [DECISION, long] for peer in "bc"}
 
@@ -57,16 +57,16 @@ def test_a_decision_waits_but_a_long_proposal_does_not():
 @pytest.mark.parametrize(("commits", "trusted"), [(BUSY - 1, "bc"), (100, "")])
 def test_nothing_waits_without_load_or_with_a_suspected_member(commits, trusted):
     leader = Leader()
-    leader.bundles.look(commits, trusted)
+    leader.bundles.choose_spare_followers(commits, trusted)
     assert leader.sends(PROPOSAL, DECISION) == {peer: [PROPOSAL, DECISION] for peer in "bc"}
 
 
 @pytest.mark.parametrize("commits", [1, 40])
 def test_a_dead_or_slow_follower_becomes_the_spare_one(commits):
     leader = Leader()
-    leader.bundles.look(100, "bc")
+    leader.bundles.choose_spare_followers(100, "bc")
     assert leader.sends(PROPOSAL) == {"c": [PROPOSAL]}
-    leader.bundles.look(commits, "bc")
+    leader.bundles.choose_spare_followers(commits, "bc")
     assert leader.sends() == {"b": [PROPOSAL]}
-    leader.bundles.look(100, "bc")
+    leader.bundles.choose_spare_followers(100, "bc")
     assert leader.sends(PROPOSAL) == {"b": [PROPOSAL]}
