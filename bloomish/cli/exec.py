@@ -96,10 +96,10 @@ async def _preview_and_apply(editor: Editor, texts: Sequence[str], yes: bool, ex
         return 0
     done = "; ".join(change_summary(table, changes) for table, changes in pairs.items())
     if yes:
-        await editor.write(draft.changes(), audit_note(f"changed {done}", "; ".join(texts)))
+        await editor.write(draft.changes_for_log(), audit_note(f"changed {done}", "; ".join(texts)))
         click.echo(f"done: {done}")
     else:
-        await editor.dry_run(draft.changes())
+        await editor.dry_run(draft.changes_for_log())
         click.echo(f"nothing is changed yet; with `--yes --expect {fingerprint}`: {done}")
     return 0
 

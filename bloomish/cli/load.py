@@ -143,7 +143,7 @@ async def _send_rows(
     work: BulkLoad, place: ReadTarget, editor: Editor, groups: Sequence[Any]
 ) -> str:
     """Load the rows into each group that gets some.  Return why that has failed, or ""."""
-    needed = work.groups
+    needed = work.target_groups
     targets = [(number, role) for number, role in groups if number in needed]
     try:
         numbered_roles = targets if groups else [(0, place.node)]

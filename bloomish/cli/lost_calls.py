@@ -109,7 +109,7 @@ async def _of_replica(
         _print_lost_calls(name, [*calls, *pending], columns, as_json)
         if forgets and calls:
             sys.stdout.flush()  # if the output fails, nothing is forgotten
-            await lost.forget(node, calls)
+            await lost.delete_lost_calls(node, calls)
             click.echo(f"{name} has forgotten {pluralize(len(calls), 'lost call')}", err=True)
         if forgets and pending:
             click.echo(

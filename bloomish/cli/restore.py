@@ -193,9 +193,9 @@ def restore(
                 print_warning(warning)
         deliver(identity)
     if not isinstance(source, Path):
-        click.echo(f"the stores have {source.text}")
+        click.echo(f"the stores have {source.description}")
     click.echo(f"restored as the new cluster {identity}")
-    if not send and (old := asyncio.run(running_replicas(file, replicas.names))):
+    if not send and (old := asyncio.run(running_replicas(file, replicas.replica_names))):
         print_warning(
             f"old replicas still answer: {', '.join(old)}. The new cluster lacks all calls that "
             "they take\n  help: stop them before you start the new cluster"
@@ -229,7 +229,7 @@ def _destination_stores(
     file: ClusterFile, replicas: BackupReplicas, data: str | None
 ) -> Iterator[tuple[dict[str, Path], Callable[[str], None]]]:
     """Yield the stores' paths, and a function to call afterwards with the new identity."""
-    names = replicas.names
+    names = replicas.replica_names
 
     def show(identity: str) -> None:
         for name, path in stores.items():

@@ -19,7 +19,7 @@ def check_against(target: TargetSpec, old: str, form: str, accepted: Sequence[st
         raise click.UsageError("--against prints only text or json.")
     found = preview_upgrade(target, old)
     for finding in accepted:
-        found.accept(finding)
+        found.accept_finding(finding)
     if form == "json":
         verdicts = {"is_safe": found.is_safe, "way_back_is_open": not found.closed_way_back}
         click.echo(json.dumps(vars(found) | verdicts, indent=2))
@@ -64,7 +64,7 @@ def _report_lines(found: UpgradePreview) -> Iterator[str]:
         yield from ("the way back closes:", *(f"  {line}" for line in found.closed_way_back))
     elif not found.refused:
         yield "the way back stays open"
-    if findings := found.findings():
+    if findings := found.finding_names():
         yield f"if you mean that, add {' '.join(f'--accept {finding}' for finding in findings)}"
     if not found.is_safe:
         yield "the upgrade is not safe"

@@ -85,7 +85,7 @@ class BackupReplicas:
     left_out: tuple[str, ...]
 
     @property
-    def names(self) -> list[str]:
+    def replica_names(self) -> list[str]:
         """The replicas of all groups."""
         return [name for group in self.groups for name in group.names]
 
@@ -169,10 +169,10 @@ async def take_backup(
 
     If a group has a `chosen` replica, the group's store is copied from that replica.
     """
-    if unknown := sorted(set(chosen).difference(replicas.names)):
+    if unknown := sorted(set(chosen).difference(replicas.replica_names)):
         raise BloomishError(
             f"{unknown[0]} is no replica of this cluster",
-            cure=f"choose among {', '.join(replicas.names)}",
+            cure=f"choose among {', '.join(replicas.replica_names)}",
         )
     pause = token_hex(8) if len(replicas.groups) > 1 else None
     with backup_drafts(target) as folder:
@@ -229,13 +229,13 @@ async def fetch_all_copies(
     total = sum(sum(copy.sizes) for copy in copies if isinstance(copy, OpenCopy))
     done = 0
 
-    def arrived(size: int) -> None:
+    def on_bytes_arrived(size: int) -> None:
         nonlocal done
         done += size
         progress(f"{decimal(done)} of {decimal(total)} copied")
 
     fetching = [
-        asyncio.create_task(fetch_copy(node, copy, path, arrived))
+        asyncio.create_task(fetch_copy(node, copy, path, on_bytes_arrived))
         for node, copy, path in zip(nodes, copies, paths, strict=True)
     ]
     try:

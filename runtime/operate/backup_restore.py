@@ -56,7 +56,7 @@ def restore_backup(
     salt = token_hex(8) if new_salt else None
     missing = missing_endings(backup)
     drafts: dict[str, Path] = {}
-    with restore_drafts(stores[replicas.names[0]].parent) as folder:
+    with restore_drafts(stores[replicas.replica_names[0]].parent) as folder:
         copies = unpack_stores(backup, folder)
         if len(copies) == 1 and (gap := gap_in(copies[0], backup, missing)):
             accept_gap(copies[0], gap, accepts_loss, TABLES, warn)

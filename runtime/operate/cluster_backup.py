@@ -171,7 +171,7 @@ async def _copy_stores(
 ) -> None:
     """Write the store of each source into a folder, all from one moment.  Raise _Again."""
     async with AsyncExitStack() as stack:
-        nodes = await _connections(file, sources, stack)
+        nodes = await _connect_to_all(file, sources, stack)
         offers = await asyncio.gather(*(_request_or_error(node, "hold") for node in nodes))
         pairs = zip(nodes, offers, strict=True)
         copies = {node: OpenCopy(*answer) for node, answer in pairs if isinstance(answer, tuple)}
@@ -194,7 +194,7 @@ async def _copy_stores(
         await fetch_all_copies(nodes, [*copies.values()], paths, progress)
 
 
-async def _connections(
+async def _connect_to_all(
     file: ClusterFile, names: Sequence[str], stack: AsyncExitStack
 ) -> list[RemoteNode]:
     """Connect to all these nodes at once.  Raise _Again."""

@@ -71,7 +71,7 @@ async def read_tables(node: RemoteNode, *names: str) -> dict[str, list[Any]]:
     return {name: await node.contents(name) for name in names if name in node.collections}
 
 
-async def forget(node: RemoteNode, calls: Sequence[LostCall]) -> None:
+async def delete_lost_calls(node: RemoteNode, calls: Sequence[LostCall]) -> None:
     """Delete lost calls from the disk of a replica."""
     name = node.address
     if FORGET not in node.collections:

@@ -71,7 +71,7 @@ class RunningLog:
         rows: list[Any] = await self.node.contents(self.path + CONFIGURATION)
         return dict(member for (fields,) in rows for member in Configuration(*fields).members)
 
-    async def state(self) -> LogStatus:
+    async def log_state(self) -> LogStatus:
         """Return the `LogState`."""
         logs = (await self.node.status())["logs"]
         return next(log for log in logs if log["path"] == self.path.rstrip("."))
@@ -86,9 +86,9 @@ class RunningLog:
             why = await self.node.why_not_ready()
             return "the log to decide the change" + (f": {why}" if why else "")
 
-        await self.wait(waits_for)
+        await self.wait_until_done(waits_for)
 
-    async def wait(self, waits_for: Callable[[], Awaitable[str]]) -> None:
+    async def wait_until_done(self, waits_for: Callable[[], Awaitable[str]]) -> None:
         """Poll `waits_for` until it returns "".  Report its text from time to time."""
         told = time.monotonic()
         while what := await waits_for():
@@ -197,7 +197,7 @@ async def remove_member(file: ClusterFile, log: RunningLog, name: str, force: bo
     before = await log.members()
     if name not in before:
         raise BloomishError(f"{name} is no member; the members are: {', '.join(before)}")
-    state = await log.state()
+    state = await log.log_state()
     rest = before.keys() - {name}
     silent = sorted(rest.intersection(state["silent"]))
     if state["quorum"] and 2 * len(silent) >= len(rest) and not force:
@@ -206,7 +206,7 @@ async def remove_member(file: ClusterFile, log: RunningLog, name: str, force: bo
             cure="first start, replace or remove what is down",
         )
     if LEAVE in log.node.collections and not force:
-        await _drain(file, log, name)
+        await _drain_local_calls(file, log, name)
     await log.change_members(REMOVE, (name,), lambda now: name not in now)
     if force and PENDING_CALLS in log.node.collections:
         log.say(
@@ -216,7 +216,7 @@ async def remove_member(file: ClusterFile, log: RunningLog, name: str, force: bo
         )
 
 
-async def _drain(file: ClusterFile, log: RunningLog, name: str) -> None:
+async def _drain_local_calls(file: ClusterFile, log: RunningLog, name: str) -> None:
     """Wait until the log has all calls that a replica of a service has answered by itself."""
     try:
         async with as_operator(name, cluster=file.path, timeout=START, wait=False) as node:
@@ -225,7 +225,7 @@ async def _drain(file: ClusterFile, log: RunningLog, name: str) -> None:
             async def waits_for() -> str:
                 return "" if draining.done() else f"{name} to bring its free calls into the log"
 
-            await log.wait(waits_for)
+            await log.wait_until_done(waits_for)
             draining.result()
     except NodeUnavailable as fault:
         raise BloomishError(
@@ -270,8 +270,8 @@ async def add_member(
                     return ""
             return f"{name} to take the state from the others"
 
-        await log.wait(waits_for)
-        if before.get(name, disk) != disk and (own := (await log.state()).get("own_tables")):
+        await log.wait_until_done(waits_for)
+        if before.get(name, disk) != disk and (own := (await log.log_state()).get("own_tables")):
             log.say(
                 f"{name} has not got back its rows in {', '.join(own)}: each node has its own\n"
                 "  help: insert them again from your records"
@@ -321,12 +321,12 @@ async def _wait_until_caught_up(
     node of an earlier release cannot follow without being a member, and neither can one with
     another version of the program.
     """
-    goal = (await log.state())["slot"]
+    goal = (await log.log_state())["slot"]
     since = time.monotonic()
 
     async def waits_for() -> str:
         nonlocal goal, since
-        theirs = await log.state()
+        theirs = await log.log_state()
         try:
             can_learn = await request_if_supported(
                 node, "learning", log.path + INVITE, [*zip(teachers)]
@@ -351,7 +351,7 @@ async def _wait_until_caught_up(
             since = time.monotonic()
         return f"{name} to catch up: it is at slot {own['slot']:,} of {theirs['slot']:,}"
 
-    await log.wait(waits_for)
+    await log.wait_until_done(waits_for)
 
 
 async def _may_spend_old_rights(node: RemoteNode) -> bool:

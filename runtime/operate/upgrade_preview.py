@@ -120,7 +120,7 @@ class UpgradePreview:
         )
         return not any(harm)
 
-    def findings(self) -> list[str]:
+    def finding_names(self) -> list[str]:
         """Return the names of the findings that can be accepted, such as `clients:pay`."""
         names = (
             f"{kind}:{_finding_subject(line)}"
@@ -129,7 +129,7 @@ class UpgradePreview:
         )
         return [*dict.fromkeys(names)]
 
-    def accept(self, finding: str) -> None:
+    def accept_finding(self, finding: str) -> None:
         """Accept a finding, so that it no longer makes the upgrade unsafe.  It need not exist."""
         kind, _, subject = finding.partition(":")
         if kind not in ACCEPTABLE or not subject:

@@ -30,7 +30,7 @@ from bloomish.runtime.operate.continuous.backup_folder import (
     BackupFolder,
     BackupIndex,
     FullCopy,
-    checksum_of,
+    file_checksum,
 )
 from bloomish.runtime.operate.continuous.follower import BackupFollower
 from bloomish.runtime.operate.continuous.restore_points import RestorePoint, restorable_events
@@ -153,7 +153,7 @@ class Operator(test_changes.Operator):
             path = self.follower.folder.new_file(COPY)
             program, tables = self._stored(machine, path.with_suffix(".sqlite"))
             path.with_suffix(".sqlite").rename(path)
-            file = path.name, path.stat().st_size, checksum_of(path)
+            file = path.name, path.stat().st_size, file_checksum(path)
             position = log_position(program, [tables])
             self.follower.add(FullCopy(*file, machine.identity, self.time, *position))
 
@@ -233,7 +233,7 @@ class Operator(test_changes.Operator):
             BackupReplicas(tuple(roles), ()),
             self.folder / f"data {self.seed} {self.time}",
         )
-        stores = {name: data / f"{name}.sqlite" for name in replicas.names}
+        stores = {name: data / f"{name}.sqlite" for name in replicas.replica_names}
         with patch.object(backup_restore, "time", SimpleNamespace(time=lambda: self.time)):
             identity = backup_restore.restore_backup(source, replicas, stores)
         disks = {}

@@ -93,10 +93,12 @@ class launch:
         settings = LaunchSettings(
             evaluator,
             seed,
-            _absolute(data),
-            _absolute(trace),
-            cluster_file if isinstance(cluster_file, DirectoryFile) else _absolute(cluster_file),
-            _absolute(tls),
+            _absolute_path(data),
+            _absolute_path(trace),
+            cluster_file
+            if isinstance(cluster_file, DirectoryFile)
+            else _absolute_path(cluster_file),
+            _absolute_path(tls),
             restart,
             limits or {},
             report,
@@ -120,5 +122,5 @@ class launch:
         await self._cluster.stop()
 
 
-def _absolute(path: str | Path | None) -> Path | None:
+def _absolute_path(path: str | Path | None) -> Path | None:
     return None if path is None else Path(path).absolute()

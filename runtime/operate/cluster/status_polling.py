@@ -94,14 +94,14 @@ async def fetch_statuses(
             return NoAnswer("no answer, but the machine that asks is too slow to tell why", cure)
         except TimeoutError:
             return (
-                _with_default_cure(why, SLOW)
+                _with_default_fix(why, SLOW)
                 if why
                 else await _diagnose_silence(*file.nodes[name], seconds)
             )
         except (RequestFailed, OSError) as fault:
             if isinstance(fault.__cause__, ConnectionRefusedError):
                 return NoAnswer(f"cannot reach {host_port_text(file.nodes[name])}: nothing listens")
-            return _with_default_cure(fault, ASK_AGAIN)
+            return _with_default_fix(fault, ASK_AGAIN)
 
     names = file.nodes if names is None else names
     answers = await asyncio.gather(*map(ask, names))
@@ -172,7 +172,7 @@ async def ready_replicas(file: ClusterFile) -> dict[str, Status]:
     return {name: replicas[name] for name in ready.values()}
 
 
-def _with_default_cure(reason: str | Exception, cure: str) -> NoAnswer:
+def _with_default_fix(reason: str | Exception, cure: str) -> NoAnswer:
     """Return the reason that a node or a connection gives, with its own cure or else `cure`."""
     message = Message.of(reason)
     return NoAnswer(message.what, message.cure or cure)

@@ -218,11 +218,11 @@ class BackupFolder:
         cure = ""
         if earlier := [older for older in self.index.copies if older.file < copy.file]:
             cure = f", or begin at the copy before: name {self.path / earlier[-1].file} as BACKUP"
-        if checksum_of(path := self.require_file(copy, cure)) != copy.checksum:
+        if file_checksum(path := self.require_file(copy, cure)) != copy.checksum:
             raise BackupDamaged(path, "is damaged: it does not match its checksum", cure)
         return path
 
-    def pieces(self, segment: Segment) -> Iterator[LogChunk]:
+    def read_pieces(self, segment: Segment) -> Iterator[LogChunk]:
         """Yield the pieces of a segment, up to the first one that is damaged."""
         return (piece for piece, _ in self.pieces_with_ends(segment))
 
@@ -335,7 +335,7 @@ class BackupFolder:
         sync_folder(self.path)
         self._saved = content
 
-    def prune(self, oldest: float) -> None:
+    def prune_old_files(self, oldest: float) -> None:
         """Remove the files that no restore to `oldest` or later needs.  The newest copy stays."""
         index = self.index
         gone = list[FullCopy | Segment]()
@@ -355,9 +355,9 @@ class BackupFolder:
             and (event.cluster != begin.cluster or event.slot >= begin.slot)
         ]
         self._unsynced.difference_update(entry.file for entry in gone)
-        self.discard([entry.file for entry in gone])
+        self.discard_stray_files([entry.file for entry in gone])
 
-    def discard(self, names: Sequence[str]) -> None:
+    def discard_stray_files(self, names: Sequence[str]) -> None:
         """Delete files of the follower that are no part of the backup."""
         self._disposable.update(names)
         try:
@@ -377,7 +377,7 @@ class BackupFolder:
     def discard_leftovers(self) -> None:
         """Delete the files that a crash has left unfinished or half pruned."""
         if self._disposable:
-            self.discard([*self._disposable])
+            self.discard_stray_files([*self._disposable])
 
 
 def require_unlisted(path: Path) -> None:
@@ -393,7 +393,7 @@ def _with_checksum(content: object) -> dict[str, object]:
     return {"checksum": crc32(json.dumps(content).encode()), "content": content}
 
 
-def checksum_of(path: Path) -> int:
+def file_checksum(path: Path) -> int:
     """Return the checksum of a whole file."""
     checksum = 0
     with path.open("rb") as file:

@@ -26,7 +26,7 @@ from bloomish.runtime.operate.continuous.backup_folder import (
     BackupEvent,
     BackupFolder,
     FullCopy,
-    checksum_of,
+    file_checksum,
 )
 from bloomish.runtime.operate.continuous.follower import BackupFollower
 from bloomish.runtime.operate.continuous.restore_points import time_text
@@ -115,7 +115,7 @@ class _FollowLoop:
                 began = time.monotonic()
                 await self._poll_replicas()
                 self._copy_if_due()
-                self._follower.prune(time.time())
+                self._follower.prune_old_files(time.time())
                 self._warn_if_silent()
                 with suppress(TimeoutError):
                     left = 0.0 if self._has_more else began + PERIOD - time.monotonic()
@@ -140,7 +140,7 @@ class _FollowLoop:
         if leader:
             await self._ask_replica(leader, False, patience)
             await asyncio.sleep(GLANCE)  # the other replicas learn what the leader has proposed
-        for name in self._replicas.names:
+        for name in self._replicas.replica_names:
             if name != leader:
                 await self._ask_replica(name, True, patience)
         if leader and self._follower.is_behind:
@@ -219,7 +219,7 @@ class _FollowLoop:
         if self._copying is not None:
             self._copying.result()
         if self._has_new_file():
-            self._copying = asyncio.create_task(self._reload())
+            self._copying = asyncio.create_task(self._reload_cluster())
         elif time.monotonic() - self._heard < SILENCE and self._follower.needs_full_copy(
             time.time()
         ):
@@ -232,14 +232,14 @@ class _FollowLoop:
             self._file_text = Path(self._cluster_file).read_bytes()
         return self._file_text != before
 
-    async def _reload(self) -> None:
+    async def _reload_cluster(self) -> None:
         """Read the cluster file and the program again."""
         try:
             self._file = ClusterFile.read(self._cluster_file)
             self._replicas = await asyncio.to_thread(BackupReplicas.from_cluster_file, self._file)
         except (BloomishError, OSError) as fault:
             await self._back_off(f"cannot read {self._cluster_file} again: {fault}")
-        if self._leader not in self._replicas.names:
+        if self._leader not in self._replicas.replica_names:
             self._leader = ""
 
     async def _take_full_copy(self) -> None:
@@ -253,16 +253,16 @@ class _FollowLoop:
                 await asyncio.gather(*(self._nodes.pop(name).close() for name in [*self._nodes]))
                 raise BloomishError(f"the cluster file now leads to the cluster {taken.cluster}")
             size = path.stat().st_size
-            checksum = await asyncio.to_thread(checksum_of, path)
+            checksum = await asyncio.to_thread(file_checksum, path)
         except (BloomishError, StoreError, RequestFailed, TimeoutError, OSError) as fault:
-            follower.folder.discard([path.name])
+            follower.folder.discard_stray_files([path.name])
             why = (
                 _full_disk_message(path.parent)
                 if getattr(fault, "errno", 0) in FULL_DISK
                 else fault
             )
             await self._back_off(f"a full copy has failed, and is tried again: {why}")
-            await self._reload()
+            await self._reload_cluster()
             return
         follower.add(
             FullCopy(path.name, size, checksum, taken.cluster, taken.time, *taken.position)

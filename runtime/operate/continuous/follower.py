@@ -27,7 +27,7 @@ from bloomish.runtime.operate.continuous.backup_folder import (
     FullCopy,
     Segment,
 )
-from bloomish.runtime.operate.continuous.log_events import events_in
+from bloomish.runtime.operate.continuous.log_events import find_log_events
 from bloomish.runtime.operate.continuous.restore_points import time_text
 
 MISSING_ENTRY_TIMEOUT = 2.0
@@ -66,7 +66,7 @@ class BackupFollower:
         self._is_damaged = False
         self._mark_saved()
 
-    def _resume(self) -> None:
+    def _resume_after_last_segment(self) -> None:
         """Clean up, and go on after the last segment, in a new file."""
         index = self._index
         try:
@@ -81,7 +81,7 @@ class BackupFollower:
             self._warn(f"the index does not list {self.folder.path / name}, so it is never pruned")
         # Deleting comes before writing, so that a shorter `keep` cures a full disk.
         self.folder.discard_leftovers()
-        self.prune(time.time())
+        self.prune_old_files(time.time())
         if self.segment:
             self._begin_segment_after(self.segment)
 
@@ -142,7 +142,7 @@ class BackupFollower:
         self._index.salt = report.salt
         self.leader = report
         if is_first:
-            self._resume()
+            self._resume_after_last_segment()
         segment = self.segment
         if report.piece is None:
             self.segment = None
@@ -182,7 +182,7 @@ class BackupFollower:
     ) -> list[BackupEvent]:
         index = self._index
         new = []
-        for event in events_in(piece, segment, report.epoch, report.setback):
+        for event in find_log_events(piece, segment, report.epoch, report.setback):
             if event.kind == "upgrade":
                 segment.version = event.id
             elif any(
@@ -235,10 +235,10 @@ class BackupFollower:
         if self._index.copies:
             self._moment = self._index.latest_restorable_time(self._index.copies[-1])
 
-    def prune(self, now: float) -> None:
+    def prune_old_files(self, now: float) -> None:
         """Remove the files that are needed only for moments more than `keep` seconds ago.
 
         While the newest copy is damaged, the older copies stay.
         """
         if self.leader is not None and not self._is_damaged:
-            self.folder.prune(now - self._keep)
+            self.folder.prune_old_files(now - self._keep)

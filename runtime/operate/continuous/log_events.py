@@ -27,7 +27,7 @@ INSTANT = 0.001
 """The time of an edit's event is this many seconds before the timestamp of its command."""
 
 
-def rounds_in(batch: Any) -> Iterator[tuple[int, list[Command]]]:
+def batch_rounds(batch: Any) -> Iterator[tuple[int, list[Command]]]:
     """Yield the rank of each round of a batch, with its commands."""
     size, rounds = batch
     if size:
@@ -35,14 +35,14 @@ def rounds_in(batch: Any) -> Iterator[tuple[int, list[Command]]]:
             yield rank, [Command._make(command) for *_, command in entries]
 
 
-def version_in(batch: Any) -> str | None:
+def new_epoch_version(batch: Any) -> str | None:
     """If a log entry starts a new epoch, return the program version of that epoch."""
     size, content = batch
     begins = not size and content and not isinstance(content[0], str)
     return str(content[1]) if begins else None
 
 
-def events_in(
+def find_log_events(
     piece: LogChunk, segment: Segment, epoch: int, setback: float
 ) -> Iterator[BackupEvent]:
     """Yield the edits, upgrades and other events in `piece`, the next entries of `segment`.
@@ -55,10 +55,10 @@ def events_in(
         if slot >= epoch and not any(sign in entry for sign in _SIGNS):
             continue
         batch = batch_of_entry(entry)
-        if (new := version_in(batch) or version) != version:
+        if (new := new_epoch_version(batch) or version) != version:
             yield BackupEvent("upgrade", slot, 0, time, f"from version {version} to {new}", new)
             version = new
-        for rank, commands in rounds_in(batch):
+        for rank, commands in batch_rounds(batch):
             for command in commands:
                 time = max(time, command.clock - setback)
                 yield from _command_event(command, slot, rank, setback)

@@ -42,7 +42,7 @@ from bloomish.runtime.node.step.tick_recovery import (
     skip_inputs,
 )
 from bloomish.runtime.operate.backup_files import suppress_marker_warning
-from bloomish.runtime.operate.continuous.log_events import version_in
+from bloomish.runtime.operate.continuous.log_events import new_epoch_version
 from bloomish.runtime.operate.continuous.restore_points import ReplayEntry, RestorePoint
 from bloomish.runtime.store.database import META, PROGRAM
 from bloomish.runtime.store.schema_compatibility import durable_tables
@@ -86,13 +86,13 @@ def replay_to_restore_point(
         times = (
             _first_value(tables, f"{SERVING}.{table}", 0.0) for table in ("agreed", "setbacks")
         )
-        entries = moment.entries(*times)
+        entries = moment.entries_to_replay(*times)
         demanded = Configuration(
             *_first_value(tables, f"{backed_up_log(program)}{CONFIGURATION}")
         ).version
     for entry in entries:  # one turn for each version that has an entry to apply
         if demanded != name:
-            program = _program_of(demanded, moment, newest)
+            program = _program_of_version(demanded, moment, newest)
             name = demanded
         version = _load_version(path, program, name, newest)
         with (
@@ -119,7 +119,7 @@ def _first_value(tables: Mapping[str, Iterable[Row]], name: str, default: Any = 
     return next((row[0] for row in [*tables.get(name, ())]), default)
 
 
-def _program_of(name: str, moment: RestorePoint, newest: Version) -> ir.Program:
+def _program_of_version(name: str, moment: RestorePoint, newest: Version) -> ir.Program:
     """Return the program of the version `name`: `newest`, or else the one in a full copy."""
     if name == newest.name:
         return newest.program
@@ -209,7 +209,7 @@ class _ReplayReplica:
             self._tick_until_stable()
             if (slot := self._evaluator.contents(log + CURRENT)[0][0]) != some[-1].slot + 1:
                 raise self._replay_error(f"the rules stop at slot {slot}")
-            version = version_in(some[-1].batch) or version
+            version = new_epoch_version(some[-1].batch) or version
             done = done + len(some)
             if done % (AT_ONCE * BETWEEN_COMMITS) < len(some):
                 self._store.commit()
@@ -227,7 +227,7 @@ class _ReplayReplica:
         some = []
         for entry in islice(entries, AT_ONCE):
             some.append(entry)
-            if version_in(entry.batch):
+            if new_epoch_version(entry.batch):
                 break
         return some
 

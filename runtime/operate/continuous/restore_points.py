@@ -24,7 +24,7 @@ from bloomish.runtime.operate.continuous.backup_folder import (
     BackupIndex,
     FullCopy,
 )
-from bloomish.runtime.operate.continuous.log_events import rounds_in
+from bloomish.runtime.operate.continuous.log_events import batch_rounds
 
 
 class ReplayEntry(NamedTuple):
@@ -107,7 +107,7 @@ class RestorePoint:
         raise BloomishError(f"{folder.path} has nothing before {time_text(first, up=True)}\n{look}")
 
     @property
-    def text(self) -> str:
+    def description(self) -> str:
         """A description of the restored state, for the user."""
         if self.before is not None:
             return f"all that the log had before the {self.before.kind} {self.before.number}"
@@ -116,7 +116,7 @@ class RestorePoint:
         reach = self.folder.index.latest_restorable_time(self.copy)
         return f"all that the log had by {time_text(reach if self.until == inf else self.until)}"
 
-    def entries(self, log_time: float, setback: float) -> Iterator[ReplayEntry]:
+    def entries_to_replay(self, log_time: float, setback: float) -> Iterator[ReplayEntry]:
         """Yield the log entries to apply to the full copy.
 
         `log_time` is the time of the copy's log.  `setback` is how many seconds `reset-time` has
@@ -147,7 +147,7 @@ class RestorePoint:
             if self.until == inf and entry.slot < end[0]:
                 yield entry
                 continue
-            for rank, commands in rounds_in(entry.batch):
+            for rank, commands in batch_rounds(entry.batch):
                 for command in commands:
                     log_time = max(log_time, command.clock)
                     if command.kind == SET_BACK:
@@ -171,7 +171,7 @@ class RestorePoint:
                 if (slot, 0) >= end:
                     return
                 if segment.end > slot:
-                    for piece in self.folder.pieces(segment):
+                    for piece in self.folder.read_pieces(segment):
                         for entry in piece.entries[max(0, slot - piece.first) :]:
                             given_up = [(at, rank) for at, rank, of in piece.given_up if of == slot]
                             yield ReplayEntry(slot, batch_of_entry(entry), given_up)

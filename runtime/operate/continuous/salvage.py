@@ -21,7 +21,7 @@ from bloomish.runtime.operate.continuous.backup_folder import (
     BackupIndex,
     Segment,
 )
-from bloomish.runtime.operate.continuous.log_events import INSTANT, rounds_in
+from bloomish.runtime.operate.continuous.log_events import INSTANT, batch_rounds
 from bloomish.runtime.operate.continuous.restore_points import RestorePoint, time_text
 
 Tell = Callable[[str], None]
@@ -132,6 +132,6 @@ def _intact_segment(folder: BackupFolder, segment: Segment) -> tuple[Segment, Ba
 
 def _last_timestamp(piece: LogChunk) -> float:
     rounds = (
-        commands for entry in piece.entries for _, commands in rounds_in(batch_of_entry(entry))
+        commands for entry in piece.entries for _, commands in batch_rounds(batch_of_entry(entry))
     )
     return max((command.clock for commands in rounds for command in commands), default=0.0)

@@ -104,7 +104,7 @@ class ReadOptions:
     has_header: bool | None = None
     """Whether each dump begins with a header.  None: only if it has exactly the column names."""
 
-    def batches(self, reader: RowReader, path: str) -> Iterator[RowBatch]:
+    def read_batches(self, reader: RowReader, path: str) -> Iterator[RowBatch]:
         """Yield the rows of a file."""
         if not self.are_dumps:
             yield from reader.file_batches(path)
@@ -134,13 +134,13 @@ def read_files(
     values = editor.source.values()
     files = list[LoadFile]()
     group_of = group_of_key.__wrapped__
-    for table, path in [(editor.table(table), path) for table, path in paths]:
+    for table, path in [(editor.resolve_table_name(table), path) for table, path in paths]:
         columns = service.collections[table].columns
         reader = RowReader(path, table, columns, values, for_table=True, times=reading.times)
         files.append(file := LoadFile(table, path, SpilledRows(partial(_restore_sets, reader))))
         key = itemgetter(0 if (size := service.key_size(table)) == 1 else slice(size))
         is_split = bool(groups) and service.is_split(table)
-        for numbers, rows in reading.batches(reader, path):
+        for numbers, rows in reading.read_batches(reader, path):
             file.rows.extend(rows)
             file.keys.extend(map(hash, map(key, rows)))
             file.lines.extend(numbers)
@@ -205,7 +205,7 @@ class BulkLoad:
         """
 
     @property
-    def groups(self) -> set[int]:
+    def target_groups(self) -> set[int]:
         """The groups that get rows, if the service has groups."""
         return {group for file in self._files for group in file.groups}
 
@@ -218,7 +218,7 @@ class BulkLoad:
                 numbers = array("q", compress(numbers, map(group.__eq__, file.groups)))
             if self._skips:
                 numbers = await self._new_keys(editor, file, numbers)
-            sizes = file.rows.sizes(numbers)
+            sizes = file.rows.row_sizes(numbers)
             left += (
                 _RowChunk(file, numbers[piece], size) for piece, size in split_by_size(sizes, STEP)
             )
@@ -286,7 +286,7 @@ def _regroup_rows(
     whole = [*groups.values()]
     found: list[_RowChunk] = []
     sizes = (
-        sum(size for file, number in numbered_rows for size in file.rows.sizes([number]))
+        sum(size for file, number in numbered_rows for size in file.rows.row_sizes([number]))
         for numbered_rows in whole
     )
     for piece, size in split_by_size(sizes, STEP):

@@ -35,7 +35,7 @@ class EditDraft:
         self._anew: dict[str, set[object]] = {}
         """The keys whose rows were deleted and inserted again, in tables with hidden columns."""
 
-    def key(self, table: str, row: Sequence[object]) -> object:
+    def row_key(self, table: str, row: Sequence[object]) -> object:
         """Return a hashable value that is equal for rows with the same key."""
         return order_key(tuple(row[: self._service.key_size(table)]))
 
@@ -99,7 +99,7 @@ class EditDraft:
         if table not in self._pairs:
             return stored
         pairs = self._pairs[table]
-        kept = (row for row in stored if self.key(table, row) not in pairs)
+        kept = (row for row in stored if self.row_key(table, row) not in pairs)
         return wanted.apply([*kept, *(new for _, new in pairs.values() if new is not None)])
 
     async def rows_with_keys(
@@ -112,22 +112,22 @@ class EditDraft:
         ]
         wanted = wanted if len(rows) <= BY_KEY else [Selection(table)]
         found = await self.rows(wanted) if wanted else []
-        return {self.key(table, row): row for found_rows in found for row in found_rows}
+        return {self.row_key(table, row): row for found_rows in found for row in found_rows}
 
     # -- changing
 
-    def remove(self, table: str, rows: Iterable[Row]) -> None:
+    def remove_rows(self, table: str, rows: Iterable[Row]) -> None:
         """Remove rows that were read."""
         for row in rows:
             pairs = self._pairs.setdefault(table, {})
-            key = self.key(table, row)
+            key = self.row_key(table, row)
             pairs[key] = pairs.get(key, (row, None))[0], None
 
     def add(self, table: str, rows: Iterable[Row]) -> None:
         """Add rows whose keys are free.  Raise BloomishError if two have the same key."""
         for row in rows:
             pairs = self._pairs.setdefault(table, {})
-            key = self.key(table, row)
+            key = self.row_key(table, row)
             old, other = pairs.get(key, (None, None))
             if other is not None and order_key(other) != order_key(row):
                 raise duplicate_key_error(table, row, other)
@@ -137,14 +137,14 @@ class EditDraft:
         """Add rows.  Raise BloomishError if a different row already has one of their keys."""
         present = await self.rows_with_keys(table, rows)
         for row in rows:
-            if order_key(other := present.get(self.key(table, row), row)) != order_key(row):
+            if order_key(other := present.get(self.row_key(table, row), row)) != order_key(row):
                 raise duplicate_key_error(table, row, other)
         pairs = self._pairs.get(table, {})
-        keys = (self.key(table, row) for row in rows)
+        keys = (self.row_key(table, row) for row in rows)
         again = {key for key in keys if key not in present and key in pairs and pairs[key][0]}
         if again and await self.editor.hides_columns(table):
             self._anew.setdefault(table, set()).update(again)
-        self.add(table, (row for row in rows if self.key(table, row) not in present))
+        self.add(table, (row for row in rows if self.row_key(table, row) not in present))
 
     # -- the result
 
@@ -160,7 +160,7 @@ class EditDraft:
         }
         return {table: pairs for table, pairs in found.items() if pairs}
 
-    def changes(self) -> list[TableChange]:
+    def changes_for_log(self) -> list[TableChange]:
         """Return the changes in the form that the log takes."""
         changes = []
         for table, pairs in self.old_and_new_rows().items():
@@ -168,13 +168,13 @@ class EditDraft:
             differing = [(old, new) for old, new in pairs if order_key(old) != order_key(new)]
             sides = ([*filter(None, (pair[side] for pair in differing))] for side in (0, 1))
             changes.append(TableChange(table, *sides))
-            if rows := [old for old, _ in pairs if old and self.key(table, old) in anew]:
+            if rows := [old for old, _ in pairs if old and self.row_key(table, old) in anew]:
                 changes.append(TableChange(f"{table} {ANEW}", rows, []))
         return changes
 
     def fingerprint(self) -> str:
         """Return a short hash of the changes."""
-        return blake2b(pack(self.changes()), digest_size=6).hexdigest()
+        return blake2b(pack(self.changes_for_log()), digest_size=6).hexdigest()
 
 
 def change_summary(table: str, pairs: Sequence[Pair]) -> str:

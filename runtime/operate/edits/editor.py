@@ -128,7 +128,7 @@ class Editor:
         source = await RowSource.of_node(node, source.given)
         return Editor(node, source, Written(source.program), str(version), patience)
 
-    def table(self, name: str) -> str:
+    def resolve_table_name(self, name: str) -> str:
         """Return the declared name of a table, ignoring case, or raise BloomishError."""
         tables = self.service.tables
         found = [table for table in tables if table == name] or [
@@ -162,17 +162,17 @@ class Editor:
 
     async def write_packed(self, changes: Sequence[PackedChange], note: Note) -> None:
         """Do what `write` does, with rows that are packed already."""
-        await self._send(WRITE, changes, note)
+        await self._send_edit(WRITE, changes, note)
 
     async def dry_run(self, changes: Sequence[TableChange]) -> None:
         """Raise Refused if the changes would be refused now."""
-        await self._send(TRIAL, [*map(PackedChange.from_change, changes)], audit_note(""))
+        await self._send_edit(TRIAL, [*map(PackedChange.from_change, changes)], audit_note(""))
 
     async def catch_up(self) -> None:
         """Wait until the replica has applied every command that is in the log now."""
         await self.node.calls.catch_up(self.patience)
 
-    async def _send(self, kind: str, changes: Sequence[PackedChange], note: Note) -> None:
+    async def _send_edit(self, kind: str, changes: Sequence[PackedChange], note: Note) -> None:
         parts = []
         if sum(change.size for change in changes) > LARGEST:
             for change in changes:

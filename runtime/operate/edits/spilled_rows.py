@@ -39,7 +39,7 @@ class SpilledRows:
         self._file.write(b"".join(packed))
         self._starts.extend(islice(accumulate(map(len, packed), initial=self._starts[-1]), 1, None))
 
-    def sizes(self, numbers: Iterable[int]) -> Iterator[int]:
+    def row_sizes(self, numbers: Iterable[int]) -> Iterator[int]:
         """Yield how many bytes each of these rows has."""
         starts = self._starts
         return (starts[number + 1] - starts[number] for number in numbers)
@@ -47,16 +47,16 @@ class SpilledRows:
     def packed_rows(self, numbers: Sequence[int]) -> list[bytes]:
         """Return the bytes of each of these rows."""
         if not isinstance(numbers, range):
-            return [self._read(*self._starts[number : number + 2]) for number in numbers]
+            return [self._read_bytes(*self._starts[number : number + 2]) for number in numbers]
         starts = self._starts[numbers.start : numbers.stop + 1]
         first = starts[0]
-        data = self._read(starts[0], starts[-1])
+        data = self._read_bytes(starts[0], starts[-1])
         return [data[start - first : end - first] for start, end in pairwise(starts)]
 
     def __getitem__(self, number: int) -> Row:
         return self._revived(unpack_value(self.packed_rows([number])[0]))
 
-    def _read(self, start: int, end: int) -> bytes:
+    def _read_bytes(self, start: int, end: int) -> bytes:
         self._file.flush()
         return os.pread(self._file.fileno(), end - start, start)
 

@@ -64,7 +64,7 @@ async def run_statements(draft: EditDraft, text: str) -> None:
 def _target_table(draft: EditDraft, target: exp.Expr) -> str:
     if not isinstance(target, exp.Table) or target.db or target.args.get("joins"):
         raise BloomishError(f"`{target.sql('sqlite')}` is not the name of a table\n  {_HELP}")
-    return draft.editor.table(target.name)
+    return draft.editor.resolve_table_name(target.name)
 
 
 def _column_positions(draft: EditDraft, table: str, names: Sequence[exp.Expr]) -> list[int]:
@@ -128,10 +128,10 @@ async def _run_update_or_delete(draft: EditDraft, tree: exp.Expr) -> None:
         for *cells, at in answer:
             changed = _convert_cells(draft, table, places, cells)
             new.append(tuple(changed.get(place, cell) for place, cell in enumerate(read[at])))
-    draft.remove(table, (read[at] for at in dict.fromkeys(row[-1] for row in answer)))
+    draft.remove_rows(table, (read[at] for at in dict.fromkeys(row[-1] for row in answer)))
     # A row that keeps its key also keeps its hidden columns.
     stays = [
-        draft.key(table, row) == draft.key(table, read[cells[-1]])
+        draft.row_key(table, row) == draft.row_key(table, read[cells[-1]])
         for row, cells in zip(new, answer, strict=False)
     ]
     draft.add(table, compress(new, stays))
@@ -234,7 +234,7 @@ def _convert_cells(
                 value = (
                     json_to_typed_value(float(value), column.type)
                     if name == "float"
-                    else _int_if_whole(value)
+                    else _int_if_integral(value)
                 )
             elif name == "datetime" and isinstance(value, str) and parse_value(name, value):
                 value = parse_value(
@@ -250,5 +250,5 @@ def _convert_cells(
     return cells
 
 
-def _int_if_whole(number: Decimal) -> object:
+def _int_if_integral(number: Decimal) -> object:
     return int(number) if number == number.to_integral_value() else number

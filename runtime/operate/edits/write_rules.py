@@ -51,16 +51,16 @@ async def run_rules(draft: EditDraft, texts: Sequence[str]) -> None:
         for cells, row in zip(rows, found, strict=True):
             if operator == "set":
                 if row is None:
-                    key = row_text(table, _key(draft, table, cells))
+                    key = row_text(table, _row_key(draft, table, cells))
                     raise BloomishError(f"no row has the key of {key}", cure="put it with `<+`")
-                _, known = cells_of_sets.setdefault((table, draft.key(table, row)), (row, {}))
+                _, known = cells_of_sets.setdefault((table, draft.row_key(table, row)), (row, {}))
                 if not _has_cells({**cells, **known}, cells):
                     raise duplicate_key_error(
                         table, _with_cells(row, cells), _with_cells(row, known)
                     )
                 known |= cells
             if row and operator != "<+" and (operator != "<-" or _has_cells(row, cells)):
-                draft.remove(table, [row])
+                draft.remove_rows(table, [row])
     for (table, _), (row, cells) in cells_of_sets.items():  # a put wins over a drop of the same key
         draft.add(table, [_with_cells(row, cells)])
     for table, operator, rows in writes:
@@ -70,12 +70,12 @@ async def run_rules(draft: EditDraft, texts: Sequence[str]) -> None:
 
 async def _stored_rows(draft: EditDraft, write: _Write) -> list[Row | None]:
     """Return, for each key of a write, the row that has this key now, or None."""
-    keys = [_key(draft, write.table, cells) for cells in write.rows]
+    keys = [_row_key(draft, write.table, cells) for cells in write.rows]
     present = await draft.rows_with_keys(write.table, keys)
-    return [present.get(draft.key(write.table, key)) for key in keys]
+    return [present.get(draft.row_key(write.table, key)) for key in keys]
 
 
-def _key(draft: EditDraft, table: str, cells: Cells) -> Row:
+def _row_key(draft: EditDraft, table: str, cells: Cells) -> Row:
     return tuple(cells[at] for at in range(draft.editor.service.key_size(table)))
 
 
@@ -108,11 +108,13 @@ async def _derive_write(draft: EditDraft, text: str) -> _Write:
             operator = "set"
         case ast.Name(name):
             return _Write(
-                table := draft.editor.table(name), operator, _literal_rows(draft, table, body)
+                table := draft.editor.resolve_table_name(name),
+                operator,
+                _literal_rows(draft, table, body),
             )
         case _:
             raise BloomishError(f"`{ast.unparse(head)}` is no head of a rule\n  {_HELP}")
-    table = draft.editor.table(name)
+    table = draft.editor.resolve_table_name(name)
     source = draft.editor.source
     given = dict(_head_arguments(draft, table, args, keywords))
     named = ", ".join(f"c{at}={ast.unparse(value)}" for at, value in given.items())

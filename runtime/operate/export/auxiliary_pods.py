@@ -57,28 +57,28 @@ class AuxiliaryManifests:
             {**spread, "whenUnsatisfiable": "ScheduleAnyway"}
         ]
         ports = [{"name": "https", "port": 443, "targetPort": "https"}]
-        service = _kubernetes_object("v1", "Service", API, selector=_labels(API), ports=ports)
+        service = _kubernetes_object("v1", "Service", API, selector=_pod_labels(API), ports=ports)
         budget = _kubernetes_object(
             "policy/v1",
             "PodDisruptionBudget",
             API,
             maxUnavailable=1,
-            selector={"matchLabels": _labels(API)},
+            selector={"matchLabels": _pod_labels(API)},
         )
-        return _to_yaml(OVERLAY, service, budget, _deployment(API, pod, replicas=2))
+        return _to_yaml(OVERLAY, service, budget, _deployment_manifest(API, pod, replicas=2))
 
     def console_manifest(self) -> str:
         """Return the console.  It listens on loopback, where `kubectl port-forward` reaches it."""
         arguments = ["status", "--web=127.0.0.1:8080", f"--web-authorize={TOKEN}"]
         volumes = self._program_volumes() | {"secrets": _secret_volume(CONSOLE)}
         pod = self._pod_spec(CONSOLE, arguments, volumes, "256Mi", "console.token")
-        return _to_yaml(OVERLAY, _deployment(CONSOLE, pod, replicas=1))
+        return _to_yaml(OVERLAY, _deployment_manifest(CONSOLE, pod, replicas=1))
 
     def backup_manifest(self) -> str:
         """Return the continuous backup with its volume."""
         pod = self._pod_with_backup_volume(BACKUP, ["backup", "--follow", BACKUPS], "256Mi")
         # Only one process may write to the folder.
-        writer = _deployment(BACKUP, pod, replicas=1, strategy={"type": "Recreate"})
+        writer = _deployment_manifest(BACKUP, pod, replicas=1, strategy={"type": "Recreate"})
         return _to_yaml(OVERLAY, _backup_volume(), writer)
 
     def hourly_backup_manifest(self) -> str:
@@ -168,15 +168,15 @@ class AuxiliaryManifests:
             "containers": [container],
             "volumes": [{"name": volume, **source} for volume, source in volumes.items()],
         }
-        return {"metadata": {"labels": _labels(name)}, "spec": spec}
+        return {"metadata": {"labels": _pod_labels(name)}, "spec": spec}
 
 
-def _labels(name: str) -> dict[str, str]:
+def _pod_labels(name: str) -> dict[str, str]:
     return {"app.kubernetes.io/name": name}
 
 
 def _label_selector(name: str) -> Manifest:
-    return {"labelSelector": {"matchLabels": _labels(name)}}
+    return {"labelSelector": {"matchLabels": _pod_labels(name)}}
 
 
 def _secret_volume(name: str) -> Manifest:
@@ -194,8 +194,8 @@ def _backup_volume() -> Manifest:
     )
 
 
-def _deployment(name: str, pod: Manifest, **more: Any) -> Manifest:
-    selector = {"matchLabels": _labels(name)}
+def _deployment_manifest(name: str, pod: Manifest, **more: Any) -> Manifest:
+    selector = {"matchLabels": _pod_labels(name)}
     return _kubernetes_object(
         "apps/v1", "Deployment", name, **more, selector=selector, template=pod
     )

@@ -90,7 +90,9 @@ class _Kustomization:
         self.files[f"{name}.yaml"] = manifest
         self.resources.append(f"  - {json.dumps(f'{name}.yaml')}")
 
-    def generate(self, kind: str, name: str, files: Mapping[str, str], hashed: bool = False) -> str:
+    def add_generator(
+        self, kind: str, name: str, files: Mapping[str, str], hashed: bool = False
+    ) -> str:
         """Add a `configMap` or a `secret`, and return its name.  A `hashed` one gets a suffix."""
         self.files |= files
         lines = self.generators.setdefault(f"{kind}Generator:", [])
@@ -99,7 +101,7 @@ class _Kustomization:
         lines += ["    files:", *(f"      - {json.dumps(file)}" for file in files)]
         return name
 
-    def text(self) -> str:
+    def file_text(self) -> str:
         """Return the text of the kustomization file, which lists all other files."""
         lines = [f"# Made by `bloomish export kubernetes`: {APPLY} .", "resources:"]
         lines += self.resources
@@ -141,25 +143,25 @@ def kubernetes_files(
     # restart.  Kubernetes restarts no pod until a new replica is ready, and the new replica is
     # ready only after the others have added it.
     name = f"cluster-{_digest(replace(inside, nodes={}).text())}"
-    maps = [export.generate("configMap", name, {"cluster.toml": inside.text()})]
+    maps = [export.add_generator("configMap", name, {"cluster.toml": inside.text()})]
     if modules:
-        maps.append(export.generate("configMap", f"program-{_digest(modules)}", modules))
+        maps.append(export.add_generator("configMap", f"program-{_digest(modules)}", modules))
     for role in running:
         waits = bool(log_prefixes(role.program) or (written.groups and role.durable))
         export.add(_service_name(role), _role_manifest(role, file, image, maps, memory, waits))
     client = {"cluster.toml": replace(inside, tls=file.tls and ".").text()}
     if file.tls:
         certificates = certificate_files(file.tls, *services, "client")
-        export.generate("secret", "certificates", certificates, hashed=True)
+        export.add_generator("secret", "certificates", certificates, hashed=True)
         client |= {
             Path(path).name: content
             for path, content in certificate_files(file.tls, "client").items()
         }
-    export.generate("secret", CLIENT, _prefix_paths("client", client))
+    export.add_generator("secret", CLIENT, _prefix_paths("client", client))
     companions = AuxiliaryManifests(image, maps)
     secrets = folder / "secrets"
     _add_api(export, companions, declared, api, secrets)
-    export.generate(
+    export.add_generator(
         "secret", CONSOLE, _prefix_paths("secrets", web_secrets(secrets, ["console"])), True
     )
     export.add(CONSOLE, companions.console_manifest())
@@ -172,7 +174,7 @@ def kubernetes_files(
     python = f"{sys.version_info.major}.{sys.version_info.minor}"
     wheel, packed = build_wheel()
     return {
-        "kustomization.yaml": export.text(),
+        "kustomization.yaml": export.file_text(),
         "Dockerfile": fill_template(
             "Dockerfile", {"image": image, "wheel": wheel, "python": python}
         ),
@@ -206,8 +208,8 @@ def _add_api(
     _check_config_map(texts)
     own_map = f"api-{_digest(texts)}" if texts else ""
     if own_map:
-        export.generate("configMap", own_map, _prefix_paths("api", texts))
-    export.generate(
+        export.add_generator("configMap", own_map, _prefix_paths("api", texts))
+    export.add_generator(
         "secret", API, _prefix_paths("secrets", web_secrets(secrets, ["api"], API)), True
     )
     export.add(API, companions.api_manifest(options, own_map))

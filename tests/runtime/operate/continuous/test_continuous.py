@@ -81,7 +81,8 @@ def made(tmp_path):
 
 def rounds(folder, **choice):
     return [
-        (one.slot, one.batch[0]) for one in RestorePoint.choose(folder, **choice).entries(9.0, 0.0)
+        (one.slot, one.batch[0])
+        for one in RestorePoint.choose(folder, **choice).entries_to_replay(9.0, 0.0)
     ]
 
 
@@ -90,7 +91,7 @@ def test_a_moment_ends_before_the_first_round_with_a_later_agreed_time(made):
     assert rounds(made, until=12.5) == [(5, 2)]
     assert rounds(made, until=13.0) == [(5, 3), (6, 1)]
     assert rounds(made, until=19.0) == rounds(made) == [(5, 3), (6, 2), (7, 1)]
-    assert [one.given_up for one in RestorePoint.choose(made).entries(9.0, 0.0)] == [
+    assert [one.given_up for one in RestorePoint.choose(made).entries_to_replay(9.0, 0.0)] == [
         [],
         [],
         [(30, 2)],

@@ -22,7 +22,7 @@ from bloomish.runtime.operate.continuous.backup_folder import (
     BackupFolder,
     BackupIndex,
     FullCopy,
-    checksum_of,
+    file_checksum,
 )
 from bloomish.runtime.operate.continuous.follower import BackupFollower
 from bloomish.runtime.operate.continuous.restore_points import restorable_spans
@@ -53,7 +53,7 @@ def take_copy(follower, slot):
     (draft / "store").replace(path)
     draft.rmdir()
     cluster = follower.leader.cluster
-    file = path.name, 4 * slot, checksum_of(path)
+    file = path.name, 4 * slot, file_checksum(path)
     follower.add(FullCopy(*file, cluster, slot - 0.25, slot - 1.0, "v", slot, 0))
 
 
@@ -66,7 +66,7 @@ def follow(path, slots, keep=1e12, after_step=lambda: None, **of_cluster):
             follower.save()
             if slot % 3 == 1:
                 take_copy(follower, slot + 1)
-            follower.prune(slot)
+            follower.prune_old_files(slot)
             after_step()
 
 
@@ -109,7 +109,7 @@ def test_a_folder_is_unchanged_until_its_own_cluster_leads(tmp_path):
         follower = BackupFollower(folder, 1.0, 1.0, pytest.fail)
         follower.process_report(report(9, "other")._replace(leads=False), 9)
         follower.save()
-        follower.prune(time.time())
+        follower.prune_old_files(time.time())
         assert follower.next_request(True).wanted == 9 and not follower.needs_full_copy(time.time())
         with pytest.raises(BloomishError, match="backup of another cluster"):
             follower.process_report(report(9, "other"), 9)
@@ -164,7 +164,7 @@ def test_a_full_disk_is_named_with_its_cure(tmp_path, monkeypatch):
 def slots_of(folder, until=None):
     """Return the slot before which a restore ends."""
     moment = intact_restore_point(folder, until, None, "", lambda text: None)
-    slots = [one.slot for one in moment.entries(moment.copy.agreed, 0.0)]
+    slots = [one.slot for one in moment.entries_to_replay(moment.copy.agreed, 0.0)]
     assert slots == [*range(moment.copy.slot, moment.copy.slot + len(slots))]
     return moment.copy.slot + len(slots)
 

@@ -17,7 +17,9 @@ def test_rows_come_back_from_the_file_as_an_edit_carries_them():
     assert len(kept) == 100 and [kept[number] for number in range(100)] == rows
     for numbers in (range(100), range(11, 13), range(90, 100), range(5, 5), [99, 0, 50], []):
         wanted = [pack(rows[one]) for one in numbers]
-        assert kept.packed_rows(numbers) == wanted and [*kept.sizes(numbers)] == [*map(len, wanted)]
+        assert kept.packed_rows(numbers) == wanted and [*kept.row_sizes(numbers)] == [
+            *map(len, wanted)
+        ]
 
 
 def test_a_row_takes_a_few_bytes_of_memory_however_long_it_is():
