@@ -54,8 +54,8 @@ def _check_programs(program: Checkable, asked: CheckOptions) -> Report:
 
 def _explain_services(parts: TargetParts, asked: CheckOptions) -> list[Explained]:
     services = []
-    for explainer in parts.explainers(asked.thorough):
-        found = explainer.classes()
+    for explainer in parts.service_explainers(asked.thorough):
+        found = explainer.explain_classes()
         if asked.wants_full_report:
             found = explainer.full_report()
         elif asked.why and (chosen := service_report.select_operations(found, asked.why)):

@@ -20,7 +20,7 @@ from bloomish.cli.options import (
 )
 from bloomish.cli.printing import print_json, print_lines
 from bloomish.runtime.simulation.maelstrom.program_loading import load_program
-from bloomish.runtime.simulation.maelstrom.stdio_process import serve
+from bloomish.runtime.simulation.maelstrom.stdio_process import serve_on_stdio
 from bloomish.targets.spec import TargetSpec
 
 
@@ -98,7 +98,7 @@ def maelstrom(
     """
     logging.basicConfig(stream=sys.stderr, format="%(asctime)s %(levelname)s %(message)s")
     if workload is None:
-        return asyncio.run(serve(target, evaluator, seed))
+        return asyncio.run(serve_on_stdio(target, evaluator, seed))
     # Only this needs the simulator, and a node should start quickly.
     from bloomish.runtime.simulation.maelstrom.report import as_data
     from bloomish.runtime.simulation.maelstrom.run import RunSettings, run_workload

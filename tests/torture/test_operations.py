@@ -52,7 +52,7 @@ def test_several_answers_and_what_they_say() -> None:
     assert yes.answer_in((4, "a, b"), {"id": 4}) == (True,)
     assert yes.answer_in((4, "else"), {"id": 4}) is None
     assert no.answer_in((4, "else"), {"id": 4}) == (False,)
-    assert part.outputs == ("found",)
+    assert part.answer_outputs == ("found",)
 
 
 WRONG = {

@@ -180,5 +180,5 @@ def _run_measurement(system: BookSystem) -> bool:
     """Print a measurement, and return whether it shows what the book claims."""
     measured: Measured = system.module("measure").measure()
     click.echo("\nMeasured:")
-    print_lines(measured.lines())
+    print_lines(measured.table_lines())
     return all(measured.claims.values())

@@ -115,7 +115,7 @@ class ClaimChecker:
             return frozenset()
         return initial_rows(self._programs[role], observed.sources[role])
 
-    def after(self, state: State, step: ObservedTick | ObservedCrash) -> State:
+    def state_after_step(self, state: State, step: ObservedTick | ObservedCrash) -> State:
         """Return the state after a step."""
         before = dict(state)
         rows = before | dict(self.verdict(state).tables)
@@ -197,7 +197,7 @@ class ClaimChecker:
                 break
             else:
                 known = self.verdict(state).violated
-                state = self.after(state, step)
+                state = self.state_after_step(state, step)
             violated = self.verdict(state).violated
             if not violated.keys().isdisjoint(self.claims.assumptions):
                 return None, found

@@ -52,7 +52,7 @@ def check_contracts(claims: CompiledClaims) -> None:
     program = claims.source.program
     if not guidance.contracts:
         return
-    needed = _dependencies(program, guidance.contracts)
+    needed = _collection_dependencies(program, guidance.contracts)
     rules = tuple(rule for rule in program.rules if rule.head in needed)
     evaluator = ReferenceEvaluator(replace(program, rules=rules), claims.source.externals)
     fresh = evaluator.snapshot()
@@ -76,7 +76,9 @@ def check_contracts(claims: CompiledClaims) -> None:
             fix = "a contract must have a value for all calls that return"
             raise ProgramError(failure.span, what, fix, code="CLA07") from None
         for name in filter(evaluator.contents, guidance.contracts):
-            read = [source for source in _dependencies(program, [name]) if source in made]
+            read = [
+                source for source in _collection_dependencies(program, [name]) if source in made
+            ]
             texts = (_call_text(shown[source], row) for source in read for row in made[source])
             what = f"the contract `{name}` is violated by the calls: {'; '.join(texts) or 'none'}"
             raise ProgramError(spans[name], what, "correct it, or the function", code="CLA07")
@@ -86,7 +88,7 @@ def check_contracts(claims: CompiledClaims) -> None:
         raise ProgramError(spans[name], what, fix, code="CLA07")
 
 
-def _dependencies(program: ir.Program, names: Sequence[str]) -> list[str]:
+def _collection_dependencies(program: ir.Program, names: Sequence[str]) -> list[str]:
     """Return these collections, and all from which they are derived."""
     found = list(names)
     for head in found:

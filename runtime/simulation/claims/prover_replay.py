@@ -56,7 +56,9 @@ def replay_candidate(
         if step.kind == "start":
             after = judge.start()
         elif step.kind in ("crash", "wipe"):
-            after = judge.after(before, ObservedCrash(candidate.node, step.kind == "wipe"))
+            after = judge.state_after_step(
+                before, ObservedCrash(candidate.node, step.kind == "wipe")
+            )
         else:
             after, local = _run_candidate_tick(judge, programs[step.role], candidate, before)
         earlier = {} if step.kind == "start" else judge.verdict(before).violated
@@ -89,4 +91,4 @@ def _run_candidate_tick(
         evaluator.insert(name, rows)
     evaluator.tick()
     local = {name: list(evaluator.next_rows(name)) for name in candidate.local}
-    return judge.after(before, evaluator.ticks[0]), local
+    return judge.state_after_step(before, evaluator.ticks[0]), local

@@ -118,7 +118,11 @@ def _repeat_until_refused(
                 {
                     table: (
                         *tables[table],
-                        *(_substitute(row, value, new) for row in start[table] if value in row),
+                        *(
+                            _substitute_value(row, value, new)
+                            for row in start[table]
+                            if value in row
+                        ),
                     )
                     for table in start
                 }
@@ -212,7 +216,7 @@ def _shrink_example(
                 value,
                 _leaf_values(_flatten_example(example)),
                 numbers,
-                naming.noun_of(example, value),
+                naming.noun_for_value(example, value),
             )
             tries = (_rename_value(example, value, other) for other in plainer)
             example = next(filter(test, tries), example)
@@ -222,7 +226,7 @@ def _shrink_example(
     for place, value in enumerate(example.g.args if example.f.args == example.g.args else ()):
         if isinstance(value, str):
             other = _unused_text(
-                naming.noun_of(example, value), _leaf_values(_flatten_example(example))
+                naming.noun_for_value(example, value), _leaf_values(_flatten_example(example))
             )
             args = (*example.g.args[:place], other, *example.g.args[place + 1 :])
             if test(apart := replace(example, g=replace(example.g, args=args))):
@@ -242,7 +246,7 @@ class _ExampleNamer:
         calls = [(call.operation, call.args) for call in (example.g, example.f)]
         return calls + [(name, row) for name, rows in example.state.items() for row in rows]
 
-    def noun_of(self, example: ConflictExample, value: object) -> str:
+    def noun_for_value(self, example: ConflictExample, value: object) -> str:
         """Return the noun of the first column that has a value."""
         found = (
             self._column_noun(name, column)
@@ -309,18 +313,18 @@ def _leaf_values(whole: Any) -> list[Any]:
     ]
 
 
-def _substitute(whole: Any, old: object, new: object) -> Any:
+def _substitute_value(whole: Any, old: object, new: object) -> Any:
     """Return `whole` with `old` replaced by `new`, also inside nested tuples and sets."""
     if isinstance(whole, (tuple, frozenset)):
-        return type(whole)(_substitute(part, old, new) for part in whole)
+        return type(whole)(_substitute_value(part, old, new) for part in whole)
     return new if type(whole) is type(old) and whole == old else whole
 
 
 def _rename_value(example: ConflictExample, old: object, new: object) -> ConflictExample:
     f, g = (
-        Invocation(call.operation, *_substitute((call.args, call.id, call.now), old, new))
+        Invocation(call.operation, *_substitute_value((call.args, call.id, call.now), old, new))
         for call in (example.f, example.g)
     )
     return ConflictExample(
-        {name: _substitute(rows, old, new) for name, rows in example.state.items()}, f, g
+        {name: _substitute_value(rows, old, new) for name, rows in example.state.items()}, f, g
     )

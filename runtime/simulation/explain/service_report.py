@@ -86,7 +86,7 @@ class ServiceExplainer:
     def plan(self) -> ServicePlan:
         return plan_of(self._service, self.prover)
 
-    def classes(self) -> Explained:
+    def explain_classes(self) -> Explained:
         """Return the classes with their counterexamples, and the costs, but no fixes."""
         return self._classes
 
@@ -108,7 +108,7 @@ class ServiceExplainer:
             # Decide first, outside the budget, so that a cached plan does not change what the
             # budget pays for.
             classify_operation(self.prover, name)
-        budget = self._budget(EXAMPLE_STEPS)
+        budget = self._solver_budget(EXAMPLE_STEPS)
         for done, name in enumerate(iterate_with_progress("explaining", names)):
             share = partial(budget.allot_share, len(names) - done)
             found[name] = self._add_timestamp_reason(found[name]) or self._add_obstacle(
@@ -126,13 +126,13 @@ class ServiceExplainer:
         found = {
             explanation.operation.name: explanation for explanation in self._classes.operations
         }
-        budget = self._budget(EXAMPLE_STEPS)
+        budget = self._solver_budget(EXAMPLE_STEPS)
         names = [name for name in self._ordered_operations() if only is None or name in only]
         stamped = [name for name in names if self._add_timestamp_reason(found[name])]
         for done, name in enumerate(iterate_with_progress("explaining", stamped)):
             share = partial(budget.allot_share, len(stamped) - done)
             found[name] = self._add_obstacle(replace(found[name], rule=None), share)
-        budget = self._budget(FIX_STEPS)
+        budget = self._solver_budget(FIX_STEPS)
         for done, name in enumerate(iterate_with_progress("seeking a fix for", names)):
             found[name] = self._add_fixes(
                 found[name], partial(budget.allot_share, len(names) - done)
@@ -156,7 +156,7 @@ class ServiceExplainer:
             name for name in ordered if operations[name].kind == "operation" and not self._is_split
         ]
 
-    def _budget(self, steps: int) -> SolverBudget:
+    def _solver_budget(self, steps: int) -> SolverBudget:
         return SolverBudget(math.inf if self._thorough else steps)
 
     def _reads_the_time(self, name: str) -> bool:
@@ -177,7 +177,7 @@ class ServiceExplainer:
             return replace(plain, notes=(f"without rights it uses the log; {COST}",))
         return plain
 
-    def _prover_of(self, name: str) -> Prover:
+    def _operation_prover(self, name: str) -> Prover:
         """Return the prover for an operation.
 
         If the operation lowers a counter with escrow, the prover ignores that counter's bound,
@@ -188,7 +188,9 @@ class ServiceExplainer:
 
     def _add_fixes(self, found: OperationExplanation, share: Share) -> OperationExplanation:
         operation = found.operation
-        fixes = OperationFixes(self._prover_of(operation.name), self.plan.free | self.plan.escrow)
+        fixes = OperationFixes(
+            self._operation_prover(operation.name), self.plan.free | self.plan.escrow
+        )
         notes = dict.fromkeys((*fixes.escrow_notes(operation.name), *found.notes))
         found = replace(found, fixes=(), advice="", notes=tuple(notes))
         try:
@@ -215,7 +217,7 @@ class ServiceExplainer:
     def _add_obstacle(self, found: OperationExplanation, share: Share) -> OperationExplanation:
         """Add the reason why an operation cannot be free, even if it is declared as ordered."""
         name = found.operation.name
-        prover = self._prover_of(found.operation.name)
+        prover = self._operation_prover(found.operation.name)
         for table in stale_writes(prover.written, name):
             return replace(found, rule=prover.footprints.of(name).changes[table][0].rule)
         if prover.never_succeeds(name):

@@ -40,7 +40,7 @@ class TargetParts:
         """A report without verdicts."""
         return Report(self.name, (), (), (), {})
 
-    def explainers(self, thorough: bool = False) -> Iterator[ServiceExplainer]:
+    def service_explainers(self, thorough: bool = False) -> Iterator[ServiceExplainer]:
         """Yield an `ServiceExplainer` for each service.
 
         Raise ProgramError if a lattice breaks a law.
@@ -56,7 +56,7 @@ class TargetParts:
 
     def reports(self, thorough: bool = False) -> list[Explained]:
         """Return the whole report on each service."""
-        return [explainer.full_report() for explainer in self.explainers(thorough)]
+        return [explainer.full_report() for explainer in self.service_explainers(thorough)]
 
 
 def _impurity_warnings(service: Compiled) -> tuple[str, ...]:

@@ -48,7 +48,7 @@ class Circuit:
         """Return a literal that is true if at least one of the `parts` is true."""
         return -self.all_of([-part for part in parts])
 
-    def clauses(self, roots: Iterable[int]) -> Iterator[list[int]]:
+    def defining_clauses(self, roots: Iterable[int]) -> Iterator[list[int]]:
         """Yield the clauses that define these literals and everything that they depend on."""
         yield [TRUE]
         waiting = [abs(root) for root in roots]

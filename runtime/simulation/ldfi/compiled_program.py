@@ -45,7 +45,7 @@ class CompiledProgram:
         yield from self.asynchronous
 
 
-def head_of(rule: ir.Rule) -> str:
+def derived_collection(rule: ir.Rule) -> str:
     """Return the collection that a rule derives; for a send, the one at the receiver."""
     return rule.head.removesuffix("@async") if rule.op == "<~" else rule.head
 
@@ -71,7 +71,7 @@ def compile_program(program: ir.Program) -> CompiledProgram:
     provided = {rule.head for rule in program.rules if is_clock_rule(rule)}
     return CompiledProgram(
         program,
-        tuple(_strata(program, [rule for rule in compiled if rule.rule.op == "<="])),
+        tuple(_stratify_rules(program, [rule for rule in compiled if rule.rule.op == "<="])),
         tuple(rule for rule in compiled if rule.rule.op == "<+"),
         tuple(rule for rule in compiled if rule.rule.op == "<~"),
         facts,
@@ -81,7 +81,7 @@ def compile_program(program: ir.Program) -> CompiledProgram:
     )
 
 
-def _strata(program: ir.Program, rules: Sequence[CompiledRule]) -> Iterator[Stratum]:
+def _stratify_rules(program: ir.Program, rules: Sequence[CompiledRule]) -> Iterator[Stratum]:
     """Yield the rules of one tick in the order in which they must run."""
     for group in compute_strata(program):
         inside = tuple(rule for rule in rules if rule.rule.head in group)

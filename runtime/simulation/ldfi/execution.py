@@ -21,7 +21,7 @@ from bloomish import ir
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.order import order_key
 from bloomish.runtime.evaluate.reference.evaluator import NAIVE_ROUNDS
-from bloomish.runtime.simulation.ldfi.compiled_program import CompiledProgram, head_of
+from bloomish.runtime.simulation.ldfi.compiled_program import CompiledProgram, derived_collection
 from bloomish.runtime.simulation.ldfi.faults import (
     NEVER,
     NO_FAULTS,
@@ -30,7 +30,7 @@ from bloomish.runtime.simulation.ldfi.faults import (
     FaultSet,
     InjectedFault,
     crash_times,
-    losses,
+    loss_triples,
 )
 from bloomish.runtime.simulation.ldfi.rule_compiler import CompiledRule, Row, RowLookup, RuleMatch
 from bloomish.runtime.simulation.ldfi.semi_naive import finish_recursion
@@ -89,7 +89,7 @@ class RecordedRun:
         return self.ticks[time].rows(collection)
 
 
-def execute(
+def run_all_ticks(
     code: CompiledProgram,
     bounds: FaultBounds,
     faults: FaultSet = NO_FAULTS,
@@ -126,7 +126,7 @@ class _Execution:
         self.bounds = bounds
         self.nodes = frozenset(bounds.nodes)
         self.crashed = crash_times(faults)
-        self.lost = losses(faults)
+        self.lost = loss_triples(faults)
 
     def tick(self, earlier: Sequence[RecordedTick]) -> RecordedTick:
         """Run the next tick: add the kept and the arrived rows, then run rules to a fixpoint."""
@@ -135,7 +135,7 @@ class _Execution:
         self.add_given_facts(tick)
         for fired in earlier[-1].fired:
             if fired.rule.rule.op != "<=" and fired.delivered:
-                tick.content[head_of(fired.rule.rule)][fired.row] = None
+                tick.content[derived_collection(fired.rule.rule)][fired.row] = None
         running = self.running_nodes(time)
 
         def heads(rule: CompiledRule, content: RowLookup) -> list[Row]:
@@ -146,7 +146,7 @@ class _Execution:
                 if rounds == NAIVE_ROUNDS:
                     finish_recursion(self.code.program, stratum, tick, heads, None)
                 derived = [
-                    fired for rule in stratum.rules for fired in self.fire(rule, tick, running)
+                    fired for rule in stratum.rules for fired in self.fire_rule(rule, tick, running)
                 ]
                 grown = False
                 for fired in derived:
@@ -155,7 +155,7 @@ class _Execution:
                     break
             tick.fired += derived
         for rule in self.code.inductive:
-            tick.fired += self.fire(rule, tick, running)
+            tick.fired += self.fire_rule(rule, tick, running)
         for rule in self.code.asynchronous:
             tick.fired += self.send(rule, tick, running)
         return tick
@@ -210,14 +210,14 @@ class _Execution:
 
     # ----------------------------------------------------------------- firing
 
-    def fire(
+    def fire_rule(
         self, rule: CompiledRule, tick: RecordedTick, running: frozenset[str]
     ) -> list[FiredRule]:
         """Return the rows that a rule derives for the same node."""
         matches = _find_matches(rule, tick, running, tick.time)
         if not rule.aggregates:
             return [FiredRule(rule, match.head, (match,)) for match in matches]
-        return [FiredRule(rule, row, members) for row, members in _aggregate(rule, matches)]
+        return [FiredRule(rule, row, members) for row, members in _aggregate_groups(rule, matches)]
 
     def send(
         self, rule: CompiledRule, tick: RecordedTick, running: frozenset[str]
@@ -248,7 +248,7 @@ class _Execution:
                 if (receiver := match.head[0][0]) in self.nodes
                 and self.reaches_receiver(match, receiver, tick.time) == delivered
             ]
-            for row, members in _aggregate(rule, group):
+            for row, members in _aggregate_groups(rule, group):
                 sent.append(FiredRule(rule, row, members, row[0], delivered))
         return sent
 
@@ -285,7 +285,7 @@ _AGGREGATES: dict[str, Callable[[Sequence[Any]], Any]] = {
 }
 
 
-def _aggregate(
+def _aggregate_groups(
     rule: CompiledRule, matches: Sequence[RuleMatch]
 ) -> Iterable[tuple[Row, tuple[RuleMatch, ...]]]:
     """Yield the head row of each group, with the matches of the group."""

@@ -11,7 +11,12 @@ from dataclasses import dataclass
 
 from bloomish.runtime.simulation.ldfi.execution import FiredRule, RecordedRun
 from bloomish.runtime.simulation.ldfi.formatting import show_fact, show_rule
-from bloomish.runtime.simulation.ldfi.lineage import DerivedFact, Firing, RunLineage, subgoals
+from bloomish.runtime.simulation.ldfi.lineage import (
+    DerivedFact,
+    Firing,
+    RunLineage,
+    matched_body_facts,
+)
 from bloomish.runtime.simulation.ldfi.rule_compiler import RuleMatch
 
 _MOST_LINES = 200
@@ -38,7 +43,7 @@ class Explanation:
         """Explain why the bad run lacks a fact of the good run."""
         if not self._begin_fact(fact, depth, f"no {show_fact(fact)}"):
             return
-        for firing in self.good.firings(fact):
+        for firing in self.good.firings_of_fact(fact):
             if self._explain_failure(firing, depth + 1):
                 return
 
@@ -46,11 +51,11 @@ class Explanation:
         """Explain why the bad run has a fact that the good run lacks."""
         if not self._begin_fact(fact, depth, f"but {show_fact(fact)}"):
             return
-        for fired, time in self.bad.firings(fact):
+        for fired, time in self.bad.firings_of_fact(fact):
             self._add_line(depth + 1, f"derived by {show_rule(fired.rule.rule)}")
             for match in fired.members:
-                for goal in subgoals(fired, match, time):
-                    if not _holds(self.good.run, goal):
+                for goal in matched_body_facts(fired, match, time):
+                    if not _fact_holds(self.good.run, goal):
                         self.explain_present(goal, depth + 1)
                         return
                 for denied in _blocking_rows(fired, match, time, self.good.run):
@@ -65,8 +70,8 @@ class Explanation:
         fired, time = firing
         self._add_line(depth, f"needed by {show_rule(fired.rule.rule)}")
         for match in fired.members:
-            for goal in subgoals(fired, match, time):
-                if not _holds(self.bad.run, goal):
+            for goal in matched_body_facts(fired, match, time):
+                if not _fact_holds(self.bad.run, goal):
                     self.explain_missing(goal, depth)
                     return True
             for row in _blocking_rows(fired, match, time, self.bad.run):
@@ -93,7 +98,7 @@ class Explanation:
         self.lines.append(ExplanationLine(depth, text))
 
 
-def _holds(run: RecordedRun, fact: DerivedFact) -> bool:
+def _fact_holds(run: RecordedRun, fact: DerivedFact) -> bool:
     return fact.row in run.rows(fact.collection, fact.time)
 
 

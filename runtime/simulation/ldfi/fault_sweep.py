@@ -57,7 +57,7 @@ from bloomish.runtime.simulation.ldfi.faults import (
     Omission,
     Progress,
     crash_times,
-    losses,
+    loss_triples,
     no_progress,
 )
 from bloomish.runtime.simulation.ldfi.specification import vacuity_reason
@@ -202,14 +202,14 @@ class _Sweep:
 
     def run(self) -> SweepResult:
         result = SweepResult(self.bounds)
-        good = self.replay(frozenset())[-1]
+        good = self.replay_with_faults(frozenset())[-1]
         self.goals = self.rows(good, POST)
-        self.search(result)
+        self.search_all_faults(result)
         kept_promise = not vacuity_reason(self.goals, self.rows(good, PRE))
         result.tried = compute_coverage(self.cluster, fired_rules(self.nodes), kept_promise)
         return result
 
-    def search(self, result: SweepResult) -> None:
+    def search_all_faults(self, result: SweepResult) -> None:
         """Try all faults, until one breaks a property."""
         # For each tick: its states, each with the state before it and the move from there.
         levels: list[dict[SweepState, tuple[SweepState, SweepMove] | None]] = [
@@ -226,7 +226,7 @@ class _Sweep:
                 if self.limit is not None and result.states > self.limit:
                     result.complete = False
                     return
-                for move, after, violated in self.successors(state, time):
+                for move, after, violated in self.next_states(state, time):
                     if violated or (time == self.bounds.eot and self.unmet_properties(after)):
                         self.describe_run(result, self.faults_leading_to(levels, state, move, time))
                         return
@@ -235,7 +235,7 @@ class _Sweep:
 
     # ---------------------------------------------------------------- one step
 
-    def successors(
+    def next_states(
         self, state: SweepState, time: int
     ) -> Iterator[tuple[SweepMove, SweepState, tuple[ReachedViolation, ...]]]:
         """Yield every possible next state, with the fewest losses that lead there."""
@@ -434,15 +434,15 @@ class _Sweep:
     def violated_properties(self, faults: FaultSet) -> list[str]:
         """Return the properties that a run with these faults breaks."""
         violated: list[ReachedViolation] = []
-        states = self.replay(faults, violated)
+        states = self.replay_with_faults(faults, violated)
         texts = list(dict.fromkeys(map(str, violated)))
         return texts or (self.unmet_properties(states[-1]) if len(states) > self.bounds.eot else [])
 
-    def replay(
+    def replay_with_faults(
         self, faults: FaultSet, violated: list[ReachedViolation] | None = None
     ) -> list[SweepState]:
         """Run once with these faults; return the states, beginning before the first tick."""
-        lost = losses(faults)
+        lost = loss_triples(faults)
         crashes = crash_times(faults)
         states = [self.initial_state]
         for time in range(1, self.bounds.eot + 1):
@@ -462,8 +462,8 @@ class _Sweep:
 
     def message_ticks(self, faults: FaultSet) -> Iterator[SweepTick]:
         """Yield the messages of a run, tick by tick."""
-        lost = losses(faults)
-        for time, state in enumerate(self.replay(faults)):
+        lost = loss_triples(faults)
+        for time, state in enumerate(self.replay_with_faults(faults)):
             sent = []
             flying = [*enumerate(state.flying)]
             for receiver in range(len(self.nodes) if time < self.bounds.eot else 0):

@@ -76,7 +76,7 @@ def crash_times(faults: FaultSet) -> dict[str, int]:
     return {fault.node: fault.time for fault in faults if isinstance(fault, Crash)}
 
 
-def losses(faults: FaultSet) -> set[tuple[str, str, int]]:
+def loss_triples(faults: FaultSet) -> set[tuple[str, str, int]]:
     """Return the losses as (sender, receiver, tick)."""
     return {
         (fault.sender, fault.receiver, fault.time)

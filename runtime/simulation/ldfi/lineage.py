@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from bloomish.runtime.simulation.ldfi.compiled_program import head_of
+from bloomish.runtime.simulation.ldfi.compiled_program import derived_collection
 from bloomish.runtime.simulation.ldfi.execution import FiredRule, RecordedRun
 from bloomish.runtime.simulation.ldfi.rule_compiler import Row, RuleMatch
 
@@ -33,7 +33,7 @@ class RunLineage:
         self.run = run
         self._firings: dict[int, dict[tuple[str, Row], list[Firing]]] = {}
 
-    def firings(self, fact: DerivedFact) -> Sequence[Firing]:
+    def firings_of_fact(self, fact: DerivedFact) -> Sequence[Firing]:
         """Return every firing that derived the fact."""
         firings = self._firings.get(fact.time)
         if firings is None:
@@ -51,11 +51,13 @@ class RunLineage:
                 firings[fired.rule.rule.head, fired.row].append(Firing(fired, time))
         for fired in self.run.ticks[time - 1].fired:
             if fired.rule.rule.op != "<=" and fired.delivered:
-                firings[head_of(fired.rule.rule), fired.row].append(Firing(fired, time - 1))
+                firings[derived_collection(fired.rule.rule), fired.row].append(
+                    Firing(fired, time - 1)
+                )
         return firings
 
 
-def subgoals(fired: FiredRule, match: RuleMatch, time: int) -> list[DerivedFact]:
+def matched_body_facts(fired: FiredRule, match: RuleMatch, time: int) -> list[DerivedFact]:
     """Return the rows that the rule's body matched, as facts."""
     return [
         DerivedFact(atom.collection, row, time if atom.at is None else atom.at)

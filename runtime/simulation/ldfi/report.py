@@ -18,7 +18,7 @@ from bloomish.runtime.simulation.ldfi.formatting import (
     show_fact,
     show_row,
 )
-from bloomish.runtime.simulation.ldfi.lineage import DerivedFact, RunLineage, subgoals
+from bloomish.runtime.simulation.ldfi.lineage import DerivedFact, RunLineage, matched_body_facts
 from bloomish.runtime.simulation.ldfi.search import FaultSearchResult
 from bloomish.runtime.simulation.world.property_collections import POST
 
@@ -161,9 +161,9 @@ def lineage_dot(result: FaultSearchResult) -> Iterator[str]:
         missing = bad is not None and fact.row not in bad.rows(fact.collection, fact.time)
         colour = ' [color="red", fontcolor="red"]' if missing else ""
         yield f"  {_quote_for_dot(show_fact(fact))}{colour};"
-        for fired, time in lineage.firings(fact):
+        for fired, time in lineage.firings_of_fact(fact):
             for match in fired.members:
-                for goal in subgoals(fired, match, time):
+                for goal in matched_body_facts(fired, match, time):
                     label = "message" if fired.receiver not in (None, match.node) else ""
                     yield (
                         f"  {_quote_for_dot(show_fact(goal))} -> {_quote_for_dot(show_fact(fact))}"

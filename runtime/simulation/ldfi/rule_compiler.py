@@ -49,7 +49,7 @@ class RowLookup(Protocol):
     def rows(self, collection: str, at: int | None) -> Collection[Row]:
         """Return all rows of a collection."""
 
-    def by(
+    def index_by_columns(
         self, collection: str, at: int | None, columns: tuple[int, ...]
     ) -> Mapping[Any, Sequence[Row]]:
         """Return the rows by their values in some columns."""
@@ -106,7 +106,7 @@ class _MatcherCodeWriter:
     # ----------------------------------------------------------------- shape
 
     def compile_finder(self) -> Finder:
-        node = location(self.rule)
+        node = location_expression(self.rule)
         checked = isinstance(node, ir.Wild)
         for literal in self.ordered_body():
             if ranges(literal) and not checked and self.is_bound(node):
@@ -129,9 +129,9 @@ class _MatcherCodeWriter:
         )
         scope: dict[str, Any] = {
             "Match": RuleMatch,
-            "div": divide,
+            "div": truncating_divide,
             "compare": COMPARISONS,
-            "arithmetic": partial(_arithmetic, self.rule),
+            "arithmetic": partial(_bounded_arithmetic, self.rule),
             "too_many": partial(too_many_matches_error, self.rule),
         }
         try:
@@ -321,7 +321,7 @@ def too_many_matches_error(rule: ir.Rule) -> ProgramError:
 _GROWING = {"+": operator.add, "*": operator.mul}
 
 
-def _arithmetic(rule: ir.Rule, op: str, left: Any, right: Any) -> Any:
+def _bounded_arithmetic(rule: ir.Rule, op: str, left: Any, right: Any) -> Any:
     """Compute a value, within the range that the evaluators have."""
     if op == "*" and str in (type(left), type(right)):
         raise TypeError("text cannot be multiplied")
@@ -333,7 +333,7 @@ def _arithmetic(rule: ir.Rule, op: str, left: Any, right: Any) -> Any:
     return value
 
 
-def location(rule: ir.Rule) -> ir.Expr:
+def location_expression(rule: ir.Rule) -> ir.Expr:
     """Return the expression for the node at which a rule fires; `_` means any node.
 
     In Dedalus it is the first column of the first atom in the body, even if that atom is negated.
@@ -346,7 +346,7 @@ def _tuple_code(parts: Sequence[str]) -> str:
     return f"({', '.join(parts)}{',' if len(parts) == 1 else ''})"
 
 
-def divide(left: int, right: int) -> int:
+def truncating_divide(left: int, right: int) -> int:
     """Divide integers and round towards zero, as Molly's evaluator C4 does."""
     quotient = abs(left) // abs(right)
     return quotient if (left < 0) == (right < 0) else -quotient

@@ -34,7 +34,7 @@ from bloomish.ir.order import order_key
 from bloomish.runtime.simulation.coverage import IdleRule, idle_rules
 from bloomish.runtime.simulation.ldfi.boolean_circuit import FALSE
 from bloomish.runtime.simulation.ldfi.compiled_program import compile_program
-from bloomish.runtime.simulation.ldfi.execution import RecordedRun, execute
+from bloomish.runtime.simulation.ldfi.execution import RecordedRun, run_all_ticks
 from bloomish.runtime.simulation.ldfi.faults import (
     FaultBounds,
     FaultSet,
@@ -46,8 +46,8 @@ from bloomish.runtime.simulation.ldfi.faults import (
 from bloomish.runtime.simulation.ldfi.rule_compiler import Row
 from bloomish.runtime.simulation.ldfi.specification import (
     check_specification,
+    missing_goals,
     vacuity_reason,
-    violations,
 )
 from bloomish.runtime.simulation.ldfi.symbolic_execution import SymbolicRun
 from bloomish.runtime.simulation.world.property_collections import POST, PRE
@@ -104,7 +104,7 @@ class FaultSearch:
         self.limit = limit
         """The most steps of the solver."""
         self.progress = progress
-        self.good = execute(self.code, bounds)
+        self.good = run_all_ticks(self.code, bounds)
         goals = sorted(self.good.rows(POST, bounds.eot), key=order_key)
         self.result = FaultSearchResult(bounds, self.good, tuple(goals), runs=1)
         self.result.untested = vacuity_reason(goals, self.good.rows(PRE, bounds.eot))
@@ -118,11 +118,14 @@ class FaultSearch:
             goal: every.gates.all_of((pre.get(goal, FALSE), -post.get(goal, FALSE)))
             for goal in self.result.goals
         }
-        clauses = [*every.gates.clauses(broken.values()), *every.faults.clauses()]
+        clauses = [
+            *every.gates.defining_clauses(broken.values()),
+            *every.faults.crash_bound_clauses(),
+        ]
         with Solver(name="g4", bootstrap_with=clauses) as solver:
             for number, literal in enumerate(broken.values(), start=1):
                 self.progress(f"row {number} of {len(broken)} of post")
-                if self.solve(solver, [literal]):
+                if self.has_solution(solver, [literal]):
                     broke = self.try_faults(self.minimize_faults(solver, literal, every))
                     assert broke, "the formulas of all runs disagree with a run"
                     break
@@ -147,7 +150,7 @@ class FaultSearch:
         names = frozenset((program.name, rule) for rule in fired | delivering)
         return tuple(idle for idle in idle_rules((program,), names) if not idle.is_inserted)
 
-    def solve(self, solver: Solver, assumptions: Iterable[int]) -> bool:
+    def has_solution(self, solver: Solver, assumptions: Iterable[int]) -> bool:
         """Return whether the solver has a solution.
 
         At the limit of steps, return False and mark the result as incomplete.
@@ -181,8 +184,8 @@ class FaultSearch:
     def try_faults(self, faults: FaultSet) -> bool:
         """Run the program with these faults; keep the run if it breaks the specification."""
         self.result.runs += 1
-        run = execute(self.code, self.bounds, faults, self.good)
-        missed = violations(run, self.result.goals, self.bounds.eot)
+        run = run_all_ticks(self.code, self.bounds, faults, self.good)
+        missed = missing_goals(run, self.result.goals, self.bounds.eot)
         if missed:
             self.result.counterexample = Counterexample(faults, tuple(missed), run)
         return bool(missed)

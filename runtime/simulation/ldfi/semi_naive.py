@@ -37,10 +37,10 @@ class _DeltaContent:
     def rows(self, collection: str, at: int | None) -> Collection[Row]:
         return self._content_for(collection, at).rows(collection, at)
 
-    def by(
+    def index_by_columns(
         self, collection: str, at: int | None, columns: tuple[int, ...]
     ) -> Mapping[Any, Sequence[Row]]:
-        return self._content_for(collection, at).by(collection, at, columns)
+        return self._content_for(collection, at).index_by_columns(collection, at, columns)
 
 
 def finish_recursion(

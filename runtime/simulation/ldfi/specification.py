@@ -65,7 +65,7 @@ def vacuity_reason(goals: Collection[object], pre: Collection[object]) -> str:
     return ""
 
 
-def violations(run: RecordedRun, goals: Collection[Row], eot: int) -> list[Row]:
+def missing_goals(run: RecordedRun, goals: Collection[Row], eot: int) -> list[Row]:
     """Return the goals (rows of `post` without faults) that are missing although `pre` holds."""
     pre = run.rows(PRE, eot)
     post = run.rows(POST, eot)

@@ -29,7 +29,11 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.order import order_key
 from bloomish.runtime.evaluate.reference.evaluator import NAIVE_ROUNDS
 from bloomish.runtime.simulation.ldfi.boolean_circuit import FALSE, TRUE, Circuit
-from bloomish.runtime.simulation.ldfi.compiled_program import CompiledProgram, Stratum, head_of
+from bloomish.runtime.simulation.ldfi.compiled_program import (
+    CompiledProgram,
+    Stratum,
+    derived_collection,
+)
 from bloomish.runtime.simulation.ldfi.execution import LOST, arithmetic_error
 from bloomish.runtime.simulation.ldfi.faults import (
     NEVER,
@@ -68,29 +72,31 @@ class PossibleFaults:
                 for time in range(1, bounds.eot + 1)
             }
 
-    def crashed_by(self, node: object, time: int) -> int:
+    def crashed_by_literal(self, node: object, time: int) -> int:
         """Return a literal that is true if the node has crashed at this tick or before."""
         return self._crashed.get((str(node), min(time, self.bounds.eot)), FALSE)
 
-    def crashes_at(self, node: str, time: int) -> int:
+    def crashes_at_literal(self, node: str, time: int) -> int:
         """Return a literal that is true if the node crashes at this tick."""
-        return self.gates.all_of((self.crashed_by(node, time), -self.crashed_by(node, time - 1)))
+        return self.gates.all_of(
+            (self.crashed_by_literal(node, time), -self.crashed_by_literal(node, time - 1))
+        )
 
     def arrives(self, sender: str, receiver: str, time: int) -> int:
         """Return a literal that is true if a message that is sent at this tick arrives."""
         if sender == receiver:
             return TRUE
-        stopped = [self.crashed_by(sender, time)]
+        stopped = [self.crashed_by_literal(sender, time)]
         if 1 <= time < self.bounds.eff:
             loss = Omission(sender, receiver, time)
             if loss not in self.losses:
                 self.losses[loss] = self.gates.new_variable()
             stopped.append(self.losses[loss])
         if self.bounds.mode == "frozen":
-            stopped.append(self.crashed_by(receiver, time + 1))
+            stopped.append(self.crashed_by_literal(receiver, time + 1))
         return -self.gates.any_of(stopped)
 
-    def clauses(self) -> Iterator[list[int]]:
+    def crash_bound_clauses(self) -> Iterator[list[int]]:
         """Yield the clauses that keep the crashes within the bounds."""
         for (node, time), literal in self._crashed.items():
             if time < self.bounds.eot:
@@ -109,7 +115,7 @@ class PossibleFaults:
                 times[node] = min(time, times.get(node, time))
         return frozenset(lost | {Crash(node, time) for node, time in times.items()})
 
-    def literals(self, faults: FaultSet) -> list[int]:
+    def literals_for_faults(self, faults: FaultSet) -> list[int]:
         """Return the literals that are true if exactly these faults happen."""
         crashes = crash_times(faults)
         return [
@@ -178,7 +184,7 @@ class SymbolicRun:
                 self._add_rows(tick, derived)
         for rule in (*self.code.inductive, *self.code.asynchronous):
             for row, literal in self._derivable_rows(rule, tick):
-                self._next[head_of(rule.rule), row].append(literal)
+                self._next[derived_collection(rule.rule), row].append(literal)
         return tick
 
     def _add_rows(self, tick: Tick, causes: dict[Fact, list[int]]) -> None:
@@ -204,7 +210,10 @@ class SymbolicRun:
         if self.code.reads_crash:
             for observer, node in product(self.bounds.nodes, repeat=2):
                 for when in range(1, self.bounds.eot + 1):
-                    yield (ir.CRASH, (observer, node, when)), self.faults.crashes_at(node, when)
+                    yield (
+                        (ir.CRASH, (observer, node, when)),
+                        self.faults.crashes_at_literal(node, when),
+                    )
         if self.code.reads_clock:
             yield from self._clock_rows(time)
 
@@ -218,7 +227,7 @@ class SymbolicRun:
             arrives = self.faults.arrives(sender, receiver, time)
             silent = FALSE
             if sender != receiver or self.bounds.mode == "frozen":
-                silent = self.faults.crashed_by(sender, time)
+                silent = self.faults.crashed_by_literal(sender, time)
             for arrival, literal in ((time + 1, arrives), (LOST, -arrives)):
                 row = (sender, receiver, time, arrival)[:arity]
                 yield (ir.CLOCK, row), self.gates.all_of((literal, -silent))
@@ -267,7 +276,7 @@ class SymbolicRun:
             marked = tick.marked_rows(atom.collection, atom.at)
             parts += (-marked[row] for row in tick.negated_matches(atom, values))
         if self.bounds.mode == "frozen" and match.node is not None:
-            parts.append(-self.faults.crashed_by(match.node, tick.time))
+            parts.append(-self.faults.crashed_by_literal(match.node, tick.time))
         literal = self.gates.all_of(parts)
         if literal != FALSE:
             self.fired.add(rule.rule.name)

@@ -35,12 +35,16 @@ class TickContent(Generic[Mark]):
             return self.content.get(collection, {})
         return self.earlier[at].marked_rows(collection) if at < self.time else {}
 
-    def by(
+    def index_by_columns(
         self, collection: str, at: int | None, columns: tuple[int, ...]
     ) -> Mapping[Any, Sequence[Row]]:
         """Return the rows of a collection, by their values in some columns."""
         if at is not None and at != self.time:
-            return self.earlier[at].by(collection, None, columns) if at < self.time else {}
+            return (
+                self.earlier[at].index_by_columns(collection, None, columns)
+                if at < self.time
+                else {}
+            )
         index = self._indexes.get((collection, columns))
         if index is None:
             index = defaultdict(list)
@@ -63,7 +67,7 @@ class TickContent(Generic[Mark]):
             position for position, arg in enumerate(atom.args) if not isinstance(arg, ir.Wild)
         )
         key = values[0] if len(values) == 1 else values
-        return self.by(atom.collection, atom.at, columns).get(key, ())
+        return self.index_by_columns(atom.collection, atom.at, columns).get(key, ())
 
     def forget_indexes(self, collection: str) -> None:
         """Forget the indexes of a collection, because its rows have changed."""

@@ -126,7 +126,7 @@ class ClientOperation:
         return f"line {self.begin}" if self.end is None else f"lines {self.begin}-{self.end}"
 
     @property
-    def echoes(self) -> bool:
+    def is_echoed_update(self) -> bool:
         """Whether this is an update whose answer only repeats its value."""
         same_type = type(self.answer) is type(self.value)  # for Python, the refusal False equals 0
         return self.f != "read" and same_type and self.answer == self.value
@@ -233,7 +233,7 @@ def extract_keys(events: list[tuple[int, HistoryEvent]]) -> list[tuple[int, Hist
 
 def _without_echo(operation: ClientOperation) -> ClientOperation:
     """Return an operation without its answer, if it is an update that only echoes its value."""
-    return replace(operation, answer=None) if operation.echoes else operation
+    return replace(operation, answer=None) if operation.is_echoed_update else operation
 
 
 def _parse_header(name: str, line: int, fields: dict[str, Any]) -> HistoryHeader:

@@ -183,7 +183,7 @@ def _find_contradiction(
     If the search reaches its limit first, use the shortest such prefix found so far.
     """
     if failed.model.possible is None:
-        return failed.contradiction()  # later answers had no influence, so this is the shortest
+        return failed.failing_answer()  # later answers had no influence, so this is the shortest
     # An order exists up to `low` answers, and none up to `high` answers.
     low, high = 0, len(failed.completed)
     while high - low > 1:
@@ -197,7 +197,7 @@ def _find_contradiction(
     search = OrderSearch(failed.operations, failed.model, answer.end, answer)
     if search.run(first, budget) == "unknown":
         return Contradiction(answer, (), ())
-    return search.contradiction()
+    return search.failing_answer()
 
 
 @dataclass(slots=True)
@@ -234,7 +234,7 @@ class OrderSearch:
         known = [
             (operation, effect)
             for operation in begun
-            if (effect := model.effect(operation)) is not None
+            if (effect := model.operation_effect(operation)) is not None
         ]
         ended = [pair for pair in known if _is_answered(pair[0], until)]
         ended.sort(key=lambda pair: pair[0].end or 0)
@@ -343,7 +343,7 @@ class OrderSearch:
                 self.model.show(frame.state), order, len(stack) - 1
             )
 
-    def contradiction(self) -> Contradiction:
+    def failing_answer(self) -> Contradiction:
         """Return the answer at which every order fails, after a search without a result."""
         operation = self.completed[self._farthest]
         concurrent = [self.completed[number] for number in self._concurrent[self._farthest][1:]]

@@ -70,7 +70,7 @@ class ObjectModel:
     possible: Callable[[Sequence[ClientOperation]], Callable[[Any], bool]] | None = None
     """Returns a test that rules out states which contradict later answers; see `_prefix_test`."""
 
-    def effect(self, operation: ClientOperation) -> Effect | None:
+    def operation_effect(self, operation: ClientOperation) -> Effect | None:
         """Return what an operation does; raise InvalidOperation if the object does not have it."""
         try:
             return self.operations[operation.f](operation)

@@ -89,7 +89,7 @@ def operation_text(operation: ClientOperation) -> str:
     value = "" if operation.value is None else f" {_abbreviate(json_text(operation.value))}"
     if operation.outcome == "open":
         answer = "outcome unknown"
-    elif operation.echoes or (operation.f != "read" and operation.answer is None):
+    elif operation.is_echoed_update or (operation.f != "read" and operation.answer is None):
         answer = "ok"
     else:
         answer = _abbreviate(json_text(operation.answer))

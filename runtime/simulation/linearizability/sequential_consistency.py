@@ -85,7 +85,7 @@ def sequentially_consistent(
         len(executed),
         sum(operation.outcome == "open" for operation in executed),
         search.order if verdict == "yes" else (),
-        search.contradiction() if verdict == "no" else None,
+        search.failing_operation() if verdict == "no" else None,
     )
     return HistoryJudgement((judged,), budget.visited, time.monotonic() - started)
 
@@ -96,7 +96,7 @@ class _SequentialSearch:
         self.keys: dict[str, int] = {}
         lanes: dict[int | str, list[_ProcessStep]] = {}
         for operation in operations:
-            effect = model.effect(operation)
+            effect = model.operation_effect(operation)
             key = self.keys.setdefault(json_text(operation.key), len(self.keys))
             if effect is not None:
                 lanes.setdefault(operation.process, []).append(_ProcessStep(operation, effect, key))
@@ -194,7 +194,7 @@ class _SequentialSearch:
             )
             self._stuck = (frame, DeadEnd(shown, order, len(stack) - 1))
 
-    def contradiction(self) -> Contradiction:
+    def failing_operation(self) -> Contradiction:
         """Return the operation at which the longest order fails."""
         assert self._stuck is not None
         frame, dead_end = self._stuck

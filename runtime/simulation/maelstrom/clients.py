@@ -75,7 +75,7 @@ class MaelstromClients:
         try:
             collection, row = self._bodies.request_to_row(client, body)
         except BadRequest as fault:
-            self._refuse(request, fault.code, str(fault))
+            self._refuse_request(request, fault.code, str(fault))
             return
         number = next(self._numbers)
         self._inserts[number] = request
@@ -93,15 +93,15 @@ class MaelstromClients:
         while self._waiting and (oldest := next(iter(self._waiting.items())))[1] < now:
             del self._waiting[oldest[0]]
 
-    def _answer(self, request: Request, body: dict[str, Any]) -> None:
+    def _answer_request(self, request: Request, body: dict[str, Any]) -> None:
         """Answer a request, once, and only while its client waits."""
         self._expire_requests()
         if self._waiting.pop(request, None) is not None:
             self._send(request[0], body)
 
-    def _refuse(self, request: Request, code: int, text: str) -> None:
+    def _refuse_request(self, request: Request, code: int, text: str) -> None:
         body = {"type": "error", "in_reply_to": request[1], "code": code, "text": text}
-        self._answer(request, body)
+        self._answer_request(request, body)
 
     # -- called by the node
 
@@ -111,14 +111,14 @@ class MaelstromClients:
         if message[0] == MessageKind.UPDATE:
             output = self._watched[message[1]]
             for row in message[3]:
-                client, answer = self._bodies.answer(output, row)
-                self._answer((client, answer["in_reply_to"]), answer)
+                client, answer = self._bodies.decode_answer_row(output, row)
+                self._answer_request((client, answer["in_reply_to"]), answer)
         elif message[0] == MessageKind.REPLY and (request := self._inserts.pop(message[1], None)):
             _, _, error, outcome = message
             if error is not None:
-                self._refuse(request, MALFORMED, error)
+                self._refuse_request(request, MALFORMED, error)
             elif outcome[0]:
-                self._refuse(request, ABORTED, outcome[1][0][1])
+                self._refuse_request(request, ABORTED, outcome[1][0][1])
 
     def send_all(self, bodies: Sequence[bytes]) -> None:
         """Handle several messages."""

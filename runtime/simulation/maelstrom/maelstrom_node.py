@@ -59,9 +59,9 @@ class MaelstromNode:
         if self._early is not None:
             self._early += arrived
         else:
-            self._handle(arrived)
+            self._handle_message(arrived)
 
-    def _handle(self, arrived: Iterable[tuple[Message, float]]) -> None:
+    def _handle_message(self, arrived: Iterable[tuple[Message, float]]) -> None:
         for message, time in arrived:
             if "frame" in message["body"]:
                 self._transport.outbound_to(message["src"]).on_message(message["body"])
@@ -115,7 +115,7 @@ class MaelstromNode:
             self._answer_init()
         early = self._early or []
         self._early = None
-        self._handle(early)
+        self._handle_message(early)
         while not _is_ready(node):
             await asyncio.sleep(LOOK_AGAIN)
         self._answer_init()

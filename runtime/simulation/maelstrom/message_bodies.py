@@ -62,7 +62,7 @@ class BodyCodec:
             raise BadRequest(MALFORMED, f"{body['type']} needs {', '.join(missing)}")
         return body["type"], tuple(from_json(given[_field_name(column)]) for column in columns)
 
-    def answer(self, output: str, row: Row) -> tuple[str, dict[str, Any]]:
+    def decode_answer_row(self, output: str, row: Row) -> tuple[str, dict[str, Any]]:
         """Return the client and the body that a row of an output stands for."""
         columns = self.outputs[output]
         body: dict[str, Any] = {

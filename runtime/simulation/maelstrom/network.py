@@ -101,13 +101,13 @@ class MaelstromNetwork:
             return
         if receiver in self._members:
             self.messages += 1
-            asyncio.get_running_loop().call_later(self.latency(), self._deliver, message)
+            asyncio.get_running_loop().call_later(self.latency(), self._deliver_message, message)
         elif receiver in self._clients:
             self._clients[receiver].on_answer(message["body"])
         else:
             self.deaf.add(sender)
 
-    def _deliver(self, message: Message) -> None:
+    def _deliver_message(self, message: Message) -> None:
         if (message["src"], message["dest"]) not in self.cut:
             self._members[message["dest"]].receive([message])
 

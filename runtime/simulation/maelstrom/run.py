@@ -91,13 +91,15 @@ class RunRecording:
         """All operations but the final ones, with whole bodies as values and answers."""
         return list(pair_events(enumerate(self.events, start=1)))
 
-    def operations_of(self, kind: str) -> list[ClientOperation]:
+    def operations_of_kind(self, kind: str) -> list[ClientOperation]:
         """Return all operations of one kind."""
         return [operation for operation in self.operations if operation.f == kind]
 
     def successful_operations(self, kind: str) -> list[ClientOperation]:
         """Return the operations of one kind that have succeeded."""
-        return [operation for operation in self.operations_of(kind) if operation.outcome == "ok"]
+        return [
+            operation for operation in self.operations_of_kind(kind) if operation.outcome == "ok"
+        ]
 
 
 def run_workload(
@@ -191,9 +193,9 @@ class _WorkloadRunner:
             request = self._clients.request(chance, self._requests, answers)
             self._requests += 1
             node = self._network.nodes[number]
-            self._record(process, "invoke", request, request, node)
+            self._record_operation(process, "invoke", request, request, node)
             outcome, answer = await self._ask(client, node, request)
-            self._record(process, outcome, request, answer, node)
+            self._record_operation(process, outcome, request, answer, node)
             if outcome == "ok":
                 answers.append(answer)
             elif outcome == "info":
@@ -210,7 +212,9 @@ class _WorkloadRunner:
         except ErrorReply as failure:
             return ("fail" if failure.is_definite else "info"), failure.body
 
-    def _record(self, process: int, kind: Any, request: Message, value: Any, node: str) -> None:
+    def _record_operation(
+        self, process: int, kind: Any, request: Message, value: Any, node: str
+    ) -> None:
         f = request["type"]
         key = request.get("key")
         self._done.events.append(HistoryEvent(_now(), process, kind, f, key, value, node=node))

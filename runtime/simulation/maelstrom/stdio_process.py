@@ -21,7 +21,7 @@ READY_WITHIN = 8.0
 """Seconds from the start of the process to the answer to `init`.  Maelstrom gives up after 10."""
 
 
-async def serve(spec: TargetSpec, evaluator: str = "auto", seed: int = 0) -> int:
+async def serve_on_stdio(spec: TargetSpec, evaluator: str = "auto", seed: int = 0) -> int:
     """Run a node until standard input ends.  Return the exit status of its process."""
     loop = asyncio.get_running_loop()
     ended: asyncio.Future[str] = loop.create_future()

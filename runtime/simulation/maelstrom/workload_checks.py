@@ -34,7 +34,7 @@ def check_each_kind_succeeds(run: RunRecording) -> Iterator[str]:
         if not run.successful_operations(kind):
             errors = [
                 operation.answer["text"]
-                for operation in run.operations_of(kind)
+                for operation in run.operations_of_kind(kind)
                 if operation.answer is not None
             ]
             yield f"no `{kind}` has succeeded: {errors[-1] if errors else 'there is no answer'}"
@@ -61,7 +61,7 @@ def set_check(add: str, element: str, elements: str) -> Check:
     """Return a check that each final read has every element that was added or read before."""
 
     def check(run: RunRecording) -> Iterator[str]:
-        asked = {operation.value[element] for operation in run.operations_of(add)}
+        asked = {operation.value[element] for operation in run.operations_of_kind(add)}
         known = {operation.value[element] for operation in run.successful_operations(add)}
         for operation in run.successful_operations("read"):
             known.update(operation.answer[elements])
@@ -81,7 +81,7 @@ def check_sum(run: RunRecording) -> Iterator[str]:
     Changes without an answer may count or not.
     """
     sums = {sum(operation.value["delta"] for operation in run.successful_operations("add"))}
-    for operation in run.operations_of("add"):
+    for operation in run.operations_of_kind("add"):
         if operation.outcome == "open":
             sums |= {total + operation.value["delta"] for total in sums}
     for node, answer in enumerate(run.final):

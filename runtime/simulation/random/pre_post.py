@@ -13,8 +13,8 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.simulation.ldfi.compiled_program import compile_program, head_of
-from bloomish.runtime.simulation.ldfi.execution import execute
+from bloomish.runtime.simulation.ldfi.compiled_program import compile_program, derived_collection
+from bloomish.runtime.simulation.ldfi.execution import run_all_ticks
 from bloomish.runtime.simulation.ldfi.faults import Crash, FaultBounds
 from bloomish.runtime.simulation.world.property_collections import POST, PRE
 from bloomish.runtime.simulation.world.world import RowsOfAll, World
@@ -80,7 +80,7 @@ def _derive_from_global_state(world: World, program: ir.Program) -> PromisedRows
         Crash(node.name, 1) for node in world.nodes.values() if not node.up or node.incarnation > 1
     )
     bounds = FaultBounds(world.cluster.nodes, end, 0, len(crashed))
-    run = execute(code, bounds, crashed)
+    run = run_all_ticks(code, bounds, crashed)
     pre, post = (dict.fromkeys(("", row) for row in run.rows(name, end)) for name in (PRE, POST))
     return PromisedRows(pre, post)
 
@@ -88,7 +88,10 @@ def _derive_from_global_state(world: World, program: ir.Program) -> PromisedRows
 def _view_names(program: ir.Program) -> frozenset[str]:
     """Return the collections that are derived from other collections in the same tick."""
     kept = {
-        name for rule in program.rules if rule.op != "<=" for name in (rule.head, head_of(rule))
+        name
+        for rule in program.rules
+        if rule.op != "<="
+        for name in (rule.head, derived_collection(rule))
     }
     kept |= {facts.collection for facts in program.facts}
     return frozenset(rule.head for rule in program.rules) - kept

@@ -79,7 +79,9 @@ class CallGenerator:
         for name in names:
             for left in reversed(range(TRIES)):
                 call = self._candidate_call(name, view, known, time) or call
-                if call is not None and (blindly or _succeeds(state, run(call), left > TRIES // 2)):
+                if call is not None and (
+                    blindly or _call_succeeds(state, run(call), left > TRIES // 2)
+                ):
                     self._invented[call.operation] += not blindly
                     self.remember_values([call.args])
                     return call
@@ -165,7 +167,7 @@ def _known_values(state: MachineState) -> set[object]:
     return known | {max((value for value in known if type(value) is int), default=0) + 1}
 
 
-def _succeeds(state: MachineState, outcome: CallOutcome, must_change: bool) -> bool:
+def _call_succeeds(state: MachineState, outcome: CallOutcome, must_change: bool) -> bool:
     wrote = outcome.writes and not (must_change and outcome.state == state)
     return outcome.kind == "ok" and bool(outcome.rows or wrote)
 

@@ -23,7 +23,7 @@ class CallPairTester:
     def find_refutation(self, state: MachineState, free: MachineCall, other: MachineCall) -> str:
         """Return what goes wrong if `free` is answered while `other` is under way; or ""."""
         operations = self._machine.operations
-        run = partial(self._run, state)
+        run = partial(self._run_call, state)
         first, second = run(state, free), run(state, other)
         if second.kind != "ok":
             return ""
@@ -43,7 +43,7 @@ class CallPairTester:
         commute = run(first.state, other).state == after.state
         return "" if commute else f"the order of {free} and {other} changes the tables"
 
-    def _run(self, start: MachineState, state: MachineState, call: MachineCall) -> CallOutcome:
+    def _run_call(self, start: MachineState, state: MachineState, call: MachineCall) -> CallOutcome:
         """Run a call in `state`, but let it read its stale tables in the state `start`."""
         reads_stale = start != state and self._machine.stale_tables(call.operation)
         return self.run(state, call, start) if reads_stale else self.run(state, call)
@@ -52,6 +52,6 @@ class CallPairTester:
         self, alone: CallOutcome, start: MachineState, state: MachineState, call: MachineCall
     ) -> bool:
         """Return whether the answer and the writes of a call are still right in another state."""
-        then = self._run(start, state, call)
+        then = self._run_call(start, state, call)
         written = self._machine.apply_writes(state, alone.writes)
         return then.kind == "ok" and then.rows == alone.rows and written == (then.state, ())

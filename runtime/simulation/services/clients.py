@@ -248,10 +248,10 @@ class SimulatedClients:
         self.replicas.asked[asked.call.id] = asked.call
         self.replicas.history.exchanges.append(asked)
         call = SimulatedCall(self._world, asked, attempts, self._world.now + TIMEOUT, end)
-        self._attempt(call, asked.node)
+        self._attempt_call(call, asked.node)
         return call
 
-    def _attempt(self, call: SimulatedCall, node: str) -> None:
+    def _attempt_call(self, call: SimulatedCall, node: str) -> None:
         world = self._world
         exchange = call.exchange
         if world.now >= call.deadline:
@@ -259,7 +259,7 @@ class SimulatedClients:
             self.timed_out += [exchange] * (exchange.call.operation in self.names)
             self._end_call(call, error(f"{exchange.call} has no answer"))
         elif not world.nodes[node].up:
-            world.at(world.now + PAUSE, self._attempt, call, self._another_node(exchange))
+            world.at(world.now + PAUSE, self._attempt_call, call, self._another_node(exchange))
         else:
             exchange.node = node
             call.request = f"request {next(self._numbers)}"
@@ -276,7 +276,7 @@ class SimulatedClients:
     def _on_reply_timeout(self, request: str) -> None:
         if (call := self._waiting.pop(request, None)) is not None:
             call.attempts.record_no_reply()
-            self._attempt(call, self._another_node(call.exchange))
+            self._attempt_call(call, self._another_node(call.exchange))
 
     def _end_call(self, call: SimulatedCall, outcome: Ok[Any] | RequestFailed) -> None:
         exchange = call.exchange
@@ -334,7 +334,7 @@ class SimulatedClients:
         except RequestFailed as error:
             outcome = error
         if outcome is None:
-            self._world.at(self._world.now + PAUSE, self._attempt, call, exchange.node)
+            self._world.at(self._world.now + PAUSE, self._attempt_call, call, exchange.node)
             return
         if call.attempts.signature.is_query or exchange.call.id in early:
             exchange.sight = self.replicas.replica_view(exchange.node)

@@ -95,7 +95,7 @@ def check_history(machine: Machine, history: ServiceHistory) -> HistoryVerdict:
         verdict = search.run(machine.first, SearchBudget(STATES, float("inf")))
         decided = verdict != "unknown"
         if verdict == "no":
-            call, _ = search.contradiction().operation.value
+            call, _ = search.failing_answer().operation.value
             findings.append(
                 ServiceViolation("not linearizable", f"no order explains the success of {call}")
             )
@@ -133,14 +133,14 @@ def service_model(
     def effect(operation: ClientOperation) -> Effect:
         call, rows = operation.value
 
-        def after(state: MachineState) -> MachineState | None:
+        def state_after(state: MachineState) -> MachineState | None:
             if (state, call) not in outcomes:
                 outcomes[state, call] = (run or machine.run)(state, call)
             outcome = outcomes[state, call]
             fits = outcome.kind == "ok" and (rows is None or same_rows(rows, outcome.rows))
             return outcome.state if fits else None
 
-        return Effect(after)
+        return Effect(state_after)
 
     operations = dict.fromkeys(machine.declared, effect)
     return ObjectModel("service", lambda _: machine.first, operations, str)

@@ -202,7 +202,7 @@ class RealServiceClients:
                     return name, before[0][0], tables
             await asyncio.sleep(PAUSE)
 
-    def verdict(self, history: ServiceHistory) -> HistoryVerdict:
+    def judge_history(self, history: ServiceHistory) -> HistoryVerdict:
         """Judge a history that the method `history` has returned."""
         return check_history(self.machine, history)
 

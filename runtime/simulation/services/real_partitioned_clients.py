@@ -131,7 +131,7 @@ class RealPartitionedClients(RealServiceClients):
         has_gap = any(len(seen) != max(seen) - FIRST + 1 for seen in self._positions.values())
         return None if has_gap else history
 
-    def verdict(self, history: ServiceHistory) -> HistoryVerdict:
+    def judge_history(self, history: ServiceHistory) -> HistoryVerdict:
         findings, decided = check_strict_serializability(self.machine, history)
         logged = (entry.call for entries in history.log.values() for entry in entries)
         done = (call.operation for call in logged if call.id not in self._asked)

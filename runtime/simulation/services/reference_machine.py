@@ -336,12 +336,14 @@ class Machine:
         )
         try:
             is_edit = call.operation == EDIT
-            outcome = self._apply_edit(state, call) if is_edit else self._run(state, call, reading)
+            outcome = (
+                self._apply_edit(state, call) if is_edit else self._run_call(state, call, reading)
+            )
         except (TickFailed, KeyConflict, ValueTypeError) as failure:
             return CallOutcome("failed", state, reason=str(failure))
         return replace(outcome, may_fail=outcome.may_fail or reading.may_fail)
 
-    def _run(
+    def _run_call(
         self, state: MachineState, call: MachineCall, reading: _StateEvaluation
     ) -> CallOutcome:
         name = call.operation
@@ -361,7 +363,7 @@ class Machine:
             return CallOutcome("refused", state, reason=NOT_DUE)
         rules = [self.rules[rule] for rule in operation.rules]
         for rule in rules:
-            if rule.rule.head == f"{name}.refuse" and (reasons := reading.derive(rule)):
+            if rule.rule.head == f"{name}.refuse" and (reasons := reading.derive_rows(rule)):
                 reason = min(str(row[0]) for row in reasons)
                 status = rule.rule.status or REFUSED_STATUS
                 return CallOutcome("refused", state, reason=reason, status=status)
@@ -369,11 +371,11 @@ class Machine:
         writes: Writes = {}
         for rule in rules:
             if rule.rule.head == f"{name}.answer":
-                answer += reading.derive(rule)
+                answer += reading.derive_rows(rule)
             elif rule.rule.op == "<=":
                 reading.relation(rule.rule.head)
             else:
-                self._collect_writes(state, rule.rule, reading.derive(rule), writes)
+                self._collect_writes(state, rule.rule, reading.derive_rows(rule), writes)
         after, conflicts = self.apply_writes(state, writes)
         if conflicts:
             return CallOutcome("refused", state, reason=min(conflicts))
@@ -603,7 +605,7 @@ class _StateEvaluation:
         schema = self._machine.schemas[name]
         self._known[name] = Relation(schema, [schema.row(row)])
 
-    def derive(self, rule: RuleEvaluator) -> list[Row]:
+    def derive_rows(self, rule: RuleEvaluator) -> list[Row]:
         for literal in rule.rule.body:  # a scratch can fail even if no match reaches it
             if isinstance(literal, ir.Atom):
                 self.relation(literal.collection)
@@ -620,15 +622,15 @@ class _StateEvaluation:
                 self._known[collection] = Relation(
                     machine.schemas[collection], machine.facts[collection]
                 )
-            while sum(map(self._fire, rules)) and is_recursive:
+            while sum(map(self._fire_rule, rules)) and is_recursive:
                 pass
         return self._known[name]
 
-    def _fire(self, rule: RuleEvaluator) -> bool:
+    def _fire_rule(self, rule: RuleEvaluator) -> bool:
         """Add the rows of a rule; return whether one was new."""
         relation = self._known[rule.rule.head]
         changed = False
-        for row in self.derive(rule):
+        for row in self.derive_rows(rule):
             try:
                 changed |= relation.insert(row)
             except KeyConflict:

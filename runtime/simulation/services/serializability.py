@@ -49,7 +49,7 @@ def check_strict_serializability(
     verdict = search.run(machine.first, budget)
     if verdict != "no":
         return [], verdict == "yes"
-    found = search.contradiction()
+    found = search.failing_answer()
     states = "; or ".join(dead_end.state for dead_end in found.dead_ends)
     text = f"no order explains {found.operation.answer}; one machine has {states}"
     return [ServiceViolation("not strictly serializable", text)], True
@@ -123,11 +123,13 @@ class _HistoryOperations:
         answer = exchange.answer
         assert answer is not None
 
-        def after(state: MachineState) -> MachineState | None:
+        def state_after(state: MachineState) -> MachineState | None:
             outcome = self._run(state, call)
             return outcome.state if answer.is_explained_by(outcome) else None
 
-        return _make_operation(Effect(after, answer.kind != "ok"), exchange, begin, exchange.end)
+        return _make_operation(
+            Effect(state_after, answer.kind != "ok"), exchange, begin, exchange.end
+        )
 
     def _read_only_operation(self, exchange: ClientCall, begin: int) -> Iterator[ClientOperation]:
         """Yield the step of a query or a failure, unless its answer depends on an unknown time."""

@@ -99,7 +99,7 @@ def _check_service(
 ) -> None:
     if history is None:
         return outcome.undecided.append("kills have left a gap in the journal of the log")
-    verdict = service.verdict(history)
+    verdict = service.judge_history(history)
     for exchange in history.exchanges:
         kind = "ok" if exchange.answer else "info"
         outcome.counts[kind] = outcome.counts.get(kind, 0) + 1

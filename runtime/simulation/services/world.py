@@ -29,7 +29,7 @@ RECOVERY = 40 * SECOND
 """How long a service may take to come to rest after the last fault."""
 
 
-def services_of(cluster: SimulatedCluster) -> list[list[list[str]]]:
+def cluster_services(cluster: SimulatedCluster) -> list[list[list[str]]]:
     """Return each service in a cluster as its groups, and each group as its nodes."""
     found: dict[object, dict[int, list[str]]] = {}
     for member in cluster.members:
@@ -50,7 +50,7 @@ class ServiceWorld(World):
         self.services: list[SimulatedClients] = []
         self._healed_at = 0
         self._clients: dict[str, SimulatedClients] = {}
-        for groups in services_of(self.cluster):
+        for groups in cluster_services(self.cluster):
             # Imported late: these modules load the protocol of services, which other simulations do
             # not need.
             from bloomish.runtime.simulation.services.clients import SimulatedClients

@@ -16,7 +16,7 @@ class Measured:
     rows: Sequence[Sequence[object]]
     claims: Mapping[str, bool]
 
-    def lines(self) -> list[str]:
+    def table_lines(self) -> list[str]:
         """Return the table as text, and a line for each claim."""
         cells = [list(map(_format_value, row)) for row in (self.columns, *self.rows)]
         claims = (f"{'yes' if so else 'NO'}: {claim}" for claim, so in self.claims.items())

@@ -120,7 +120,10 @@ def _play_in_world(story: Story, world: World) -> Iterator[Failure]:
     world.record_violations([*unmet, *differ])
     seen: set[object] = set()
     for violation in (*world.violations, *unmet, *differ):
-        if violation.collection not in story.told and violation.property not in seen:
+        if (
+            violation.collection not in story.expected_collections
+            and violation.property not in seen
+        ):
             seen.add(violation.property)
             yield Failure(violation.collection or violation.kind, str(violation))
 
@@ -141,7 +144,7 @@ def _perform_step(step: StoryLine, world: World) -> Iterator[Failure]:
     running = [node for node in step.nodes if world.nodes[node].up]
     for node in running:
         rows = shown_rows(world, node, step.collection)
-        if step.holds(rows):
+        if step.is_met_by(rows):
             world.recorder.record_event(step.verb, node, world.now, step.text)
         else:
             failure = mismatch_failure(step, node, rows)
@@ -153,8 +156,8 @@ def _perform_step(step: StoryLine, world: World) -> Iterator[Failure]:
 
 def mismatch_failure(step: StoryLine, node: str, rows: Sequence[Row]) -> Failure:
     """Return the failure of a node that holds `rows`, and should hold something else."""
-    likeness = max(map(step.likeness, rows), default=0)
-    closest = [row for row in rows if step.likeness(row) == likeness]
+    likeness = max(map(step.count_matching_values, rows), default=0)
+    closest = [row for row in rows if step.count_matching_values(row) == likeness]
     held = ", ".join(row_text(step.collection, row) for row in closest[:3]) or "nothing"
     when = "in the end" if step.at_end else f"at {step.time / SECOND:g} s"
     should = "should show" if step.verb == "shows" else "should not show"

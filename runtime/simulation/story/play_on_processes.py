@@ -59,7 +59,7 @@ async def _play(story: Story, cluster: SimulatedCluster, evaluator: str, folder:
         player = _StoryPlayer(story, cluster, attacked, trace)
         failures = [failure async for failure in player.play()]
         failures += [Failure("", death) for death in attacked.unintended_deaths]
-    run, *records = player.records()
+    run, *records = player.trace_records()
     assert isinstance(run, RunRecord)
     records = sorted((*player.events, *records), key=lambda record: record.time)
     return Played(0, tuple(failures), [replace(run, time=player.began), *records])
@@ -79,7 +79,7 @@ class _StoryPlayer:
         """Play the steps and faults in order, and yield a failure for each unmet expectation."""
         loop = asyncio.get_running_loop()
         began = loop.time()
-        for moment, happen in sorted(self._timeline(), key=lambda event: event[0]):
+        for moment, happen in sorted(self._timed_actions(), key=lambda event: event[0]):
             await asyncio.sleep(began + moment / SECOND - loop.time())
             for failure in await happen():
                 yield failure
@@ -94,7 +94,7 @@ class _StoryPlayer:
         for failure in await self._violated_properties():
             yield failure
 
-    def _timeline(self) -> Iterator[tuple[int, Callable[[], Awaitable[list[Failure]]]]]:
+    def _timed_actions(self) -> Iterator[tuple[int, Callable[[], Awaitable[list[Failure]]]]]:
         for step in self.story.steps:
             if not step.at_end:
                 yield step.time, partial(self._perform_step, step)
@@ -154,10 +154,10 @@ class _StoryPlayer:
         for node in nodes:
             rows = await self._rows(node, step.collection)
             end = time.monotonic() + EXPECTATION_TIMEOUT
-            while step.verb == "shows" and not step.holds(rows) and time.monotonic() < end:
+            while step.verb == "shows" and not step.is_met_by(rows) and time.monotonic() < end:
                 await asyncio.sleep(POLL)
                 rows = await self._rows(node, step.collection)
-            if step.holds(rows):
+            if step.is_met_by(rows):
                 self._record_event(step.verb, node, step.text)
             else:
                 failures.append(mismatch_failure(step, node, rows))
@@ -174,13 +174,13 @@ class _StoryPlayer:
         types = column_types(self.cluster.member(node), collection)
         return [
             tuple(conform(value) for conform, value in zip(types, row, strict=True))
-            for record in self.records()
+            for record in self.trace_records()
             if isinstance(record, TickRecord) and record.node == node
             for rows in (record.events, record.added)
             for row in rows.get(collection, ())
         ]
 
-    def records(self) -> list[Record]:
+    def trace_records(self) -> list[Record]:
         """Return what the nodes have written into the trace."""
         with self.trace.open("rb") as lines:
             return list(read(lines))
@@ -191,7 +191,10 @@ class _StoryPlayer:
         for member, collection in self.cluster.collections("invariant", "eventually"):
             name = collection.name
             node = member.node
-            if name in self.story.told or node not in self.attacked.processes.running:
+            if (
+                name in self.story.expected_collections
+                or node not in self.attacked.processes.running
+            ):
                 continue
             if collection.kind == "invariant" and (rows := self._emitted_rows(node, name)):
                 failures.append(Failure(name, f"invariant violated: {name}{rows[0]} of {node}"))

@@ -72,11 +72,11 @@ class StoryLine:
         """Whether the line is checked at the end, when nothing changes any more."""
         return self.time == END
 
-    def holds(self, rows: Iterable[Row]) -> bool:
+    def is_met_by(self, rows: Iterable[Row]) -> bool:
         """Return whether a node with these `rows` meets the expectation of this line."""
         return any(map(self._matches, rows)) is (self.verb == "shows")
 
-    def likeness(self, row: Row) -> int:
+    def count_matching_values(self, row: Row) -> int:
         """Return how many values of `row` match the row in this line."""
         return sum(
             wanted is ANYTHING or wanted == value
@@ -84,7 +84,7 @@ class StoryLine:
         )
 
     def _matches(self, row: Row) -> bool:
-        return self.likeness(row) == len(self.row)
+        return self.count_matching_values(row) == len(self.row)
 
 
 @dataclass(frozen=True)
@@ -99,7 +99,7 @@ class Story:
     seeds: int = 1
 
     @property
-    def told(self) -> frozenset[str]:
+    def expected_collections(self) -> frozenset[str]:
         """The collections whose expected rows the story itself states.
 
         A story may expect that an invariant is violated, or that some row never appears.

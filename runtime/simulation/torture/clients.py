@@ -118,7 +118,7 @@ class SharedConnection:
         """Wait until the node can be asked."""
         await self._connected.wait()
 
-    async def ask(
+    async def run_operation(
         self, section: OperationsSection, f: str, names: dict[str, Any], patience: float
     ) -> Any:
         """Do one operation and return its answer; raise OutcomeUnknown or NotExecuted."""
@@ -185,7 +185,9 @@ class TortureClient:
         self.recorder.add_event(process, "invoke", operation, operation.value, node)
         begun = time.monotonic_ns()
         try:
-            answer = await self.connection.ask(load.section, operation.f, names, self.patience)
+            answer = await self.connection.run_operation(
+                load.section, operation.f, names, self.patience
+            )
         except UnknownOutcome as why:
             self.recorder.add_event(process, "info", operation, None, node, str(why))
             load.record_unknown_outcome(process, operation)

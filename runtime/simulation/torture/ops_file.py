@@ -125,12 +125,14 @@ class OperationsSection:
         """Return the row to insert for an operation."""
         asks = self.mappings[f].asks
         return tuple(
-            _convert(column.type, values[term.name] if isinstance(term, Placeholder) else term)
+            _number_to_column_text(
+                column.type, values[term.name] if isinstance(term, Placeholder) else term
+            )
             for term, column in zip(asks.terms, self.columns[asks.collection], strict=True)
         )
 
     @property
-    def outputs(self) -> tuple[str, ...]:
+    def answer_outputs(self) -> tuple[str, ...]:
         """The outputs that hold the answers."""
         patterns = (pattern for mapping in self.mappings.values() for pattern in mapping.answers)
         return tuple(dict.fromkeys(pattern.collection for pattern in patterns))
@@ -145,7 +147,7 @@ class OperationsSection:
         return str
 
 
-def _convert(type_: ir.Type, value: Any) -> Any:
+def _number_to_column_text(type_: ir.Type, value: Any) -> Any:
     """Turn a number into text if the column has text."""
     if isinstance(type_, ir.Plain) and type_.name in ("str", "Address") and type(value) is int:
         return str(value)

@@ -135,7 +135,7 @@ class FaultableCluster:
             await self.processes.restart(fault.node)
             await self.processes.wait_for("running", fault.node)
 
-    async def process_of(self, node: str) -> str:
+    async def fault_target_process(self, node: str) -> str:
         """Return the process that a fault of a node hits.  In a group, that is the primary."""
         if node not in (groups := self.processes.roles.groups):
             return node
@@ -150,7 +150,7 @@ class FaultableCluster:
         A group on the left has only its primary there, which so is cut off from its members, too.
         """
         groups = self.processes.roles.groups
-        left = await asyncio.gather(*map(self.process_of, fault.left))
+        left = await asyncio.gather(*map(self.fault_target_process, fault.left))
         sides = (*fault.right, *(node for node in fault.left if node in groups))
         right = (
             process
@@ -199,21 +199,21 @@ async def inject_faults(
     begun = loop.time()
     turns = {name: asyncio.Lock() for name in cluster.processes.members}
 
-    async def until(moment: int) -> None:
+    async def sleep_until(moment: int) -> None:
         await asyncio.sleep(begun + moment / SECOND - loop.time())
 
     async def on_links(fault: LinkFault) -> None:
-        await until(fault.start)
+        await sleep_until(fault.start)
         fault = await cluster.as_process_cut(fault)
         await cluster.begin_fault(fault)
         note(f"{fault.kind} {fault.groups} begins")
-        await until(fault.end)
+        await sleep_until(fault.end)
         await cluster.end_fault(fault)
         note(f"{fault.kind} {fault.groups} ends")
 
     async def on_node(fault: NodeFault) -> None:
-        await until(fault.start)
-        fault = replace(fault, node=await cluster.process_of(fault.node))
+        await sleep_until(fault.start)
+        fault = replace(fault, node=await cluster.fault_target_process(fault.node))
         async with turns[fault.node]:
             if fault.node not in cluster.processes.running:
                 return  # the node has crashed for good
@@ -222,7 +222,7 @@ async def inject_faults(
             if fault.kind == "crash":
                 return
             try:
-                await until(fault.end)
+                await sleep_until(fault.end)
             except BaseException:
                 if fault.kind == "pause":  # a paused process would not react to the request to stop
                     await cluster.end_fault(fault)

@@ -144,7 +144,7 @@ class _ProxySide(asyncio.Protocol):
         self.gone = True
         self.connection.update_sides()
 
-    def flow(self, other: _ProxySide) -> None:
+    def apply_backpressure(self, other: _ProxySide) -> None:
         """Read from this side only while its data can reach the `other` side.
 
         If this side is closed, close the other side as soon as no cut separates them.
@@ -183,8 +183,8 @@ class _ProxiedConnection:
             and self._is_open_both_ways()
         ):
             self._connecting = asyncio.get_running_loop().create_task(self._connect())
-        self.near.flow(self.far)
-        self.far.flow(self.near)
+        self.near.apply_backpressure(self.far)
+        self.far.apply_backpressure(self.near)
         over = self.far.gone or not (self.far.made or self._is_connecting())
         if self.near.gone and over:
             self.network.remove_connection(self)

@@ -230,7 +230,7 @@ async def _run_clients(
     healed = 0
     all_answered = asyncio.Event()
 
-    def answered(client: TortureClient, invoked: int) -> None:
+    def on_answer(client: TortureClient, invoked: int) -> None:
         if healed and invoked >= healed:
             waiting.discard(id(client))
             if not waiting:
@@ -240,7 +240,7 @@ async def _run_clients(
         for recorder in recorders:
             recorder.add_note(text)
 
-    clients, connections = _make_clients(settings, seed, recorders, cluster.processes, answered)
+    clients, connections = _make_clients(settings, seed, recorders, cluster.processes, on_answer)
     staying = [asyncio.ensure_future(connection.keep_connected()) for connection in connections]
     working = [asyncio.ensure_future(client.run(stopped)) for client in clients]
     try:
@@ -283,7 +283,7 @@ def _make_clients(
     outputs: dict[str, dict[str, None]] = {}
     for section in settings.sections:
         for node in section.role.nodes:
-            outputs.setdefault(node, {}).update(dict.fromkeys(section.outputs))
+            outputs.setdefault(node, {}).update(dict.fromkeys(section.answer_outputs))
     connections = {
         node: SharedConnection(cluster, node, tuple(names)) for node, names in outputs.items()
     }

@@ -58,13 +58,13 @@ def with_converged(cluster: SimulatedCluster, names: Sequence[str]) -> Simulated
         if name not in known:
             raise BloomishError(f"--converged {name}: there is no such collection")
     members = (
-        replace(member, program=_stating_converged(member.program, names))
+        replace(member, program=_add_converged_statements(member.program, names))
         for member in cluster.members
     )
     return replace(cluster, members=tuple(members))
 
 
-def _stating_converged(program: ir.Program, names: Sequence[str]) -> ir.Program:
+def _add_converged_statements(program: ir.Program, names: Sequence[str]) -> ir.Program:
     """Return a program that states `converged` for those of the collections that it has.
 
     Each call returns the same object, because plans are cached by the identity of their program.

@@ -156,9 +156,9 @@ class ScenarioInput:
             return 0
         if type_.choices or type_.name == "bool":
             return (len(type_.choices) or 2) - 1
-        return len(self._constants(column, type_.name))
+        return len(self._ordinary_constants(column, type_.name))
 
-    def _constants(self, column: int, type_: ir.PlainName) -> list[object]:
+    def _ordinary_constants(self, column: int, type_: ir.PlainName) -> list[object]:
         """Return the constants that an ordinary request may have in a column."""
         group = self._maker.constants[column]
         least = 1 if column in self._amounts else 0
@@ -176,7 +176,7 @@ class ScenarioInput:
             if type_ not in ("str", "int", "float"):
                 shift = type_ == "Address"  # the first node gets the request itself
                 return numbered_values(self._nodes, (), number + shift, noun)(type_)
-            known = self._constants(column, type_)
+            known = self._ordinary_constants(column, type_)
             made = (f"{noun} {serial}" if type_ == "str" else serial * step for serial in count(1))
             value = next(
                 islice(

@@ -68,7 +68,7 @@ def survives_a_fault(member: ClusterMember) -> bool:
     return member.group_size >= 3
 
 
-def _keeper_cluster(node: ClusterMember) -> SimulatedCluster:
+def _storage_cluster(node: ClusterMember) -> SimulatedCluster:
     keeper = keeper_program_for(Version(node.program, node.externals))
     names = tuple(f"{ROLE}-{number}" for number in range(node.group_size))
     members = tuple(ClusterMember(name, keeper.program, keeper.externals) for name in names)
@@ -99,8 +99,10 @@ class SimulatedGroup(SimulatedDisk):
         """Let the primary fail.  Return the rows with which the next one starts the node."""
         if self._reign is None:
             key = ("keepers", self._node.group_size)
-            world = self._world_of(once_per_key(program, key, partial(_keeper_cluster, self._node)))
-            self._reign = self._claim_reign(world, [*world.nodes])
+            world = self._world_of(
+                once_per_key(program, key, partial(_storage_cluster, self._node))
+            )
+            self._reign = self._claim_primary_term(world, [*world.nodes])
         world, old, disk = self._reign
         writes, self._unsent = self._unsent, []
         middle = self._chance.randint(0, len(writes))
@@ -112,7 +114,7 @@ class SimulatedGroup(SimulatedDisk):
 
         others = tuple(name for name in world.nodes if name != old)
         world.network.partitions.append(cut := LinkFault("partition", (old,), others, 0, 1 << 60))
-        self._reign = _, new, next_disk = self._claim_reign(world, others)
+        self._reign = _, new, next_disk = self._claim_primary_term(world, others)
         everything = tuple(
             (key, GONE, b"") for key, piece, _ in world.rows(old, STORED) if not piece
         )
@@ -122,7 +124,7 @@ class SimulatedGroup(SimulatedDisk):
         empty: dict[str, list[Row]] = {name: [] for name in super().stored_rows(program)}
         return empty | {name: list(rows) for name, rows in (next_disk.rows() or {}).items()}
 
-    def _claim_reign(
+    def _claim_primary_term(
         self, world: KeeperWorld, able: Sequence[str]
     ) -> tuple[KeeperWorld, str, GroupDisk]:
         """Let the member claim whom the rules ask for it.  Return the new reign."""

@@ -117,7 +117,7 @@ class SimulatedNode:
             self.evaluator.receive(frame)
             return []
         due = self.core.receive_durable(sender, frame)
-        return due + self._commit(self.delivery.unfinished)
+        return due + self._commit_and_acknowledge(self.delivery.unfinished)
 
     def tick(self, now: int, resend: bool = False) -> tuple[Tick, Sequence[RejectedRow], Frames]:
         """Run one tick.  Return it, the rows that it had to reject, and the frames to send.
@@ -132,7 +132,7 @@ class SimulatedNode:
             self.ever_suspended = self.core.suspended.views | self.ever_suspended
         if resend:
             done.rows_out += self.evaluator.resend()
-        acknowledgements = self._commit(ready.sync is SyncPolicy.NOW)
+        acknowledgements = self._commit_and_acknowledge(ready.sync is SyncPolicy.NOW)
         frames = [*self._early, *self.core.frames(ready), *acknowledgements]
         self._early.clear()
         tick = done.shown[0] if done.shown else Tick(done.number)
@@ -150,7 +150,7 @@ class SimulatedNode:
         self.delivery.repeat(self.delivery.unacknowledged())
         return [*standing, *self.delivery.due()]
 
-    def _commit(self, is_due: bool) -> Frames:
+    def _commit_and_acknowledge(self, is_due: bool) -> Frames:
         """Sync if the core says so, and return the acknowledgements.
 
         Writes that are recoverable from peers wait for the next sync.  So a crash loses as many of

@@ -164,7 +164,7 @@ class World:
         self._claimed: State | None = None
         self._test_claims([None])
         for node in self.nodes.values():
-            self._boot(node)
+            self._boot_node(node)
         for fault in self.planned:
             if isinstance(fault, NodeFault):
                 self._schedule_fault(fault)
@@ -197,7 +197,7 @@ class World:
     # Events carry the incarnation of their node.  A node gets a new one when it restarts, so timers
     # and ticks from before the crash are recognised and ignored.
 
-    def _boot(self, node: SimulatedNode) -> None:
+    def _boot_node(self, node: SimulatedNode) -> None:
         incarnation = node.incarnation
         for collection in node.member.program.collections:
             if collection.kind == "periodic":
@@ -234,7 +234,7 @@ class World:
             if frames == self._last_resent.get(node.name):
                 pause = min(2 * self._resend_pause[node.name], RESEND_LAST)
             self._last_resent[node.name] = frames
-            self._send(node, frames, resend=True)
+            self._send_frames(node, frames, resend=True)
         self._resend_pause[node.name] = pause
         self.at(self.now + pause, self._resend, node, incarnation)
 
@@ -327,7 +327,7 @@ class World:
             self._receive(node, message.sender, message.body)
 
     def _receive(self, node: SimulatedNode, sender: str, frame: bytes) -> None:
-        self._send(node, node.receive(sender, frame))
+        self._send_frames(node, node.receive(sender, frame))
         if node.delivery.waiting or not frame.startswith(START_OF_DURABLE):
             self._tick_soon(node)
 
@@ -393,7 +393,7 @@ class World:
                 text = f"{rejected_row.collection}{rejected_row.row!r}: {rejected_row.reason}"
                 self.recorder.record_event("rejected", node.name, self.now, text)
         if frames:
-            self._send(node, frames)
+            self._send_frames(node, frames)
         if self.recorder is not None:
             self.recorder.end_tick(node.name, node.evaluator, node.clock(self.now))
         self._on_tick(node, tick, rejected)
@@ -434,7 +434,7 @@ class World:
                 node = violation.node if violation.node in self.nodes else ""
                 self.recorder.record_event("violated", node, violation.time, violation.what)
 
-    def _send(
+    def _send_frames(
         self, node: SimulatedNode, frames: Sequence[tuple[str, bytes]], resend: bool = False
     ) -> None:
         """Send each frame as one message."""
@@ -465,10 +465,10 @@ class World:
         elif fault.kind == "jump":
             self.at(fault.start, self._jump_clock, node, fault.amount)
         elif fault.kind == "pause":
-            self.at(fault.start, self._pause, node)
-            self.at(fault.end, self._resume, node)
+            self.at(fault.start, self._pause_node, node)
+            self.at(fault.end, self._resume_node, node)
         else:
-            self.at(fault.start, self._crash, node, fault.kind == "crash")
+            self.at(fault.start, self._crash_node, node, fault.kind == "crash")
             if fault.kind != "crash":
                 self.at(fault.end, self._restart, node, fault.kind == "losedisk")
 
@@ -481,12 +481,12 @@ class World:
         node.clock_offset += amount
         self._record_event("jump", node, f"{amount / SECOND:+g} s")
 
-    def _pause(self, node: SimulatedNode) -> None:
+    def _pause_node(self, node: SimulatedNode) -> None:
         if node.up and not self.network.healed:
             node.paused = True
             self._record_event("paused", node)
 
-    def _resume(self, node: SimulatedNode) -> None:
+    def _resume_node(self, node: SimulatedNode) -> None:
         if not node.paused:
             return
         node.paused = False
@@ -500,7 +500,7 @@ class World:
             self._receive(node, sender, frame)
         self._tick_soon(node)
 
-    def _crash(self, node: SimulatedNode, for_good: bool) -> None:
+    def _crash_node(self, node: SimulatedNode, for_good: bool) -> None:
         if not node.up or self.network.healed:
             return
         node.crash()
@@ -521,7 +521,7 @@ class World:
         if disk_lost and session_tables(node.member.program):
             node.evaluator.insert(NEW_SESSION, [(session_of(node.name, str(self.now)),)])
         self._record_event("restarted", node, "with an empty disk" if disk_lost else "")
-        self._boot(node)
+        self._boot_node(node)
 
     def _switch_version(self, node: SimulatedNode, incarnation: int, version: str) -> None:
         """Restart a replica with the program version that its log names.
@@ -539,7 +539,7 @@ class World:
             for name, rows in zip(membership_inputs(program, OFFERS), newest, strict=True):
                 node.evaluator.insert(name, [row[1:] for row in rows])
             self._record_event("restarted", node, f"with version {version}")
-            self._boot(node)
+            self._boot_node(node)
 
     def _record_event(self, what: str, node: SimulatedNode, text: str = "") -> None:
         self._digest.update(f"{what} {node.name} {self.now}".encode())
@@ -556,7 +556,7 @@ class World:
                 self._record_partition(fault, "heal")
         self.network.healed = True
         for node in self.nodes.values():
-            self._resume(node)
+            self._resume_node(node)
             self._restart(node, disk_lost=False)
 
     # ------------------------------------------------------------- inspection

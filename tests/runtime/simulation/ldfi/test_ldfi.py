@@ -11,7 +11,7 @@ from pysat.solvers import Solver
 
 from bloomish.ir.errors import ProgramError
 from bloomish.readers.dedalus import read_dedalus, read_dedalus_text
-from bloomish.runtime.simulation.ldfi.execution import execute
+from bloomish.runtime.simulation.ldfi.execution import run_all_ticks
 from bloomish.runtime.simulation.ldfi.exhaustive import (
     MOST_SETS,
     count_fault_sets,
@@ -20,7 +20,7 @@ from bloomish.runtime.simulation.ldfi.exhaustive import (
 from bloomish.runtime.simulation.ldfi.faults import Crash, FaultBounds
 from bloomish.runtime.simulation.ldfi.report import as_text
 from bloomish.runtime.simulation.ldfi.search import FaultSearch, FaultSearchResult
-from bloomish.runtime.simulation.ldfi.specification import violations
+from bloomish.runtime.simulation.ldfi.specification import missing_goals
 from bloomish.runtime.simulation.ldfi.symbolic_execution import SymbolicRun
 from tests.runtime.simulation.ldfi.plain_dedalus import PlainProgram
 from tests.runtime.simulation.ldfi.random_dedalus import random_program
@@ -38,8 +38,8 @@ def check_counterexample(attack: FaultSearch, verdict: FaultSearchResult) -> Non
     found = verdict.counterexample
     assert found is not None
     for fewer in [found.faults, *(found.faults - {fault} for fault in found.faults)]:
-        run = execute(attack.code, attack.bounds, fewer)
-        missed = violations(run, verdict.goals, attack.bounds.eot)
+        run = run_all_ticks(attack.code, attack.bounds, fewer)
+        missed = missing_goals(run, verdict.goals, attack.bounds.eot)
         assert bool(missed) == (fewer == found.faults)
 
 
@@ -290,11 +290,11 @@ def test_a_counterexample_has_no_fault_to_spare() -> None:
     started = attack(text, "a,b,c", 3, eff=3, crashes=3)
     every = SymbolicRun(started.code, started.bounds)
     broken = -every.rows("post", 3)["a",]
-    clauses = [*every.gates.clauses([broken]), *every.faults.clauses()]
+    clauses = [*every.gates.defining_clauses([broken]), *every.faults.crash_bound_clauses()]
     many = frozenset((Crash("b", 3), Crash("c", 3), *every.faults.losses))
     with Solver(name="g4", bootstrap_with=clauses) as solver:
         # Left to itself, a solver often begins with few faults.
-        assert solver.solve(assumptions=[broken, *every.faults.literals(many)])
+        assert solver.solve(assumptions=[broken, *every.faults.literals_for_faults(many)])
         assert started.try_faults(started.minimize_faults(solver, broken, every))
     check_counterexample(started, started.result)
 

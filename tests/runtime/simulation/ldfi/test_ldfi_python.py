@@ -30,7 +30,7 @@ from bloomish import (
 from bloomish.cli import ldfi as verb
 from bloomish.cli.main import run
 from bloomish.runtime.simulation.ldfi.compiled_program import compile_program
-from bloomish.runtime.simulation.ldfi.execution import execute
+from bloomish.runtime.simulation.ldfi.execution import run_all_ticks
 from bloomish.runtime.simulation.ldfi.exhaustive import try_all_fault_sets
 from bloomish.runtime.simulation.ldfi.faults import FaultBounds
 from bloomish.runtime.simulation.ldfi.global_program import global_program
@@ -129,7 +129,7 @@ def test_the_global_program_is_what_the_nodes_do(name: str) -> None:
     cluster = load_cluster(f"{__file__ if name in globals() else SPREAD}:{name}")
     eot = 6
     program = global_program(cluster, overlapping_inserts(cluster, 1), eot)
-    done = execute(compile_program(program), FaultBounds(cluster.nodes, eot, 1, 0))
+    done = run_all_ticks(compile_program(program), FaultBounds(cluster.nodes, eot, 1, 0))
     history = synchronous(cluster, eot)
     compared = 0
     for time in range(1, eot + 1):

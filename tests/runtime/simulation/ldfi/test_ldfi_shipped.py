@@ -10,7 +10,7 @@ import pytest
 from bloomish.cli.main import run
 from bloomish.readers.dedalus import read_dedalus_text
 from bloomish.runtime.simulation.ldfi.compiled_program import compile_program
-from bloomish.runtime.simulation.ldfi.execution import execute
+from bloomish.runtime.simulation.ldfi.execution import run_all_ticks
 from bloomish.runtime.simulation.ldfi.explanation import Explanation
 from bloomish.runtime.simulation.ldfi.faults import Crash, FaultBounds, Omission
 from bloomish.runtime.simulation.ldfi.formatting import message_diagram, message_list
@@ -143,7 +143,7 @@ def test_a_run_is_drawn_with_its_messages_losses_and_crashes() -> None:
     ).program
     bounds = FaultBounds(("a", "b", "c"), 3, 2, 1, "zombie")
     faults = frozenset((Omission("a", "b", 1), Crash("c", 2)))
-    played = execute(compile_program(program), bounds, faults)
+    played = run_all_ticks(compile_program(program), bounds, faults)
     assert message_diagram(played, bounds) == [
         "   a       b  c",
         "1  →b✗ →c  |  |",
@@ -170,8 +170,8 @@ def test_an_explanation_leads_from_what_is_missing_to_the_loss() -> None:
         post(X) :- goal(X), notin late(X);"""
     ).program
     code, bounds = compile_program(program), FaultBounds(("a", "b"), 3, 2, 0)
-    bad = execute(code, bounds, frozenset((Omission("a", "b", 1),)))
-    explanation = Explanation(execute(code, bounds), bad)
+    bad = run_all_ticks(code, bounds, frozenset((Omission("a", "b", 1),)))
+    explanation = Explanation(run_all_ticks(code, bounds), bad)
     explanation.explain_missing(DerivedFact("post", ("b",), 3))
     assert [(line.depth, line.text) for line in explanation.lines] == [
         (0, 'no post("b")@3'),

@@ -11,7 +11,7 @@ from bloomish import ir
 from bloomish.ir.json import from_json, to_json
 from bloomish.readers.dedalus import read_dedalus, read_dedalus_text
 from bloomish.runtime.simulation.ldfi.compiled_program import compile_program
-from bloomish.runtime.simulation.ldfi.execution import execute
+from bloomish.runtime.simulation.ldfi.execution import run_all_ticks
 from bloomish.runtime.simulation.ldfi.faults import (
     Crash,
     CrashMode,
@@ -48,8 +48,8 @@ def compare(program: ir.Program, bounds: FaultBounds, samples: int) -> None:
     chance = random.Random(0)
     for _ in range(samples):
         faults = random_faults(chance, bounds)
-        run = execute(code, bounds, faults)
-        values = every.gates.evaluate(every.faults.literals(faults))
+        run = run_all_ticks(code, bounds, faults)
+        values = every.gates.evaluate(every.faults.literals_for_faults(faults))
         for tick, possible in zip(run.ticks, every.ticks, strict=True):
             for name in {*tick.content, *possible.content}:
                 expected = set(tick.content.get(name, ()))
@@ -82,12 +82,12 @@ def test_a_run_has_the_rows_of_a_judge_that_shares_no_code_with_it(seed: int) ->
     bounds = FaultBounds(nodes, 3, 3, 2, "frozen" if seed % 2 else "zombie")
     text = random_program(seed, nodes)
     code = compile_program(read_dedalus_text(text).program)
-    plain, good = PlainProgram(text, nodes, 3, bounds.mode == "frozen"), execute(code, bounds)
+    plain, good = PlainProgram(text, nodes, 3, bounds.mode == "frozen"), run_all_ticks(code, bounds)
     late = [frozenset({Crash(node, 3)}) for node in nodes]
     for faults in (*late, *(random_faults(chance, bounds) for _ in range(4))):
         crashed = {one.node: one.time for one in faults if isinstance(one, Crash)}
         lost = {(one.sender, one.receiver, one.time) for one in faults if type(one) is Omission}
-        run, expected = execute(code, bounds, faults, good), plain.run(crashed, lost)
+        run, expected = run_all_ticks(code, bounds, faults, good), plain.run(crashed, lost)
         for name in ORDER:
             assert set(run.rows(name, 3)) == expected[name], (name, faults)
 
@@ -138,7 +138,7 @@ def test_what_has_no_node_as_its_receiver_arrives_nowhere() -> None:
         """
     ).program
     bounds = FaultBounds(("a", "b"), 2, 2, 0)
-    arrived = execute(compile_program(program), bounds).ticks[2].content
+    arrived = run_all_ticks(compile_program(program), bounds).ticks[2].content
     assert {name: set(rows) for name, rows in arrived.items() if rows} == {
         "each": {("b", 2)},
         "total": {("b", 2)},

@@ -451,7 +451,7 @@ def test_the_order_that_is_found_explains_all(judge: Callable[..., HistoryJudgem
     (judged,) = judge(history, find_model("register")).keys
     state: object = find_model("register").first(None)
     for one in judged.order:
-        effect = find_model("register").effect(one)
+        effect = find_model("register").operation_effect(one)
         assert effect is not None
         state = effect.after(state)
         assert state is not None
