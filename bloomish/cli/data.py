@@ -26,7 +26,7 @@ from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup_files import copy_store, is_backup, suppress_marker_warning
 from bloomish.runtime.operate.import_checks import SpooledLines, add_replica_name, require_own_rows
 from bloomish.runtime.operate.overwrite_guard import require_replaceable
-from bloomish.runtime.store.completeness import accept_gap, gap_in, missing_endings
+from bloomish.runtime.store.completeness import accept_gap, incompleteness_reason, missing_endings
 from bloomish.runtime.store.errors import StoreError, StoreInUse
 from bloomish.runtime.store.export_import import export_rows, import_rows
 from bloomish.runtime.store.upgrade import is_format_2
@@ -121,7 +121,7 @@ def data(
 @contextmanager
 def _open_store_or_copy(store: Path, missing: Sequence[str], accepts_loss: bool) -> Iterator[Path]:
     """Yield a store, or a copy if it may lack commits.  Once opened, it would look complete."""
-    if (gap := gap_in(store, store, missing)) is None:
+    if (gap := incompleteness_reason(store, store, missing)) is None:
         yield store
         return
     with TemporaryDirectory() as folder:

@@ -29,7 +29,7 @@ from bloomish.runtime.operate.continuous.restore_points import RestorePoint
 from bloomish.runtime.operate.lost_calls import pending_calls
 from bloomish.runtime.operate.repartitioning import group_count, repartition
 from bloomish.runtime.operate.restored_state import restored_replica_tables
-from bloomish.runtime.store.completeness import accept_gap, gap_in, missing_endings
+from bloomish.runtime.store.completeness import accept_gap, incompleteness_reason, missing_endings
 from bloomish.runtime.store.disk_files import create_private_file
 from bloomish.runtime.store.online_copy import install_store, require_self_contained, sync_file
 from bloomish.runtime.store.store import Store
@@ -58,7 +58,7 @@ def restore_backup(
     drafts: dict[str, Path] = {}
     with restore_drafts(stores[replicas.replica_names[0]].parent) as folder:
         copies = unpack_stores(backup, folder)
-        if len(copies) == 1 and (gap := gap_in(copies[0], backup, missing)):
+        if len(copies) == 1 and (gap := incompleteness_reason(copies[0], backup, missing)):
             accept_gap(copies[0], gap, accepts_loss, TABLES, warn)
         if isinstance(source, RestorePoint):
             replay_to_restore_point(copies[0], source, replicas.groups[0].version, progress)

@@ -15,8 +15,8 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.runtime.store.commit_marker import CommitId, MarkerDamaged, read_marker
-from bloomish.runtime.store.database import CLOSED, NEXT, NO, YES, Database, commits_in
-from bloomish.runtime.store.export_import import values_of
+from bloomish.runtime.store.database import CLOSED, NEXT, NO, YES, Database, parse_commit_state
+from bloomish.runtime.store.export_import import stored_program_values
 from bloomish.runtime.store.journal import RecoveredCommits, journal_paths
 from bloomish.runtime.store.net_changes import NetChanges
 from bloomish.runtime.store.online_copy import ENDINGS
@@ -41,7 +41,7 @@ def missing_endings(store: Path) -> list[str]:
     return [end for end in others if not (is_named_as_store and store.with_suffix(end).exists())]
 
 
-def gap_in(store: Path, original: Path, missing: Sequence[str]) -> Gap | None:
+def incompleteness_reason(store: Path, original: Path, missing: Sequence[str]) -> Gap | None:
     """Return why a store may be incomplete, or None if it is complete or damaged.
 
     `store` is `original`, or a copy of it.  `missing` is what `missing_endings` has returned for
@@ -90,7 +90,7 @@ def _reached_and_needed(store: Path) -> tuple[int | None, int]:
     The first is None for a store of format 2, and for a damaged one.
     """
     try:
-        last, omitted = commits_in(saved_note(store, "state"))
+        last, omitted = parse_commit_state(saved_note(store, "state"))
     except ValueError:
         return None, 0
     return RecoveredCommits(journal_paths(store), last).last.number, omitted.until if omitted else 0
@@ -124,7 +124,9 @@ def _forget_omitted_rows(copy: Path, own: Sequence[ir.Collection]) -> None:
         return
     for path in journal_paths(copy):
         path.unlink(missing_ok=True)
-    database = Database(copy, saved_note(copy, "node"), program, values_of(program), own)
+    database = Database(
+        copy, saved_note(copy, "node"), program, stored_program_values(program), own
+    )
     content = database.read()
     assert content is not None
     database.connect()

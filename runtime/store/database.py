@@ -110,7 +110,7 @@ class VerifiedContent:
     """Whether an upgrade is unfinished: the tables are not yet those of the NEXT program."""
 
 
-def commits_in(state: str) -> tuple[CommitId, OmittedRows | None]:
+def parse_commit_state(state: str) -> tuple[CommitId, OmittedRows | None]:
     """Return the last commit and the omitted rows that a state names.  Raise ValueError."""
     head, _, note = state.partition(" omits ")
     number, checksum, *_ = head.split(" ")
@@ -239,14 +239,14 @@ class Database:
 
     def _check_structure(self, db: sqlite3.Connection) -> None:
         if problem := _sqlite_check(db, "quick_check(3)"):
-            raise self._error(problem, self._damaged_tables(db))
+            raise self._store_error(problem, self._damaged_tables(db))
 
     def _read(self, db: sqlite3.Connection) -> VerifiedContent | None:
         schemas = dict(db.execute("SELECT name, sql FROM sqlite_master"))
         if not schemas:
             return None  # the node was killed before its first commit
         if schemas.get(META) != _META_SCHEMA:
-            raise self._error(f"its table {META} is missing or has other columns")
+            raise self._store_error(f"its table {META} is missing or has other columns")
         meta: dict[str, str] = dict(db.execute(f"SELECT name, value FROM {_META}"))
         for name, wanted in self._meta.items():
             if meta.get(name) != wanted:
@@ -262,7 +262,7 @@ class Database:
                 for name in schemas | self._schemas
                 if schemas.get(name) != self._schemas.get(name)
             )
-            raise self._error("its columns are not those that were created", ", ".join(wrong))
+            raise self._store_error("its columns are not those that were created", ", ".join(wrong))
         last, digests, omitted = self._parse_state(meta)
         with self.path.open("rb", buffering=0) as file:
             reader = committed_pages(db, file)
@@ -294,7 +294,7 @@ class Database:
         Raise StoreError if they do not match their checksum.
         """
         try:
-            last, omitted = commits_in(meta["state"])
+            last, omitted = parse_commit_state(meta["state"])
             proof, *rest = meta["state"].partition(" omits ")[0].split(" ")[2:]
             if len(rest) == len(self.tables) - len(self._own):
                 rest += ["0"] * len(self._own)
@@ -302,9 +302,9 @@ class Database:
                 name: int(digest, 16) for name, digest in zip(self.tables, rest, strict=True)
             }
         except (KeyError, ValueError) as fault:
-            raise self._error(f"its state is missing or invalid ({fault})", META) from fault
+            raise self._store_error(f"its state is missing or invalid ({fault})", META) from fault
         if proof != self._state_checksum(last, digests, omitted):
-            raise self._error("its state does not match its checksum", META)
+            raise self._store_error("its state does not match its checksum", META)
         return last, digests, omitted
 
     def _digest_of_pages(
@@ -315,7 +315,7 @@ class Database:
         Return None if the engine is missing or cannot read the table.  SQLite then reads it.
         """
         if ENGINE:
-            error = partial(self._error, table=table.name)
+            error = partial(self._store_error, table=table.name)
             with suppress(ValueError):
                 pages = table.page_reader(
                     _table_btree(db, reader, table), progress_logger("checked", table), error
@@ -340,18 +340,18 @@ class Database:
                 yield table.from_sql(rows) if wanted else []
                 progress(count)
         except sqlite3.Error as fault:
-            raise self._error(fault, table.name) from fault
+            raise self._store_error(fault, table.name) from fault
         except ValueError as fault:
-            raise self._error(str(fault), table.name) from fault
+            raise self._store_error(str(fault), table.name) from fault
         self._verify_digest(table, found, digest)
 
     def _verify_digest(self, table: StoredTable, found: int, digest: int) -> None:
         if found % DIGESTS != digest:
-            raise self._error(
+            raise self._store_error(
                 "its rows do not match the digest that was committed with them", table.name
             )
 
-    def _error(self, fault: Exception | str, table: str = "") -> StoreError:
+    def _store_error(self, fault: Exception | str, table: str = "") -> StoreError:
         return store_error(self.path, fault, table)
 
     # -- writing
@@ -426,7 +426,7 @@ class Database:
             self._db.execute("PRAGMA temp_store = DEFAULT")
         except (sqlite3.Error, OSError, StoreError) as fault:
             self._roll_back()
-            raise fault if isinstance(fault, StoreError) else self._error(fault) from fault
+            raise fault if isinstance(fault, StoreError) else self._store_error(fault) from fault
 
     def _commit(self) -> Iterator[None]:
         """End the transaction.  Syncing and copying many pages can take seconds."""
@@ -493,7 +493,7 @@ class Database:
             try:
                 self._db.execute("ROLLBACK")
             except sqlite3.Error as fault:  # the next start rolls the transaction back
-                raise self._error(fault) from fault
+                raise self._store_error(fault) from fault
 
     def _write_rows(self, table: StoredTable, old: list[SqlRow], new: list[SqlRow]) -> None:
         insert = partial(insert_rows, self._db, quote_identifier(table.sql_name))
@@ -509,7 +509,7 @@ class Database:
             old = [row for row in old if key(row) not in new_keys]
             new = [row for row in new if key(row) not in old_keys]
         if old and self._db.executemany(table.delete, old).rowcount != len(old):
-            raise self._error("a row that should be deleted is missing", table.name)
+            raise self._store_error("a row that should be deleted is missing", table.name)
         insert(new)
 
     def _state_checksum(
@@ -536,18 +536,18 @@ class Database:
         """Return an iterator over the rows of each table.  Consume them before any write."""
         try:
             reader = committed_pages(self._db, self._file)
-            return {name: self._rows(table, reader) for name, table in self.tables.items()}
+            return {name: self._read_rows(table, reader) for name, table in self.tables.items()}
         except (sqlite3.Error, OSError) as fault:
-            raise self._error(fault) from fault
+            raise self._store_error(fault) from fault
 
-    def _rows(self, table: StoredTable, reader: PageReader) -> Iterator[Row]:
+    def _read_rows(self, table: StoredTable, reader: PageReader) -> Iterator[Row]:
         digest = self._digests[table.name]
         found = self._found.pop(table.name, None)
         if found is None or found[0] != digest:
             found = self._digest_of_pages(self._db, reader, table)
         if found is None or found[0] != digest:
             return chain.from_iterable(self._select_rows(self._db, table, digest, True))
-        changed = self._error("its rows have changed since they were checked", table.name)
+        changed = self._store_error("its rows have changed since they were checked", table.name)
         found[1].again(
             _table_btree(self._db, reader, table), progress_logger("loaded", table), changed
         )
@@ -571,7 +571,7 @@ class Database:
         try:
             self._db.execute(SET_META, (name, text))
         except (sqlite3.Error, OSError) as fault:
-            raise self._error(fault) from fault
+            raise self._store_error(fault) from fault
 
     def close(self) -> None:
         """Close the file."""
@@ -598,13 +598,13 @@ def progress_logger(done: str, table: StoredTable) -> Callable[[int], None]:
     """Return a callback that logs a count of rows, at most once per `NEWS_EVERY` seconds."""
     told = time.monotonic()
 
-    def tell(count: int) -> None:
+    def report_progress(count: int) -> None:
         nonlocal told
         if time.monotonic() - told > NEWS_EVERY:
             told = time.monotonic()
             log.warning("%s %s rows of %s", done, f"{count:,}", table.name)
 
-    return tell
+    return report_progress
 
 
 def _sqlite_check(db: sqlite3.Connection, pragma: str) -> str:

@@ -74,7 +74,7 @@ def export_rows(
     elif program is None:
         raise BloomishError(f"{path}: this is no store of a node, or it was never written")
     else:
-        store = Store(path, path.stem, program, values_of(program), own)
+        store = Store(path, path.stem, program, stored_program_values(program), own)
         tables = store.tables() or {}
         store.close()
     has_key = any(collection.name == SECRET_KEY for collection in program.collections)
@@ -119,7 +119,7 @@ def import_rows(
     `changes` maps a table to a function that changes each of its rows.  The escrow rights of a
     backup are not checked, because a restore ends them.
     """
-    values = values_of(program)
+    values = stored_program_values(program)
     rows, digests = _parse_export(
         {table.name: table for table in _exported_tables(program, own)}, values, lines
     )
@@ -221,7 +221,7 @@ def _added_tables(
     }
 
 
-def values_of(program: ir.Program) -> Values:
+def stored_program_values(program: ir.Program) -> Values:
     """Return the values of a stored program, with the lattices that can be imported."""
     externals = find_externals(program)
     return Values(program.lattices, externals.lattices if externals is not None else {})

@@ -67,7 +67,7 @@ class RearrangedRows:
         return held and replace(held, places=self.places, constants=self.constants)
 
     def __iter__(self) -> Iterator[Row]:
-        return chain.from_iterable(map(self._rearrange_chunk, chunks_of(self.rows)))
+        return chain.from_iterable(map(self._rearrange_chunk, row_chunks(self.rows)))
 
     def _rearrange_chunk(self, rows: list[Row]) -> Iterator[Row]:
         columns = (
@@ -87,7 +87,7 @@ class ConcatenatedRows:
         return chain.from_iterable(self.parts)
 
 
-def chunks_of(rows: Iterable[Row]) -> Iterable[list[Row]]:
+def row_chunks(rows: Iterable[Row]) -> Iterable[list[Row]]:
     """Return the steps of `LazyRows`, or any other rows as a single step."""
     return rows.steps() if isinstance(rows, LazyRows) else [list(rows)]
 

@@ -39,7 +39,7 @@ from bloomish.runtime.store.schema_compatibility import (
     convert_rows,
     declaration_text,
     durable_tables,
-    incompatibilities,
+    find_incompatibilities,
     initial_rows,
     old_name,
     rename_conflicts,
@@ -134,7 +134,7 @@ def edited_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
         )
         if (
             was.keys() != declared.keys()
-            or any(any(incompatibilities(was[name], declared[name])) for name in was)
+            or any(any(find_incompatibilities(was[name], declared[name])) for name in was)
             or (
                 migration_digest(before) != migration_digest(after)
                 and tables(before) <= tables(after)
@@ -342,8 +342,8 @@ class _MigrationRun:
             )
         # Do not advise an edit of the declaration, because later versions fit it as it is.
         if self._is_backup:
-            _refuse_if_any(incompatibilities(stored, table))
-        if any(incompatibilities(stored, table)):
+            _refuse_if_any(find_incompatibilities(stored, table))
+        if any(find_incompatibilities(stored, table)):
             raise UpgradeRefused(
                 f"the migration `{migration.name}` declares {name} otherwise than it is stored",
                 cure=f"write `{name}={declaration_text(stored)}`, or delete a migration that this "
@@ -366,7 +366,7 @@ class _MigrationRun:
         name = self._stored_name(table)
         if name not in self.shapes:
             return initial_rows(self._new, table, self._values) if self._has_rows else []
-        _refuse_if_any(incompatibilities(self.shapes[name], table))
+        _refuse_if_any(find_incompatibilities(self.shapes[name], table))
         return self._rows_in_shape(name, table)
 
     def _rows_in_shape(self, name: str, table: ir.Collection) -> Iterable[Row]:

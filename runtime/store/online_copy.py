@@ -52,13 +52,13 @@ class StoreCopy:
             for ending, size in zip(ENDINGS[1:], sizes[1:], strict=True):
                 if size:
                     with path.with_suffix(ending).open("rb", buffering=0) as file:
-                        self._rest.writelines(_pieces(file.fileno(), size))
+                        self._rest.writelines(_file_pieces(file.fileno(), size))
             self._rest.flush()
         except OSError:
             self._rest.close()
             raise
 
-    def piece(self, number: int) -> bytes:
+    def read_piece(self, number: int) -> bytes:
         """Return a piece of the concatenated files, or b"" after the last piece."""
         start = number * PIECE
         first = self.sizes[0]
@@ -68,7 +68,7 @@ class StoreCopy:
 
     def pieces(self) -> Iterator[bytes]:
         """Yield all pieces."""
-        return map(self.piece, range(count_pieces(self.sizes)))
+        return map(self.read_piece, range(count_pieces(self.sizes)))
 
     def close(self) -> None:
         """Close the copy.  Once all copies are closed, the SQLite file may change again."""
@@ -83,7 +83,7 @@ def count_pieces(sizes: Sequence[int]) -> int:
     return -(-sum(sizes) // PIECE)
 
 
-def _pieces(file: int, size: int) -> Iterator[bytes]:
+def _file_pieces(file: int, size: int) -> Iterator[bytes]:
     return (_read_exactly(file, start, min(start + PIECE, size)) for start in range(0, size, PIECE))
 
 

@@ -23,7 +23,7 @@ from bloomish.ir.type_compatibility import former_names
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.store.migrations import Tables
 from bloomish.runtime.store.schema_compatibility import (
-    incompatibilities,
+    find_incompatibilities,
     old_name,
     reasons_without_help,
     rename_conflicts,
@@ -82,7 +82,7 @@ def _table_obstacles(
     for name, old in before.items():
         if (new := kept.get(name)) is None:
             yield f"the table {name} is gone"
-        elif problems := [*incompatibilities(old, new)]:
+        elif problems := [*find_incompatibilities(old, new)]:
             yield from reasons_without_help(problems)
         else:
             yield from _column_obstacles(old, new, services)

@@ -29,9 +29,9 @@ from bloomish.runtime.store.invariants import require_invariant
 from bloomish.runtime.store.lazy_rows import (
     ConcatenatedRows,
     LazyRows,
-    chunks_of,
     memory_location,
     rearrange_columns,
+    row_chunks,
     rows_unlike_default,
     select_rows,
 )
@@ -51,7 +51,7 @@ from bloomish.runtime.store.schema_compatibility import (
     common_tables,
     convert_rows,
     durable_tables,
-    incompatibilities,
+    find_incompatibilities,
 )
 from bloomish.runtime.store.sql_tables import row_key
 
@@ -103,7 +103,7 @@ def apply_hiding(
         switch.keep_hidden(name, parts[name])
     for move in moves:
         switch.apply(move)
-    return switch.result(stored)
+    return switch.program_and_rows(stored)
 
 
 def _restored_tables(moves: Sequence[Move]) -> set[str]:
@@ -118,11 +118,15 @@ def _check_moves(
         if isinstance(move, HideTable):
             require_invariant(is_rollback, "only a rollback hides a table", move.name)
         else:
-            move.layout.check(is_rollback)
+            move.layout.check_no_cell_lost(is_rollback)
     carried = {move.name for move in moves if move.part is not None}
     for stored, target in common_tables(old, new):
         part = parts.get(stored.name)
-        if part is not None and not part.is_table and not any(incompatibilities(stored, target)):
+        if (
+            part is not None
+            and not part.is_table
+            and not any(find_incompatibilities(stored, target))
+        ):
             invariant = "hidden columns are dropped only with their table"
             require_invariant(stored.name in carried, invariant, stored.name)
 
@@ -206,7 +210,7 @@ class _VersionSwitch:
             self._hide(HiddenPart(replace(target, columns=hiding), is_table=False), cells)
         self._visible[target.name] = target, rows
 
-    def result(self, before: Parts) -> tuple[ir.Program, Tables]:
+    def program_and_rows(self, before: Parts) -> tuple[ir.Program, Tables]:
         """Return the old program and its rows after the moves.  `before` was hidden until now."""
         old = self._old
         tables = self._tables
@@ -270,7 +274,7 @@ def _append_hidden_cells(
         key_of = row_key(table)
         find = {key_of(key): variants for _, key, variants, _ in stored}.get
         usual = (defaults,)
-        for step in chunks_of(rows):
+        for step in row_chunks(rows):
             yield [row + cells for row in step for cells in find(key_of(row), usual)]
 
     # The engine needs both tables unchanged, and in one evaluator.

@@ -22,7 +22,7 @@ from bloomish.ir.rollback_hidden_data import HiddenPart
 from bloomish.ir.type_compatibility import is_widening
 from bloomish.runtime.store.invariants import require_invariant
 from bloomish.runtime.store.schema_compatibility import (
-    incompatibilities,
+    find_incompatibilities,
     keeps_key,
     old_name,
     reasons_without_help,
@@ -74,7 +74,7 @@ class ColumnMapping:
         """The places of the old columns that the target lacks.  They are hidden after the move."""
         return [place for place in range(len(self.columns)) if place not in self.places]
 
-    def check(self, is_rollback: bool) -> None:
+    def check_no_cell_lost(self, is_rollback: bool) -> None:
         """Raise BrokenInvariant if rows would lose a cell, or get a cell of another type."""
         name = self.target.name
         columns = self.columns
@@ -172,7 +172,7 @@ def plan_moves(old: ir.Program, new: ir.Program, parts: Parts, is_rollback: bool
         else:
             places = source_positions(stored, target)
             # `upgrade.py` refuses a table that does not fit.
-            is_needed = part is not None and not any(incompatibilities(stored, target))
+            is_needed = part is not None and not any(find_incompatibilities(stored, target))
         if is_needed:
             yield ChangeColumns(
                 stored, part, ColumnMapping.build(stored.columns, part, target, places)
@@ -249,7 +249,7 @@ def _reasons_not_to_restore(part: HiddenPart, layout: ColumnMapping) -> Iterator
     restoring = tuple(column for column, at in pairs if part.is_table or at in hidden)
     was = replace(part.shape, columns=restored)
     now = replace(target, columns=restoring)
-    yield from reasons_without_help(incompatibilities(was, now))
+    yield from reasons_without_help(find_incompatibilities(was, now))
     for _, column in widened_columns(was, now):
         yield f"the column `{column.name}` of {target.name} has another kind of number"
     if part.is_table and not keeps_key(was, now):

@@ -132,7 +132,7 @@ def migration_help(table: ir.Collection) -> str:
     )
 
 
-def incompatibilities(old: ir.Collection | None, new: ir.Collection) -> Iterator[str]:
+def find_incompatibilities(old: ir.Collection | None, new: ir.Collection) -> Iterator[str]:
     """Yield why the rows of a table do not fit its new columns."""
     if old is None:
         return

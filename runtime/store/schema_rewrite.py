@@ -97,7 +97,7 @@ class RewritableDatabase(Database):
                 cursor = self._db.execute(query, values)
                 yield from map(table.from_sql, iter(partial(cursor.fetchmany, MANY), []))
             except (sqlite3.Error, ValueError) as fault:
-                raise self._error(fault, table.name) from fault
+                raise self._store_error(fault, table.name) from fault
 
         return LazyRows(steps)
 
@@ -160,7 +160,7 @@ class RewritableDatabase(Database):
             self._number = last.number
         except (sqlite3.Error, OSError, StoreError) as fault:
             self._roll_back()
-            raise fault if isinstance(fault, StoreError) else self._error(fault) from fault
+            raise fault if isinstance(fault, StoreError) else self._store_error(fault) from fault
 
     def _replace_tables(
         self,
@@ -202,7 +202,7 @@ class RewritableDatabase(Database):
         for place, table in enumerate(changing.values()):
             run(f'ALTER TABLE "-new {place}" RENAME TO {quote_identifier(table.sql_name)}')
         if dict(run("SELECT name, sql FROM sqlite_master")) != self._schemas:
-            raise self._error("SQLite has not renamed the new tables as expected")
+            raise self._store_error("SQLite has not renamed the new tables as expected")
         self._found = {name: found for name, found in self._found.items() if name in staying}
         for table, digest in self._table_digests([changing[name] for name in copies]):
             digests[table.name] = digest

@@ -92,7 +92,7 @@ class StoredTable:
 
         The caller takes it modulo DIGESTS.
         """
-        return _digest(self.salt, rows)
+        return _rows_digest(self.salt, rows)
 
     def page_reader(
         self,
@@ -129,11 +129,11 @@ class StoredTable:
         return self.digest(_translate_columns([column.as_written for column in self.columns], rows))
 
 
-def _salt(collection: ir.Collection) -> bytes:
+def _collection_salt(collection: ir.Collection) -> bytes:
     return ascii(collection.name).encode() + b"\0"
 
 
-def _digest(salt: bytes, rows: list[SqlRow]) -> int:
+def _rows_digest(salt: bytes, rows: list[SqlRow]) -> int:
     return (_engine.digest if ENGINE else digest_in_python)(salt, rows)
 
 
@@ -217,7 +217,7 @@ def stored_table(collection: ir.Collection, sql_name: str, values: Values | None
         row_key(collection),
         keys,
         columns,
-        _salt(collection),
+        _collection_salt(collection),
     )
 
 

@@ -33,7 +33,7 @@ def committed_pages(db: sqlite3.Connection, file: IO[bytes]) -> PageReader:
     log = Path(f"{file.name}-wal")
     logged = _wal_page_offsets(log, size)
 
-    def page(number: int) -> bytes:
+    def read_page(number: int) -> bytes:
         try:
             if number not in logged:
                 return os.pread(file.fileno(), size, (number - 1) * size)
@@ -42,7 +42,7 @@ def committed_pages(db: sqlite3.Connection, file: IO[bytes]) -> PageReader:
         except OSError:
             return b""
 
-    return page
+    return read_page
 
 
 def copied_pages(db: sqlite3.Connection) -> PageReader:

@@ -62,7 +62,7 @@ from bloomish.runtime.store.schema_compatibility import (
     common_tables,
     convert_rows,
     durable_tables,
-    incompatibilities,
+    find_incompatibilities,
     initial_rows,
     keeps_key,
     migration_help,
@@ -510,5 +510,5 @@ def _all_incompatibilities(old: ir.Program, new: ir.Program) -> list[str]:
     return [
         problem
         for table in durable_tables(new).values()
-        for problem in incompatibilities(before.get(old_name(table, before)), table)
+        for problem in find_incompatibilities(before.get(old_name(table, before)), table)
     ]

@@ -71,7 +71,7 @@ def _bound_rules(program: ir.Program) -> set[tuple[str, object]]:
     return {
         (
             outermost_path(rule.head),
-            (rule.args, tuple(_bound_meaning(program, literal) for literal in rule.body)),
+            (rule.args, tuple(_normalise_bound(program, literal) for literal in rule.body)),
         )
         for rule in rules
         if not any(
@@ -80,7 +80,7 @@ def _bound_rules(program: ir.Program) -> set[tuple[str, object]]:
     }
 
 
-def _bound_meaning(program: ir.Program, literal: ir.Literal) -> object:
+def _normalise_bound(program: ir.Program, literal: ir.Literal) -> object:
     """Return a literal of a bound.  An atom over constants stands for what it can bind."""
     if not isinstance(literal, ir.Atom):
         return literal

@@ -116,7 +116,7 @@ class StoreCopyServer:
 
     def _read_piece(self, name: str, number: int) -> bytes:
         try:
-            return self._touch_copy(name).copy.piece(number)
+            return self._touch_copy(name).copy.read_piece(number)
         except OSError as fault:
             raise self._copy_error(fault) from fault
 

@@ -20,7 +20,7 @@ from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
 from bloomish.runtime.store import database, journal, journal_checkpoint, net_changes, sql_tables
-from bloomish.runtime.store.completeness import accept_gap, gap_in, missing_endings
+from bloomish.runtime.store.completeness import accept_gap, incompleteness_reason, missing_endings
 from bloomish.runtime.store.export_import import export_rows
 from bloomish.runtime.store.store import Store
 
@@ -181,7 +181,7 @@ def test_a_file_with_omitted_rows_opens_alone_if_the_loss_is_accepted(
     ignored = shutil.ignore_patterns("*.journal", "*.mark")
     alone = shutil.copytree(live, tmp_path / "alone", ignore=ignored) / "x-0.sqlite"
     writer.store.close()
-    gap = gap_in(alone, alone, missing_endings(alone))
+    gap = incompleteness_reason(alone, alone, missing_endings(alone))
     assert gap is not None and gap.lacks_rows
     warnings: list[str] = []
     accept_gap(alone, gap, True, (), warnings.append)

@@ -72,7 +72,7 @@ def test_copies_keep_their_moments_while_the_store_commits_and_erases(tmp_path, 
             copy, rows = writer.copy()
             reading.append((copy, rows, []))
         for copy, rows, pieces in tuple(reading):
-            pieces.append(copy.piece(len(pieces)))
+            pieces.append(copy.read_piece(len(pieces)))
             if len(pieces) == count_pieces(copy.sizes):
                 path = tmp_path / f"copy {step} {id(copy)}" / "b.sqlite"
                 assert rows_in(saved(copy, path, pieces)) == rows
