@@ -14,8 +14,8 @@ from bloomish.runtime.simulation.trace_loading import (
     load_recorded_run,
     read_trace,
 )
-from bloomish.runtime.trace.layout import layout
-from bloomish.runtime.trace.page import page
+from bloomish.runtime.trace.layout import lay_out_diagram
+from bloomish.runtime.trace.page import render_page
 
 
 @click.command()
@@ -46,7 +46,7 @@ def trace(file: Path, output: Path | None, program: str | None) -> None:
         raise BloomishError(f"{file} is the trace itself; name the page with --output")
     records = read_trace(file)
     try:
-        picture = layout(records)
+        picture = lay_out_diagram(records)
         if not picture.nodes:
             raise BloomishError(f"{file}: there is no trace in this file")
         picture.file = str(file)
@@ -59,7 +59,7 @@ def trace(file: Path, output: Path | None, program: str | None) -> None:
             if program is not None:
                 raise
             picture.unexplained = str(error)
-        write_page(target, page(picture))
+        write_page(target, render_page(picture))
     except OSError as failure:
         raise BloomishError(f"{failure.filename or file}: {failure.strerror}") from None
     except ValueError as failure:

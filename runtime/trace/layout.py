@@ -79,7 +79,7 @@ class Diagram:
     """Why the page has no derivations."""
     file: str = ""
 
-    def data(self) -> dict[str, Any]:
+    def script_data(self) -> dict[str, Any]:
         """Return the fields by name, for the page's script."""
         return {name: getattr(self, name) for name in self.__dataclass_fields__}
 
@@ -96,7 +96,7 @@ class _Frame:
     arrivals: list[tuple[int, float]] = field(default_factory=list)
 
 
-def layout(records: Iterable[Record]) -> Diagram:
+def lay_out_diagram(records: Iterable[Record]) -> Diagram:
     """Return the diagram of a run."""
     ticks: list[TickRecord] = []
     events: list[EventRecord] = []

@@ -12,12 +12,12 @@ _SCRIPTS = ("axis.js", "tables.js", "why.js", "diagram.js")
 """The parts of the page's script.  Each uses the ones before it."""
 
 
-def page(diagram: Diagram) -> str:
+def render_page(diagram: Diagram) -> str:
     """Return the text of the file."""
     here = files("bloomish.runtime.trace")
     style = (here / "diagram.css").read_text(encoding="utf-8")
     script = "".join((here / name).read_text(encoding="utf-8") for name in _SCRIPTS)
-    data = json.dumps(diagram.data(), ensure_ascii=False, separators=(",", ":"))
+    data = json.dumps(diagram.script_data(), ensure_ascii=False, separators=(",", ":"))
     # Only `<` can end a script element, or open a comment in it.
     data = data.replace("<", "\\u003c").replace("\u2028", "\\u2028").replace("\u2029", "\\u2029")
     collections = sorted({name for arrow in diagram.arrows for name in arrow[4]})

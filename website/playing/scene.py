@@ -15,8 +15,8 @@ from bloomish.runtime.simulation.story.play import Played, play, shown_rows
 from bloomish.runtime.simulation.story.story import parse_story
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.world import World
-from bloomish.runtime.trace.layout import layout
-from bloomish.runtime.trace.page import page
+from bloomish.runtime.trace.layout import lay_out_diagram
+from bloomish.runtime.trace.page import render_page
 from bloomish.runtime.trace.trace import EventRecord, Rows, RunRecord, Send, TickRecord
 
 SHOWN = ("table", "output", "invariant")
@@ -112,7 +112,7 @@ def picture(played: Played) -> str:
     first, *records = played.records
     assert isinstance(first, RunRecord)
     stated = [one for one in first.replicas if one.stated]
-    return page(layout([replace(first, replicas=stated), *records]))
+    return render_page(lay_out_diagram([replace(first, replicas=stated), *records]))
 
 
 def _heard(played: Played, cluster: SimulatedCluster) -> dict[str, list[Message]]:

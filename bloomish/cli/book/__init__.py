@@ -19,8 +19,8 @@ from bloomish.runtime.simulation.story.play_on_processes import play_on_processe
 from bloomish.runtime.simulation.story.story import Story
 from bloomish.runtime.simulation.story.transcript import transcript
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
-from bloomish.runtime.trace.layout import layout
-from bloomish.runtime.trace.page import page as trace_page
+from bloomish.runtime.trace.layout import lay_out_diagram
+from bloomish.runtime.trace.page import render_page as trace_page
 
 LINES = 40
 """The most lines of a run that are printed."""
@@ -172,7 +172,7 @@ def _draw_run(page: Path | None, runs: Sequence[Played]) -> None:
     """Draw the first run that failed; if none did, the first one."""
     if page is not None and runs:
         run = next((run for run in runs if run.failures), runs[0])
-        write_page(page, trace_page(layout(run.records)))
+        write_page(page, trace_page(lay_out_diagram(run.records)))
         click.echo(f"{page}: the run as a picture")
 
 

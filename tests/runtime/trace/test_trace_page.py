@@ -20,8 +20,8 @@ from bloomish.runtime.simulation.world.fault_schedule import SECOND, NodeFault, 
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
 from bloomish.runtime.simulation.world.trace_recorder import TraceRecorder
 from bloomish.runtime.simulation.world.world import World
-from bloomish.runtime.trace.layout import layout
-from bloomish.runtime.trace.page import page
+from bloomish.runtime.trace.layout import lay_out_diagram
+from bloomish.runtime.trace.page import render_page
 from bloomish.runtime.trace.table_changes import ROWS, TableChanges, generated_collections
 from bloomish.runtime.trace.trace import (
     EventRecord,
@@ -81,12 +81,12 @@ def lost_write(tmp_path_factory: pytest.TempPathFactory) -> Path:
     system = find_system("synchronous_replication")
     cluster = cluster_of(system.target("broken"))
     file = tmp_path_factory.mktemp("page") / "story.html"
-    file.write_text(page(layout(play(system.stories(cluster)[0], cluster).records)))
+    file.write_text(render_page(lay_out_diagram(play(system.stories(cluster)[0], cluster).records)))
     return file
 
 
 def test_layout() -> None:
-    picture = layout(small())
+    picture = lay_out_diagram(small())
     assert picture.nodes == ["a", "b"]
     assert picture.moments == [
         0.0,
@@ -105,7 +105,7 @@ def test_layout() -> None:
 
 
 def test_the_page_cannot_be_broken_by_what_rows_hold() -> None:
-    text = page(layout(small()))
+    text = render_page(lay_out_diagram(small()))
     assert "</x>" not in text and text.count("</script>") == 2
     data = re.search(r'<script id="data" type="application/json">(.*?)</script>', text, re.DOTALL)
     assert data is not None and '"</x>"' in json.loads(data[1])["arrows"][0][5]
@@ -120,7 +120,7 @@ def test_the_changes_add_up_to_what_nodes_hold(fault: NodeKind) -> None:
     for moment in (SECOND // 2, 3 * SECOND):
         world.at(moment, world.insert, node, "propose", [(f"at {moment}",)])
     world.run(4 * SECOND)
-    picture = layout(recorder.records)
+    picture = lay_out_diagram(recorder.records)
     held: dict[int, set[int]] = {}
     for _, who, collection, added, removed in picture.changes:
         if picture.nodes[who] != node:
@@ -133,7 +133,9 @@ def test_the_changes_add_up_to_what_nodes_hold(fault: NodeKind) -> None:
     assert len(world.rows(node, "log")) > 1
     for name in tables:
         # The same rows, as the page writes them.
-        rows = layout([TickRecord(node, 1, 0.0, added={name: world.rows(node, name)})]).rows
+        rows = lay_out_diagram(
+            [TickRecord(node, 1, 0.0, added={name: world.rows(node, name)})]
+        ).rows
         numbers = held.get(picture.collections.index(name), ()) if rows else ()
         assert sorted(rows) == sorted(picture.rows[row] for row in numbers), name
 
@@ -142,7 +144,7 @@ def test_a_dedalus_program_has_no_tables_and_yet_a_state(tmp_path: Path) -> None
     program, record = str(PROGRAMS / "dedalus/broadcast_retry.ded"), tmp_path / "run.jsonl"
     assert run(["sim", program, "--nodes", "a,b,c", "--seed", "1", "--trace", str(record)]) == 0
     with record.open("rb") as lines:
-        assert "log" in layout(read(lines)).collections
+        assert "log" in lay_out_diagram(read(lines)).collections
 
 
 def test_replicas_that_agree_again_are_no_finding() -> None:
@@ -151,15 +153,15 @@ def test_replicas_that_agree_again_are_no_finding() -> None:
 
     first = RunRecord("x", ("a", "b"), "simulator", replicas=[Replicas("known", ("a", "b"), True)])
     agreeing: list[Record] = [first, told("a", 1.0, 1), told("b", 2.0, 1)]
-    assert layout(agreeing).findings == []
-    [[moment, _, text, is_violation]] = layout([*agreeing, told("a", 3.0, 2, 3)]).findings
+    assert lay_out_diagram(agreeing).findings == []
+    [[moment, _, text, is_violation]] = lay_out_diagram([*agreeing, told("a", 3.0, 2, 3)]).findings
     assert (moment, is_violation) == (2, True) and "known" in text
     # A node that has crashed for good cannot catch up.
     crashed = EventRecord("crashed", "b", 2.5)
-    assert layout([*agreeing, crashed, told("a", 3.0, 2, 3)]).findings == []
+    assert lay_out_diagram([*agreeing, crashed, told("a", 3.0, 2, 3)]).findings == []
     # A restarted node has lost what its first tick does not bring back.
     restarted = EventRecord("restarted", "b", 2.6)
-    [[moment, *_]] = layout([*agreeing, crashed, restarted]).findings
+    [[moment, *_]] = lay_out_diagram([*agreeing, crashed, restarted]).findings
     assert moment == 3
 
 
@@ -204,7 +206,7 @@ def test_the_page_opens_after_the_heartbeats(browser: Any, tmp_path: Path) -> No
     beats = [TickRecord("a", n, n / 10, {"beat": [(n,)]}) for n in range(1, 400)]
     asked = TickRecord("b", 1, 30.05, {"put": [(1,)]}, sends=[Send("b>a#1", "a", {"go": [("a",)]})])
     records = [RunRecord("x", ("a", "b"), "simulator", inputs=("put",)), *beats, asked]
-    (file := tmp_path / "beats.html").write_text(page(layout(records)))
+    (file := tmp_path / "beats.html").write_text(render_page(lay_out_diagram(records)))
     opened(browser, file)
     assert browser.find_element("id", "moment").text == "30.050000 s"
     assert browser.execute_script("return x(chosen.moment) < size.width / 2")
@@ -354,7 +356,7 @@ def test_the_tables_of_protocols_are_folded_away_below_the_own_ones(
     added = {"log.slots": [(1,)], "owners": [("tea",)]}
     start = RunRecord("x", ("a",), "simulator", inner=("log.slots",))
     records = [*read(map(to_line, [start, TickRecord("a", 1, 0.1, added=added)]))]
-    (file := tmp_path / "folded.html").write_text(page(layout(records)))
+    (file := tmp_path / "folded.html").write_text(render_page(lay_out_diagram(records)))
     opened(browser, file, "#at=1")
     assert texts(browser, ".table li") == ['"tea"']
     assert texts(browser, ".fold") == ["show 1 table of protocols"]

@@ -18,7 +18,7 @@ import pytest
 
 from bloomish import connect
 from bloomish.cli.main import run
-from bloomish.runtime.trace.layout import layout
+from bloomish.runtime.trace.layout import lay_out_diagram
 from bloomish.runtime.trace.trace import read
 from tests.runtime.node.support import HERE, WEATHER, async_test, until
 
@@ -177,7 +177,7 @@ def test_for_some_seconds_and_a_violated_invariant(tmp_path: Path) -> None:
     assert done.returncode == 1
     assert "invariant violated at tick" in done.stderr
     with record.open("rb") as lines:
-        diagram = layout(read(lines))
+        diagram = lay_out_diagram(read(lines))
     assert [finding[2] for finding in diagram.findings] == ["invariant violated: negative(-5)"]
     # The trace also has what the node keeps.
     kept = diagram.collections.index("kept")
