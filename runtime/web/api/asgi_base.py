@@ -28,7 +28,7 @@ class Application(ABC):
 
     def end_streams(self) -> None:
         """End all server-sent events."""
-        self._streams.end()
+        self._streams.end_all_streams()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if is_head := scope["method"] == "HEAD":
@@ -37,7 +37,7 @@ class Application(ABC):
         try:
             reply = await self._handle_request(scope, receive)
             if not isinstance(reply, Response):
-                return await self._streams.serve(reply, receive, send, is_head)
+                return await self._streams.serve_events(reply, receive, send, is_head)
         except (Problem, BloomishError) as fault:
             problem = Problem.from_exception(fault)
             reply = json_response(problem.body, problem.status, problem.headers)

@@ -55,9 +55,9 @@ def asgi(
     require_api_packages("starlette")
     from bloomish.runtime.web.api.authorization import Authorizer
     from bloomish.runtime.web.api.routes import Api
-    from bloomish.runtime.web.api.service_connection import connection_to
+    from bloomish.runtime.web.api.service_connection import make_service_connection
 
-    link = connection_to(service, data)
+    link = make_service_connection(service, data)
     guard = Authorizer(authorize, caller, origins)
     return Api(link, guard, timeout, max_body, error_details=error_details)
 

@@ -75,7 +75,7 @@ class Authorizer:
         self.origins = checked_origins(origins)
         self.names_callers = caller is not None
 
-    async def admit(self, request: Request) -> str | None:
+    async def admit_request(self, request: Request) -> str | None:
         """Return the caller of a request, if any.
 
         Raise Problem if the request is not authorized.
@@ -112,7 +112,7 @@ class Authorizer:
             await asyncio.sleep(RECHECK)
             try:
                 async with asyncio.timeout(RECHECK):
-                    if await self.admit(request) != caller:
+                    if await self.admit_request(request) != caller:
                         raise Problem("forbidden", "`caller` now returns another user's name")
             except TimeoutError:
                 raise Problem("unavailable", "the check of the caller has no result") from None
@@ -120,7 +120,7 @@ class Authorizer:
     def inspect_collections(self, collections: Mapping[str, CollectionInfo]) -> None:
         """Take note of the collections of a node.  Only the console's guard needs them."""
 
-    def recheck(self, request: Request) -> None:
+    def recheck_request(self, request: Request) -> None:
         """Check an admitted request again, after `inspect_collections` has seen the node.
 
         Raise Problem.

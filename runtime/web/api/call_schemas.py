@@ -28,24 +28,24 @@ class Parameter:
     default: tuple[object, ...] = ()
 
     @cached_property
-    def schema(self) -> dict[str, Any]:
+    def json_schema(self) -> dict[str, Any]:
         """The JSON Schema of its values."""
         return json_schema(self.type)
 
     @cached_property
-    def optional(self) -> bool:
+    def is_optional(self) -> bool:
         """Whether the parameter may be None.  If it has no default, leaving it out means None."""
         return is_optional(self.type)
 
     @cached_property
     def required(self) -> bool:
         """Whether a call must name it."""
-        return not (self.optional or self.default)
+        return not (self.is_optional or self.default)
 
     @cached_property
     def json_types(self) -> set[str]:
         """The JSON types of the parameter's values; empty if it takes any value."""
-        return _json_types(self.schema)
+        return _json_types(self.json_schema)
 
     @cached_property
     def is_text(self) -> bool:
@@ -136,7 +136,7 @@ class ApiCall:
                 arguments += parameter.default
                 continue
             try:
-                value = _coerce_by_schema(given.get(name), parameter.schema)
+                value = _coerce_by_schema(given.get(name), parameter.json_schema)
                 arguments.append(json_to_typed_value(value, parameter.type))
             except ValueError as fault:
                 raise Problem(

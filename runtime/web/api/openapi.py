@@ -77,7 +77,7 @@ def openapi_document(program: ir.Program, calls: Mapping[str, ApiCall], root: st
         route |= {"description": docs[name]} if docs.get(name) else {}
         options = [_component_ref("parameters", "latest" if call.is_query else "key")]
         options.append(_component_ref("parameters", "session"))
-        schemas = {parameter.name: parameter.schema for parameter in call.parameters.values()}
+        schemas = {parameter.name: parameter.json_schema for parameter in call.parameters.values()}
         if call.cursor_option:
             options += [
                 _CURSOR | {"name": call.cursor_option},
@@ -139,9 +139,9 @@ def _answer_schema(call: ApiCall) -> Json:
 
 
 def _url_parameter(parameter: Parameter) -> Json:
-    schema = parameter.schema["anyOf"][0] if parameter.optional else parameter.schema
+    schema = parameter.json_schema["anyOf"][0] if parameter.is_optional else parameter.json_schema
     is_plain = parameter.json_types and parameter.json_types.isdisjoint(("array", "object"))
-    value = {"schema": schema} if is_plain else _json_body(parameter.schema)
+    value = {"schema": schema} if is_plain else _json_body(parameter.json_schema)
     return {"name": parameter.name, "in": "query", "required": parameter.required} | value
 
 

@@ -106,7 +106,7 @@ class Api(Application):
         request = StrictRequest({**scope, "path_params": {"name": name}}, receive, self._max_body)
         if path == SHARED and request.method == "POST":
             return await self._shared_stream(request)
-        caller = await self._guard.admit(request)
+        caller = await self._guard.admit_request(request)
         node = await self._node_connection(request)
         call = self._calls.get(name)
         if call is not None and not rest:
@@ -149,7 +149,7 @@ class Api(Application):
             serves_users = self._guard.names_callers or has_callers(node.collections)
             is_discreet = serves_users and not self._error_details
             self._discretion = ErrorRedactor(node) if is_discreet else None
-        self._guard.recheck(request)
+        self._guard.recheck_request(request)
         return node
 
     @asynccontextmanager
@@ -198,7 +198,7 @@ class Api(Application):
         verdicts: list[str | Problem | None] = []
         for part in parts:
             try:
-                verdicts.append(await self._guard.admit(part))
+                verdicts.append(await self._guard.admit_request(part))
             except Problem as problem:
                 verdicts.append(problem)
         refusals = [verdict for verdict in verdicts if isinstance(verdict, Problem)]

@@ -68,7 +68,9 @@ class WebServer:
         the API."""
         self.origins = checked_origins(origins)
         self.error_details = error_details
-        self._listener = _listen(host, int(value_from_earlier_version("port") or found[2]), option)
+        self._listener = _open_listener(
+            host, int(value_from_earlier_version("port") or found[2]), option
+        )
         self.port = int(keep_across_reloads("port", str(self._listener.getsockname()[1])))
         where = host_port_text((host, self.port))
         self.url = f"{'https' if certificate else 'http'}://{where}"
@@ -108,7 +110,7 @@ class _Uvicorn(uvicorn.Server):
         return nullcontext()
 
 
-def _listen(host: str, port: int, option: str = "--api") -> socket.socket:
+def _open_listener(host: str, port: int, option: str = "--api") -> socket.socket:
     try:
         listener = open_listener(host, port)
         # Connections inherit this option.  Without it, the body of a response waits 40 ms behind

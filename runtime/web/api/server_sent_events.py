@@ -86,12 +86,14 @@ class EventStreams:
     def __init__(self) -> None:
         self._open: set[asyncio.Event] = set()
 
-    def end(self) -> None:
+    def end_all_streams(self) -> None:
         """End all streams.  A web server that stops would wait for them forever."""
         for ending in self._open:
             ending.set()
 
-    async def serve(self, stream: Stream, receive: Receive, send: Send, is_head: bool) -> None:
+    async def serve_events(
+        self, stream: Stream, receive: Receive, send: Send, is_head: bool
+    ) -> None:
         """Send events until the caller leaves.  An error before the first one is raised.
 
         For a HEAD request, the stream ends with its first event, which decides the status.
@@ -107,7 +109,7 @@ class EventStreams:
             if is_head:
                 ending.set()
 
-        async def left() -> None:
+        async def wait_for_disconnect() -> None:
             nonlocal has_left
             while (await receive())["type"] != "http.disconnect":
                 pass
@@ -115,7 +117,9 @@ class EventStreams:
 
         self._open.add(ending)
         try:
-            await run_until_one_ends(stream(emit), body.keep_alive(), left(), ending.wait())
+            await run_until_one_ends(
+                stream(emit), body.keep_alive(), wait_for_disconnect(), ending.wait()
+            )
         except (Problem, BloomishError) as fault:
             if not body.begun:
                 raise

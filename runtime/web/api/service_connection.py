@@ -62,7 +62,7 @@ class ServiceConnection:
             await asyncio.wait({self._holding})
 
 
-def connection_to(service: object, data: str | Path | None) -> ServiceConnection:
+def make_service_connection(service: object, data: str | Path | None) -> ServiceConnection:
     """Return the link for the first argument of `asgi`."""
     if isinstance(service, (str, Path)) and str(service).endswith(".toml"):
         service = connect(service)

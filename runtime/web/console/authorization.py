@@ -72,7 +72,7 @@ class ConsoleAuthorizer(Authorizer):
     async def check_access(self, request: Request) -> None:
         """Raise Problem unless a request may pass."""
         if self.is_locked:
-            self.recheck(request)
+            self.recheck_request(request)
         else:
             await super().check_access(request)
 
@@ -87,7 +87,7 @@ class ConsoleAuthorizer(Authorizer):
         else:
             self._check_secret(request)
 
-    def recheck(self, request: Request) -> None:
+    def recheck_request(self, request: Request) -> None:
         """Raise Problem if a request lacks the secret, and the console needs that by now."""
         if self.is_locked:
             self._check_secret(request)
@@ -131,10 +131,10 @@ class FormAuthorizer(Authorizer):
         self._api = api
         self._console = console
 
-    async def admit(self, request: Request) -> str | None:
+    async def admit_request(self, request: Request) -> str | None:
         """Return the caller of a request, if any.  Raise Problem if it is not authorized."""
         if CALL_AS not in request.headers:
-            return await self._api.admit(request)
+            return await self._api.admit_request(request)
         await self._console.check_own_credential(request)
         await self._api.check_access(request)
         return _named_caller(request)
@@ -143,9 +143,9 @@ class FormAuthorizer(Authorizer):
         """Let the API's own checks take note of the collections of a node."""
         self._api.inspect_collections(collections)
 
-    def recheck(self, request: Request) -> None:
+    def recheck_request(self, request: Request) -> None:
         """Let the API's own checks look at an admitted request again."""
-        self._api.recheck(request)
+        self._api.recheck_request(request)
 
 
 def _named_caller(request: Request) -> str:

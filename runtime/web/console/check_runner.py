@@ -34,13 +34,13 @@ class CheckRunner:
         self, spec: TargetSpec, version: object
     ) -> dict[str, dict[str, Any]]:
         """Return what `check` says about each operation, by service."""
-        services = json.loads(await self.report(spec, version, "json")).get("services", ())
+        services = json.loads(await self.check_report(spec, version, "json")).get("services", ())
         return {
             service["name"]: {op["name"]: op for op in service["operations"]}
             for service in services
         }
 
-    async def report(self, spec: TargetSpec, version: object, form: str) -> str:
+    async def check_report(self, spec: TargetSpec, version: object, form: str) -> str:
         """Return what `check` prints, or raise BloomishError."""
         checked, run = self._runs.get(form, (None, None))
         if not self._has_ended:

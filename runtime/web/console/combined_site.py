@@ -151,7 +151,7 @@ async def serve_console(
             )
         return place
 
-    async def keep_looking() -> None:
+    async def poll_forever() -> None:
         while True:
             with suppress(BloomishError):  # the page shows the error
                 await console.monitor.poll()
@@ -161,7 +161,7 @@ async def serve_console(
         api_of(role)
     console = site.add_console("", read, api_of, writes)
     await console.monitor.poll()
-    looking = asyncio.create_task(keep_looking())
+    looking = asyncio.create_task(poll_forever())
     try:
         async with site.serving():
             report(f"the console: {guard.console_url(server.url)}")

@@ -49,7 +49,9 @@ class NodeReader:
         """By program: the functions that it declared when its Python code was first needed."""
 
     @asynccontextmanager
-    async def source(self, node: str, seconds: float = READ_TIMEOUT) -> AsyncIterator[RowSource]:
+    async def open_row_source(
+        self, node: str, seconds: float = READ_TIMEOUT
+    ) -> AsyncIterator[RowSource]:
         """Read a node during a block.  Raise NodeUnavailable if that takes too long."""
         if node not in self._file().nodes:
             raise BloomishError(f"the cluster has no node {node!r}")
@@ -108,7 +110,7 @@ class NodeReader:
         """Return some rows of a table.  A filter is a value, or a comparison such as `>= 10`."""
         if start + ROWS >= LIMIT:
             raise BloomishError(f"only the first {LIMIT:,} rows are shown", cure="filter them")
-        async with self.source(node) as source:
+        async with self.open_row_source(node) as source:
             columns = source.find_collection(table).columns
             tests = tuple(
                 parse_comparison(source, table, f"{name}{'=' * (text[0] not in '=!<>')}{text}", "")
@@ -122,10 +124,10 @@ class NodeReader:
         ]
         return {"rows": shown, "more": len(rows) > start + ROWS, "size": ROWS}
 
-    async def why(self, node: str, text: str) -> dict[str, Any]:
+    async def explain_row_or_call(self, node: str, text: str) -> dict[str, Any]:
         """Return what `bloomish why` says about a row or a call."""
         loop = asyncio.get_running_loop()
-        async with self.source(node, EXPLAINING) as source:
+        async with self.open_row_source(node, EXPLAINING) as source:
 
             def explain() -> dict[str, Any]:
                 state = read_live_state(
@@ -153,7 +155,7 @@ def _format_cell(value: object) -> str | None:
 
 
 def _why_question(table: str, row: Row, columns: Sequence[ir.Column]) -> str:
-    """Return the question for `why` about a row.  It has only the key, as other cells change."""
+    """Return the question for `explain_row_or_call` about a row.  It has only the key, as other cells change."""
     has_key = any(column.key for column in columns)
     texts = (
         value_text(value)

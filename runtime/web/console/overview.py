@@ -26,7 +26,11 @@ from bloomish.runtime.operate.cluster.status_polling import (
     node_state_label,
     pending_upgrades,
 )
-from bloomish.runtime.web.console.traffic_history import TrafficInterval, traffic_in, versions_in
+from bloomish.runtime.web.console.traffic_history import (
+    TrafficInterval,
+    reported_versions,
+    traffic_counts,
+)
 
 Json = dict[str, Any]
 SLOW = 0.5
@@ -34,7 +38,7 @@ SLOW = 0.5
 this."""
 
 
-def overview(file: ClusterFile, statuses: Statuses, recent: TrafficInterval) -> Json:
+def build_overview(file: ClusterFile, statuses: Statuses, recent: TrafficInterval) -> Json:
     """Return the findings, nodes, groups, escrow rights and frontiers, and the tasks and timers."""
     found = [*assess_health(statuses).findings, *_failed_call_warnings(recent)]
     found.sort(key=lambda finding: bool(finding.node))  # what concerns a whole group comes first
@@ -95,7 +99,7 @@ def _node_summary(name: str, status: Status, recent: TrafficInterval) -> Json:
     free = status["disk_free_bytes"]
     behind = max((log["behind"] for log in logs), default=None)
     clock = status["clock"].get("ahead_of_client") if "clock" in status else None
-    traffic = traffic_in(status)
+    traffic = traffic_counts(status)
     seconds: dict[str, float | None] = {"answer": status["seconds"]}
     for kind in ("tick", "commit"):
         times, total = recent.work.get((name, kind), (0, 0.0))
@@ -112,8 +116,8 @@ def _node_summary(name: str, status: Status, recent: TrafficInterval) -> Json:
         "votes": all(log.get("votes", True) for log in logs) if logs else None,
         "slots": [log["slot"] for log in logs],
         "behind": behind,
-        "version": ", ".join(versions_in(status)),
-        "newest": ", ".join(versions_in(status, "newest")),
+        "version": ", ".join(reported_versions(status)),
+        "newest": ", ".join(reported_versions(status, "newest")),
         "release": traffic.get("release") if traffic else None,
         "differs": sorted(
             {difference for all_ in status.get("differences", {}).values() for difference in all_}

@@ -80,7 +80,7 @@ def _form_fields(call: ApiCall | None) -> list[Json] | None:
 
 
 def _form_field(parameter: Parameter) -> Json:
-    schemas = (parameter.schema, *parameter.schema.get("anyOf", ()))
+    schemas = (parameter.json_schema, *parameter.json_schema.get("anyOf", ()))
     values = [value for schema in schemas for value in schema.get("enum", ()) if value is not None]
     values += [True, False] * any(schema.get("type") == "boolean" for schema in schemas)
     hints = [f"like {example}" for schema in schemas for example in schema.get("examples", ())]
@@ -92,5 +92,5 @@ def _form_field(parameter: Parameter) -> Json:
         "is_text": parameter.is_text,
         "required": parameter.required,
         "choices": [value if isinstance(value, str) else json.dumps(value) for value in values],
-        "hint": ", ".join(hints + (defaults or ["optional"] * parameter.optional)),
+        "hint": ", ".join(hints + (defaults or ["optional"] * parameter.is_optional)),
     }

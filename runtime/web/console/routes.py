@@ -43,7 +43,7 @@ from bloomish.runtime.web.console.check_runner import CheckRunner
 from bloomish.runtime.web.console.node_reader import NodeReader
 from bloomish.runtime.web.console.program_description import describe_program
 from bloomish.runtime.web.console.status_poller import StatusPoller
-from bloomish.runtime.web.console.traffic_history import traffic_in, versions_in
+from bloomish.runtime.web.console.traffic_history import reported_versions, traffic_counts
 from bloomish.targets.spec import TargetSpec
 
 MAX_BODY = 1_000_000
@@ -97,7 +97,7 @@ class Console(Application):
         path = path_below_root(scope)
         name, _, route = path.partition("/")
         request = StrictRequest({**scope, "path_params": {"name": name}}, receive, MAX_BODY)
-        await self._guard.admit(request)
+        await self._guard.admit_request(request)
         require_method(request, "GET")
         if not path:
             page = _STATIC["page.html"].read_text(encoding="utf-8")
@@ -113,7 +113,7 @@ class Console(Application):
             raise Problem("failed", str(fault)) from None
         finally:
             # This request may have just revealed that the service has callers.
-            self._guard.recheck(request)
+            self._guard.recheck_request(request)
         if reply is None:
             raise Problem(
                 "not_found", Message(f"there is no {truncated_repr(f'/{path}')}", "try /")
@@ -124,7 +124,7 @@ class Console(Application):
 
     async def _guarded_stream(self, request: StrictRequest, stream: Stream, emit: Emit) -> None:
         async def confirmed(event: bytes) -> None:
-            self._guard.recheck(request)
+            self._guard.recheck_request(request)
             await emit(event)
 
         await run_until_one_ends(stream(confirmed), self._guard.recheck_periodically(request, None))
@@ -143,7 +143,7 @@ class Console(Application):
                     await self._checker.operation_reasons(*await self._version_info())
                 )
             case "picture":
-                picture = await self._checker.report(*await self._version_info(), "html")
+                picture = await self._checker.check_report(*await self._version_info(), "html")
                 # The page first asks with `wait`, because an iframe could not show an error.
                 if "wait" in given:
                     return json_response({})
@@ -154,7 +154,9 @@ class Console(Application):
                 start = int(_number_parameter(given, "start"))
                 return json_response(await self._reader.table_page(node, table, filters, start))
             case "why":
-                return json_response(await self._reader.why(node, given.get("row", "")))
+                return json_response(
+                    await self._reader.explain_row_or_call(node, given.get("row", ""))
+                )
             case "tables":
                 return partial(
                     table_stream.send_changes, self._reader, [*self.monitor.file().nodes]
@@ -169,7 +171,7 @@ class Console(Application):
         """Return the program of the cluster file, and the versions that the nodes run."""
         file, statuses = await self.monitor.last_poll()
         up = (status for status in statuses.values() if not isinstance(status, str))
-        return file.spec, {version for status in up for version in versions_in(status)}
+        return file.spec, {version for status in up for version in reported_versions(status)}
 
     async def _describe_roles(self) -> list[dict[str, Any]]:
         """Describe each role of which some node answers.  The groups of a service are one role."""
@@ -181,8 +183,8 @@ class Console(Application):
                 if isinstance(statuses[node], str):
                     continue
                 try:
-                    async with self._reader.source(node) as source:
-                        program = describe_program(source, traffic_in(statuses[node]))
+                    async with self._reader.open_row_source(node) as source:
+                        program = describe_program(source, traffic_counts(statuses[node]))
                 except NodeUnavailable:
                     continue
                 calling = {"api": self._api_of(name), "has_callers": self._guard.expects_callers}

@@ -10,7 +10,7 @@ from typing import Any
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_status import Statuses
 from bloomish.runtime.operate.cluster.status_polling import Notice, fetch_statuses
-from bloomish.runtime.web.console.overview import overview
+from bloomish.runtime.web.console.overview import build_overview
 from bloomish.runtime.web.console.traffic_history import TrafficHistory
 
 PAUSE = 1.5
@@ -48,7 +48,7 @@ class StatusPoller:
         """Return the overview, with the traffic after a time."""
         file, statuses = await self.poll()
         recent = self._history.last_minute()
-        return overview(file, statuses, recent) | {
+        return build_overview(file, statuses, recent) | {
             "time": recent.end,
             "recent": recent.as_json(),
             "intervals": [interval.as_json() for interval in self._history.intervals_after(after)],

@@ -28,7 +28,7 @@ async def send_changes(reader: NodeReader, replicas: Sequence[str], emit: Emit) 
 
 async def _tables_event(reader: NodeReader, replica: str) -> bytes:
     try:
-        async with reader.source(replica) as source:
+        async with reader.open_row_source(replica) as source:
             tables = [
                 collection for collection in source.user_collections() if collection.kind == "table"
             ]

@@ -67,8 +67,8 @@ class TrafficInterval:
         """Return the counts for JSON, with the median and the 99th percentile of each operation."""
         calls = {
             key: {outcome: counts[outcome] for outcome in OUTCOMES}
-            | {"median": quantile(self.durations[key], 0.5)}
-            | {"p99": quantile(self.durations[key], 0.99)}
+            | {"median": latency_quantile(self.durations[key], 0.5)}
+            | {"p99": latency_quantile(self.durations[key], 0.99)}
             for key, counts in self.outcomes.items()
             if counts
         }
@@ -95,7 +95,7 @@ class TrafficHistory:
             before = self._statuses.get(name, status)
             for text in _node_changes(before, status):
                 self.changes.appendleft({"time": time, "node": name, "text": text})
-            if new := traffic_in(status):
+            if new := traffic_counts(status):
                 old = self._counts.get(name)
                 self._counts[name] = new
                 if old and old["id"] == new["id"]:
@@ -116,12 +116,12 @@ class TrafficHistory:
         return _merge_intervals(self._time, self.intervals_after(self._time - RECENT))
 
 
-def traffic_in(status: Status | str) -> TrafficStatus | None:
+def traffic_counts(status: Status | str) -> TrafficStatus | None:
     """Return the counts in a status.  A node that is down has none, nor has an older release."""
     return None if isinstance(status, str) else status.get("traffic")
 
 
-def quantile(buckets: Counter[int], share: float) -> float | None:
+def latency_quantile(buckets: Counter[int], share: float) -> float | None:
     """Estimate a latency quantile in seconds, such as the median for `share` 0.5.
 
     Return None if there were no calls.
@@ -155,14 +155,14 @@ def _merge_intervals(end: float, intervals: Sequence[TrafficInterval]) -> Traffi
 
 def _node_changes(before: Status | str, now: Status | str) -> Iterator[str]:
     if not isinstance(before, str) and not isinstance(now, str):
-        if versions_in(before) != versions_in(now):
-            yield f"runs version {', '.join(versions_in(now))}"
+        if reported_versions(before) != reported_versions(now):
+            yield f"runs version {', '.join(reported_versions(now))}"
         elif before["incarnation"] != now["incarnation"]:
             yield "has restarted"
     if (was := node_state_label(before)) != (state := node_state_label(now)):
         yield "leads no more" if (was, state) == ("leads", "up") else _BECAME[state]
 
 
-def versions_in(status: Status, key: Literal["version", "newest"] = "version") -> list[str]:
+def reported_versions(status: Status, key: Literal["version", "newest"] = "version") -> list[str]:
     """Return the program versions that a node's logs report under `key`."""
     return sorted({log[key] for log in status["logs"]} - {""})

@@ -15,7 +15,7 @@ from bloomish.cli.main import run
 from bloomish.runtime.operate import bootstrap
 from bloomish.runtime.operate.cluster.errors import StartFailed
 from bloomish.runtime.operate.cluster.status_polling import fetch_statuses
-from bloomish.runtime.web.console.overview import overview
+from bloomish.runtime.web.console.overview import build_overview
 from bloomish.runtime.web.console.traffic_history import TrafficHistory
 from tests.runtime.node.group.bank import (
     ACCOUNTS,
@@ -191,7 +191,9 @@ def test_a_deposed_primary_says_nothing_and_clients_find_the_new_one(tmp_path):
             statuses = await fetch_statuses(cluster.file, traffic=True, patience=30)
             listed = {
                 one["name"]
-                for one in overview(cluster.file, statuses, TrafficHistory().last_minute())["nodes"]
+                for one in build_overview(cluster.file, statuses, TrafficHistory().last_minute())[
+                    "nodes"
+                ]
             }
             assert listed == {"cell-0", *MEMBERS}  # the console shows the node beside its members
 

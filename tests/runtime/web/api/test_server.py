@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from bloomish.cli.main import run
-from bloomish.runtime.web.api.server import _listen
+from bloomish.runtime.web.api.server import _open_listener
 from tests.runtime.web.api.served import served
 
 NOTES = """
@@ -122,6 +122,9 @@ def test_two_services_behind_tls_and_a_check(folder):
 
 
 def test_a_response_does_not_wait_for_an_acknowledgement():
-    with _listen("127.0.0.1", 0) as listener, socket.create_connection(listener.getsockname()):
+    with (
+        _open_listener("127.0.0.1", 0) as listener,
+        socket.create_connection(listener.getsockname()),
+    ):
         with listener.accept()[0] as accepted:
             assert accepted.getsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY)

@@ -21,11 +21,11 @@ def test_the_end_answers_all_waiting_requests_and_begins_no_check(monkeypatch):
 
     async def story():
         checker, spec = check_runner.CheckRunner(), TargetSpec("app.py")
-        waiting = [asyncio.create_task(checker.report(spec, n, "json")) for n in range(2)]
+        waiting = [asyncio.create_task(checker.check_report(spec, n, "json")) for n in range(2)]
         while len(running) < 2:
             await asyncio.sleep(0)
         checker.cancel_all()
-        for request in (*waiting, checker.report(spec, 3, "html")):
+        for request in (*waiting, checker.check_report(spec, 3, "html")):
             with pytest.raises(BloomishError, match="shutting down"):
                 await request
         await checker.close()

@@ -15,7 +15,7 @@ from bloomish.runtime.node.status.health import NoAnswer, assess_health
 from bloomish.runtime.node.status.latencies import BOUNDS, Histogram
 from bloomish.runtime.operate.cluster import status_polling
 from bloomish.runtime.web.console.overview import _failed_call_warnings, _finding_json
-from bloomish.runtime.web.console.traffic_history import TrafficHistory, quantile
+from bloomish.runtime.web.console.traffic_history import TrafficHistory, latency_quantile
 from tests.operations.test_commands import Site
 from tests.programs.serving.partitions.simulated import keys_in
 from tests.programs.serving.partitions.test_nodes import cluster_file
@@ -140,9 +140,9 @@ def test_failing_calls_are_a_warning_for_a_minute():
 
 def test_a_quantile_lies_in_its_bucket():
     buckets = Counter({0: 98, 5: 1, len(BOUNDS): 1})
-    assert quantile(buckets, 0.5) < BOUNDS[0] and quantile(buckets, 1) == BOUNDS[-1]
-    assert quantile(buckets, 0.99) == pytest.approx(BOUNDS[5])
-    assert quantile(Counter(), 0.5) is None
+    assert latency_quantile(buckets, 0.5) < BOUNDS[0] and latency_quantile(buckets, 1) == BOUNDS[-1]
+    assert latency_quantile(buckets, 0.99) == pytest.approx(BOUNDS[5])
+    assert latency_quantile(Counter(), 0.5) is None
 
 
 @pytest.mark.slow
