@@ -184,7 +184,7 @@ class IntegerEncoder(RuleEncoder):
         self.values = (ExampleValues if for_examples else OptionalValues)(self.theory, self.whole)
 
     def each_items(self, scope: MatchScope, literal: ir.Each) -> Clause:
-        """Return the items of `each_items`.
+        """Return the items of `each`.
 
         The items of a list have its item type, and each index has one item.
         """

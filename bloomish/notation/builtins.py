@@ -23,9 +23,9 @@ from bloomish.notation.terms import (
     Variables,
     Wild,
     binary_term,
+    lift,
     may_name_a_variable,
     require_value,
-    to_term,
 )
 
 _: Wild = Wild()
@@ -195,7 +195,7 @@ def each(*items_and_source: Any, position: Any = None) -> Body:
         items = [position, tuple(items) if items[1:] else items[0]]
         values = Expression(ir.Method(ENUMERATED, values._expr), values._uses)
     terms = [
-        term if isinstance(term := to_term(item), Wild) else require_value(term, "`each`")
+        term if isinstance(term := lift(item), Wild) else require_value(term, "`each`")
         for item in items
     ]
     literal = ir.Each(

@@ -33,7 +33,7 @@ from bloomish.notation.literals import (
 )
 from bloomish.notation.partial_heads import can_omit_columns_after, reject_column_count
 from bloomish.notation.source_locations import fail, span_at, user_frame
-from bloomish.notation.terms import Term, to_term
+from bloomish.notation.terms import Term, lift
 
 P = TypeVar("P", bound="type[Any]")
 DAY = 86_400
@@ -98,7 +98,7 @@ class Collection(DeclaredCollection, Operand):
                     "give it by position or by keyword, not both",
                 )
             by_name[name] = value
-        terms = [to_term(by_name[name]) if name in by_name else None for name in names]
+        terms = [lift(by_name[name]) if name in by_name else None for name in names]
         uses: frozenset[Reference] = frozenset()
         exprs: list[ir.HeadArg] = []
         for term in terms:
@@ -138,7 +138,7 @@ class Collection(DeclaredCollection, Operand):
         return self
 
     def _column_default(self, column: ir.Column) -> ir.Expr:
-        return to_term(*column.default)._expr
+        return lift(*column.default)._expr
 
     def _reject_unknown_column(self, name: object) -> NoReturn:
         """Refuse a name that is not one of the columns."""

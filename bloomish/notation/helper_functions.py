@@ -7,7 +7,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.notation.source_locations import fail
-from bloomish.notation.terms import Condition, Term, either, require_value, to_term, when
+from bloomish.notation.terms import Condition, Term, either, lift, require_value, when
 
 
 def _balanced_fold(terms: Sequence[Term], combine: Callable[[Term, Term], Term]) -> Term:
@@ -49,9 +49,9 @@ def one_of(value: Any, values: Any) -> Term:
 
 def joined(separator: Any, texts: Any) -> Term:
     """Join a tuple of texts: `joined(", ", names)` is Python's `", ".join(names)`."""
-    return to_term(separator).join(texts)
+    return lift(separator).join(texts)
 
 
 def formatted(template: str, *values: Any) -> Term:
     """Put values into a text: `formatted("{}: {:.2f}", item, price)` is Python's `str.format`."""
-    return to_term(template).format(*values)
+    return lift(template).format(*values)

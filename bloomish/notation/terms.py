@@ -81,7 +81,7 @@ class Term(Operand, _AnyValue):
 
     def _is_test(self) -> bool:
         """Return whether the expression may be a condition by itself."""
-        if isinstance(self._expr, ir.Const):  # only a printed program has `to_term(False)`
+        if isinstance(self._expr, ir.Const):  # only a printed program has `lift(False)`
             return isinstance(self._expr.value, bool)
         return isinstance(self._expr, (ir.Method, ir.Call, ir.Field, ir.When))
 
@@ -397,13 +397,13 @@ class RecordReference(Reference):
         self.cls = cls
 
 
-def to_term(value: Any) -> Term:
+def lift(value: Any) -> Term:
     """Return a Python value as a term; refuse one that the language does not have."""
     if isinstance(value, Operand):
         term: Term = value._as_value()
         return term
     if isinstance(value, Enum):
-        return to_term(value.value)
+        return lift(value.value)
     if scalar := scalar_of(value):
         try:
             return Expression(ir.Const(scalar.normal(value)))
@@ -493,7 +493,7 @@ def _set_term(values: set[Any] | frozenset[Any]) -> Term:
 
 def require_value(value: Any, of: str) -> Term:
     """Return a term that has a value.  Refuse `_` and aggregates, which have none."""
-    term = to_term(value)
+    term = lift(value)
     if isinstance(term, Wild):
         fail("VAR03", f"`_` has no value that {of} could use", "use a variable that the body binds")
     if isinstance(term, Aggregate):

@@ -118,7 +118,7 @@ def test_expressions_come_back_from_their_text(head: ir.Expr, test: ir.Expr) -> 
     linecache.cache[file] = (len(body), None, body.splitlines(keepends=True), file)
     scope = {name: getattr(bloomish, name) for name in bloomish.LANGUAGE}
     scope |= {name: getattr(examples, name) for name in "xyz"} | {"__name__": __name__}
-    scope["lift"] = bloomish.notation.terms.to_term
+    scope["lift"] = bloomish.notation.terms.lift
     try:
         exec(compile(body, file, "exec"), scope)
     except bloomish.ProgramError as error:

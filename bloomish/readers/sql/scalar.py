@@ -89,7 +89,8 @@ _STRICT: dict[type[exp.Expr], Callable[..., Any]] = {
     exp.IntDiv: _truncating_divide, exp.Mod: _remainder, exp.Neg: operator.neg, exp.Abs: abs,
     exp.EQ: operator.eq, exp.NEQ: operator.ne, exp.LT: operator.lt, exp.LTE: operator.le,
     exp.GT: operator.gt, exp.GTE: operator.ge, exp.Not: operator.not_, exp.DPipe: operator.add,
-    exp.Like: _matches_like, exp.ILike: lambda text, pattern: _matches_like(text, pattern, re.IGNORECASE),
+    exp.Like: _matches_like,
+    exp.ILike: lambda text, pattern: _matches_like(text, pattern, re.IGNORECASE),
     exp.Upper: str.upper, exp.Lower: str.lower, exp.Trim: lambda text, signs=" ": text.strip(signs),
     exp.Length: len, exp.Substring: _substring,
 }  # fmt: skip

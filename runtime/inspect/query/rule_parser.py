@@ -247,7 +247,7 @@ class _RuleParser:
             ):
                 first = self.value(left)
                 if not isinstance(first, Operand):
-                    first = terms.to_term(first)  # so that Python computes nothing itself
+                    first = terms.lift(first)  # so that Python computes nothing itself
                 return _OPERATORS[type(op)](first, self.value(right))
             case ast.Attribute(ast.Name(enum), name) if (enum, name) in self._members:
                 return self._members[enum, name]

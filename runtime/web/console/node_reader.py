@@ -155,7 +155,7 @@ def _format_cell(value: object) -> str | None:
 
 
 def _why_question(table: str, row: Row, columns: Sequence[ir.Column]) -> str:
-    """Return the question for `explain_row_or_call` about a row.  It has only the key, as other cells change."""
+    """Return the question for `why` about a row.  It has only the key, as other cells change."""
     has_key = any(column.key for column in columns)
     texts = (
         value_text(value)
