@@ -198,7 +198,7 @@ class _MatcherCodeWriter:
             self.open_block(f"if {row} in all{number}:")
         elif known:
             columns = tuple(position for position, _ in known)
-            self.setup.append(f"by{number} = content.by({where}, {columns!r})")
+            self.setup.append(f"by{number} = content.index_by_columns({where}, {columns!r})")
             key = known[0][1] if len(known) == 1 else _tuple_code([code for _, code in known])
             self.open_block(f"for {row} in by{number}.get({key}, ()):")
         else:
@@ -241,7 +241,7 @@ class _MatcherCodeWriter:
             self.open_block(f"if {_tuple_code([code for _, code in known])} not in {number}:")
         elif known:
             columns = tuple(position for position, _ in known)
-            self.setup.append(f"{number} = content.by({where}, {columns!r})")
+            self.setup.append(f"{number} = content.index_by_columns({where}, {columns!r})")
             key = known[0][1] if len(known) == 1 else _tuple_code([code for _, code in known])
             self.open_block(f"if {key} not in {number}:")
         else:
