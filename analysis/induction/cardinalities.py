@@ -95,6 +95,8 @@ class SymbolicCardinalities:
         families = list(self._families.values())
         for place, family in enumerate(families):
             self._add_single_set_axioms(family)
+            if [self._theory.sorts.kind(sort) for sort in family.elements] == ["int"]:
+                self._add_pigeonhole_axiom(family)
             for other_place, other in enumerate(families):
                 if list(family.elements) != list(other.elements):
                     continue
@@ -144,6 +146,32 @@ class SymbolicCardinalities:
             ),
         ):
             self._add_axiom(law, [first_set], [family], remote=True)
+
+    def _add_pigeonhole_axiom(self, family: SetFamily) -> None:
+        """State that a set of ints is no larger than the range from its least to its greatest.
+
+        The set is smaller than that range if it lacks an int of the range.
+        """
+        theory = self._theory
+        ints = self._arbitrary_set(family)
+        (sort,) = family.elements
+        rank = theory.rank(sort)
+        least = theory.function(family.keys, sort)(*ints.key)
+        greatest = theory.function(family.keys, sort)(*ints.key)
+        distance = apply("-", rank(greatest), rank(least), sort="Int")
+        gap = theory.variable(sort)
+        is_gap = and_(
+            compare("<=", rank(least), rank(gap)),
+            compare("<=", rank(gap), rank(greatest)),
+            not_(ints.has([gap])),
+        )
+        law = and_(
+            ints.has([least]),
+            ints.has([greatest]),
+            compare("<=", ints.size, apply("+", distance, ONE, sort="Int")),
+            forall([gap], implies(is_gap, compare("<=", ints.size, distance)), [rank(gap)]),
+        )
+        self._add_axiom(implies(compare(">", ints.size, ZERO), law), [ints], [family])
 
     def _add_set_pair_axioms(self, family: SetFamily, other_family: SetFamily) -> None:
         first = self._arbitrary_set(family)

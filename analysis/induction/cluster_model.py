@@ -90,6 +90,15 @@ class ProgramModel:
             found += [name for name in read if name not in found and name not in self.arbitrary]
         return set(found)
 
+    def rules_read_by_proofs(self) -> list[ir.Rule]:
+        """Return the rules that a proof may depend on.  Any other rule may be wrong unnoticed."""
+        read = self.read_by_proofs()
+        return [
+            rule
+            for rule in self.source.program.rules
+            if rule.head in read and (rule.op == "<=" or rule.head in self.observed)
+        ]
+
     def is_derived(self, name: str) -> bool:
         """Return whether a tick can change a table."""
         program = self.source.program
@@ -169,6 +178,15 @@ class ClusterModel:
             return collection.wire not in self.wires
         return collection.kind in ("input", "periodic")
 
+    def unread_rules(self) -> list[ir.Span]:
+        """Return the nodes' rules on which no claim depends, in any role."""
+        parts = self.roles.values()
+        read = {_source_line(rule) for part in parts for rule in part.rules_read_by_proofs()}
+        spans = {
+            _source_line(rule): rule.span for part in parts for rule in part.source.program.rules
+        }
+        return [span for line, span in spans.items() if line not in read]
+
     def rules_affecting_claim(self, role: str, claim: ir.Span) -> list[ir.Span]:
         """Return a role's rules that change a collection which the rule at `claim` reads."""
         part = self.roles[role]
@@ -179,3 +197,7 @@ class ClusterModel:
             observed.sources.get(role) for observed in self.claims.observed if observed.name in read
         }
         return [rule.span for rule in part.source.program.rules if rule.head in heads]
+
+
+def _source_line(rule: ir.Rule) -> tuple[str, int]:
+    return rule.span.file, rule.span.line

@@ -13,10 +13,12 @@ from bloomish.analysis.induction.report import (
     SKETCH,
     assumption_sentences,
     counterexample_scene,
+    left_open_sentences,
     why_not_proved,
 )
 from bloomish.analysis.induction.result import SENT, CounterexampleScene, InductionResult
 from bloomish.notation.claims import CompiledClaims
+from bloomish.notation.cluster import CompiledCluster
 
 STYLE = """
 body { font: 15px/1.45 system-ui, sans-serif; margin: 2em auto; max-width: 76em; padding: 0 1em; }
@@ -39,7 +41,9 @@ ARROW = (
 )
 
 
-def render_page(target: str, claims: CompiledClaims, proof: InductionResult) -> str:
+def render_page(
+    target: str, cluster: CompiledCluster, claims: CompiledClaims, proof: InductionResult
+) -> str:
     """Return a page that needs no other file."""
     title = escape(f"bloomish prove {target}")
     parts = [
@@ -64,9 +68,10 @@ def render_page(target: str, claims: CompiledClaims, proof: InductionResult) -> 
                 heading,
                 *_counterexample_html(answer.sketch, "unknown", "The rule matches with", SKETCH),
             ]
-    parts.append(
-        f"<h2>Assumed</h2><ul>{_list_items_html(assumption_sentences(claims))}</ul></html>\n"
-    )
+    assumed = _list_items_html(assumption_sentences(claims))
+    left_open = _list_items_html(left_open_sentences(cluster, claims))
+    parts.append(f"<h2>Assumed</h2><ul>{assumed}</ul>")
+    parts.append(f"<h2>Left open</h2><ul>{left_open}</ul></html>\n")
     return "\n".join(parts)
 
 

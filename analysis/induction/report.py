@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain
+from pathlib import Path
 from typing import Any
 
 from bloomish import ir
+from bloomish.analysis.induction.cluster_model import ClusterModel
 from bloomish.analysis.induction.result import (
     REMEMBERED,
     SENT,
@@ -29,6 +32,9 @@ ALWAYS_ASSUMED = (
     "a tick that fails changes nothing, and no rule is suspended",
     "ints that are divided with `/` are below 2**50",
 )
+NO_PROGRESS = "progress: the proof does not show that anything ever happens"
+MOST_NAMED_RULES = 6
+"""If no claim depends on more rules than this, the report only counts them for each file."""
 ADVICE = (
     "The state before the step satisfies all invariants, but it may be unreachable.",
     "If no run can reach it, add an invariant that says why not.",
@@ -134,6 +140,19 @@ def assumption_sentences(claims: CompiledClaims) -> list[str]:
     return [*own, *ALWAYS_ASSUMED]
 
 
+def left_open_sentences(cluster: CompiledCluster, claims: CompiledClaims) -> list[str]:
+    """Return a sentence for each thing that the proofs do not show."""
+    sentences = [*claims.left_open, NO_PROGRESS]
+    if unread := ClusterModel(cluster, claims).unread_rules():
+        places = [location_text(span) for span in unread]
+        if len(unread) > MOST_NAMED_RULES:
+            files = Counter(Path(span.file).name for span in unread)
+            places = [f"{count} in {file}" for file, count in files.most_common()]
+        rules = pluralize(len(unread), "rule")
+        sentences.append(f"{rules} on which no claim depends: {', '.join(places)}")
+    return sentences
+
+
 def ignored_invariants(cluster: CompiledCluster, claims: CompiledClaims) -> list[str]:
     """Return the invariants of single nodes that the claims do not look at."""
     observed = {pair for collection in claims.observed for pair in collection.sources.items()}
@@ -182,6 +201,8 @@ def text_lines(
     yield from ("", f"{target}: {proved} of {total} proved for any number of nodes")
     if proved:
         yield from ("assumed:", *(f"  {line}" for line in assumption_sentences(claims)))
+        yield "left open:"
+        yield from (f"  {line}" for line in left_open_sentences(cluster, claims))
     if names := ignored_invariants(cluster, claims):
         yield f"not looked at, because they are invariants of single nodes: {', '.join(names)}"
 
@@ -243,6 +264,7 @@ def report_data(
         "status": proof.status,
         "invariants": [_answer_data(claims, answer) for answer in proof.answers],
         "assumed": assumption_sentences(claims),
+        "left_open": left_open_sentences(cluster, claims),
         "untranslated": [str(gap) for gap in proof.gaps],
         "not_looked_at": ignored_invariants(cluster, claims),
     }

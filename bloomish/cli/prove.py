@@ -60,7 +60,7 @@ def prove(target: str, form: str, seed: int) -> int:
     cluster = loaded.cluster
     assert cluster is not None and cluster.claims is not None
     if form == "html":
-        click.echo(render_page(target, cluster.claims, proof), nl=False)
+        click.echo(render_page(target, cluster, cluster.claims, proof), nl=False)
     elif form == "json":
         data = report_data(target, cluster, cluster.claims, proof)
         print_json(data)

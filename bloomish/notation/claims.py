@@ -7,7 +7,7 @@ invariants, and `sim` and `explore` test them.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Literal
@@ -150,6 +150,8 @@ class CompiledClaims:
     invariants: tuple[str, ...]
     assumptions: tuple[str, ...]
     guidance: ProofHints
+    left_open: tuple[str, ...] = ()
+    """What the author says that the claims do not cover."""
 
     @property
     def statements(self) -> tuple[str, ...]:
@@ -175,13 +177,21 @@ class CompiledClaims:
         )
 
 
-def compile_claims(claims: Any, roles: Mapping[str, type[Program]]) -> CompiledClaims:
+def compile_claims(
+    claims: Any, roles: Mapping[str, type[Program]], left_open: Sequence[str] = ()
+) -> CompiledClaims:
     """Return a `Claims` class as data, and find the roles that have each observed collection."""
     if not (isinstance(claims, type) and issubclass(claims, Claims)):
         fail(
             "CLA01",
             f"`claiming` takes a class that inherits from `Claims`, not {claims!r}",
             "write `class Safety(Claims):`, and then `Cluster(...).claiming(Safety)`",
+        )
+    if not isinstance(left_open, list | tuple) or not all(type(text) is str for text in left_open):
+        fail(
+            "CLA01",
+            f"`left_open` takes a list of texts, not {left_open!r}",
+            'write `left_open=["that a lock is ever released"]`',
         )
     if any(compiled(program).program.service for program in roles.values()):
         fail("CLA03", "claims cannot be about a service", "write an `invariant` in the service")
@@ -207,7 +217,7 @@ def compile_claims(claims: Any, roles: Mapping[str, type[Program]]) -> CompiledC
         {role: _class_scopes(program_class) for role, program_class in roles.items()},
     )
     invariants = tuple(name for name in stated if name not in (*assumptions, *guidance.contracts))
-    result = CompiledClaims(source, observed, invariants, assumptions, guidance)
+    result = CompiledClaims(source, observed, invariants, assumptions, guidance, tuple(left_open))
     for error in _claim_errors(result, roles):
         raise error
     for error in proof_hint_errors(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import copy
 import keyword
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, NoReturn
 
@@ -87,15 +87,15 @@ class Cluster(Displayed):
         )
         return f"Cluster({inside})"
 
-    def claiming(self, claims: type[Claims]) -> Cluster:
+    def claiming(self, claims: type[Claims], *, left_open: Sequence[str] = ()) -> Cluster:
         """Return this cluster with invariants about all its nodes, replacing earlier claims.
 
         `bloomish prove` proves them, and `sim` and `explore` test them.  No node runs their rules.
+        `left_open` says what the claims do not cover, and `prove` prints that beside its result.
         """
+        programs = {name: nodes.program for name, nodes in self.roles.items()}
         claimed = copy.copy(self)
-        claimed.claims = compile_claims(
-            claims, {name: nodes.program for name, nodes in self.roles.items()}
-        )
+        claimed.claims = compile_claims(claims, programs, left_open)
         return claimed
 
     def compile(self, name: str = "cluster") -> CompiledCluster:

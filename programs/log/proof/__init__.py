@@ -11,7 +11,8 @@
 - `members.py`: each member was added, so a new disk has no vote in an old epoch.
 - `commands.py`: each command in a batch was submitted.
 - `delivery.py`: what the program around the log gets follows the log's cursor.
-- `claims.py`: what is proved.
+- `sessions.py`: the sessions above the log deliver each command once.
+- `claims.py`: what is proved, and what is left open.
 
 Each row of a lemma is a violation, so a lemma is named after what never happens. The comment above
 a lemma says why it never happens. `using` names the other lemmas that the proof of its inductive
@@ -19,7 +20,10 @@ step needs.
 """
 
 from bloomish import Cluster
-from bloomish.programs.log.proof.claims import LogClaims
+from bloomish.programs.log.proof.claims import LEFT_OPEN, LogClaims
 from bloomish.programs.log.proof.replica import RecordingReplica
+from bloomish.programs.log.proof.sessions import RecordingSessions
 
-cluster = Cluster(replica=RecordingReplica * 3).claiming(LogClaims)
+cluster = Cluster(replica=RecordingReplica * 3, deliverer=RecordingSessions * 3).claiming(
+    LogClaims, left_open=LEFT_OPEN
+)

@@ -1,16 +1,26 @@
-"""What is proved about the log."""
+"""What is proved about the log, and what is left open. `sessions.py` has three more claims."""
 
 from bloomish import Address, Any, _, lemma, notin, scratch, variables
 from bloomish.programs.log.proof.delivery import Answers
 from bloomish.programs.log.proof.history import Seen
+from bloomish.programs.log.proof.sessions import SessionClaims
 
 ballot, batch, command, commands, first, higher, node, number, other = variables(
     "ballot batch command commands first higher node number other"
 )
 question, row, slot = variables("question row slot")
 
+LEFT_OPEN = (
+    "that a sender never gives two commands one number",
+    "that a session which has expired stays expired",
+    "that a snapshot arrives with all its rows, and how a real node copies it",
+    "that all replicas give up the same stalled commands",
+    "the queries of services, which take no slot",
+    "older copies of disks, and restored backups",
+)
 
-class LogClaims(Answers):
+
+class LogClaims(Answers, SessionClaims):
     """The records are never erased, so each claim covers all times and crashes."""
 
     # --- what a program that embeds the log sees. These claims read only `embedding.py`

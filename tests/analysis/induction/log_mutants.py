@@ -109,7 +109,7 @@ class Proofs:
     def failure(self, mutant: Mutant) -> tuple[str, str] | None:
         """Return why a mutant is not proved, and the error or the lemma.  None if it is proved."""
         deployment = self._cluster.deployment
-        (role,) = deployment.roles
+        role, *other_roles = deployment.roles
         program = mutant.planted(role.program)
         try:
             check(program)
@@ -119,7 +119,7 @@ class Proofs:
             steps, lemmas = step_kinds(self._right), list(self._claims.invariants)
         else:
             steps, lemmas = [StepKind("tick", ROLE)], self._touched(program, mutant.wrong)
-        roles = (replace(role, program=program),)
+        roles = (replace(role, program=program), *other_roles)
         cluster = replace(self._cluster, deployment=replace(deployment, roles=roles))
         system = ClusterModel(cluster, self._claims)
         vars(system.sorts).update(deepcopy(vars(self._right.sorts)))

@@ -106,6 +106,29 @@ def test_an_assumption_on_inputs_is_used_and_listed(tmp_path: Path, capsys) -> N
     assert "`never`" in json.loads(capsys.readouterr().out)["assumed"][0]
 
 
+def test_a_proof_says_what_it_leaves_open(tmp_path: Path, capsys) -> None:
+    node = "put = input(n=int); kept = table(n=int); other = table(n=int)\n"
+    node += "kept(n) <= put(n) & (n > 0)\nother(n) <= put(n)"
+    claims = "kept = across(Node.kept); low = invariant(n=int); low(n) <= kept(_, n) & (n < 0)"
+    path = Path(subject(tmp_path, node, claims))
+    path.write_text(path.read_text().replace("(Safety)", '(Safety, left_open=["<b> is hard"])'))
+    assert run(["prove", str(path)]) == 0
+    stated, progress, unread = capsys.readouterr().out.partition("left open:\n")[2].splitlines()
+    assert stated == "  <b> is hard" and "progress" in progress
+    line = path.read_text().splitlines().index("    other(n) <= put(n)") + 1
+    assert unread.startswith("  1 rule on which no claim depends: ")
+    assert unread.endswith(f"{path.name}:{line}")
+    assert run(["prove", str(path), "--format", "html"]) == 0
+    assert ">&lt;b&gt; is hard<" in capsys.readouterr().out
+
+
+def test_what_is_left_open_is_a_list_of_texts(tmp_path: Path) -> None:
+    path = Path(keeps(tmp_path, "kept(n) <= put(n)", ""))
+    path.write_text(path.read_text().replace("(Safety)", '(Safety, left_open="all")'))
+    with pytest.raises(ProgramError, match="`left_open` takes a list of texts"):
+        load(str(path))
+
+
 @pytest.mark.parametrize("excluded", ["put(_, _)", "nodes(_)", "nodes(_) & notin(put(_, _))"])
 def test_assumptions_that_nothing_satisfies_are_an_error(excluded: str, tmp_path: Path) -> None:
     with pytest.raises(ProgramError, match="a proof would say nothing"):

@@ -301,6 +301,21 @@ CASES = {
             "& notin(strange(n, 0, m)) & notin(strange(n, 1, m))",
         ),
     ),
+    "the pigeonhole principle": (
+        """
+        put = input(n=int)
+        probe = input(n=int)
+        span = scratch(least=int, greatest=int, count=int)
+        gap = output(spare=int)
+        span(min_(n), max_(n), count(n)) <= put(n)
+        gap(b + 1 - a - m) <= span(a, b, m) & probe(n) & (a <= n) & (n <= b) & notin(put(n))
+        """,
+        """
+        gap = across(Node.gap)
+        true(n) <= gap(_, n) & (n < 1)
+        false(n) <= gap(_, n) & (n < 2)
+        """,
+    ),
 }
 
 

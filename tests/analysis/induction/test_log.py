@@ -36,6 +36,7 @@ AT_THE_BOUNDARY = (
 )  # fmt: skip
 CLAIMS = ("two_commands", "decision_undone", "stale_read", "undecided_command", "invented_command")
 """The claims that each short run tests."""
+OF_SESSIONS = ("delivered_twice", "never_delivered", "wrong_sessions")
 INTERFACE = set("apply current_round granted imaged installed part busy round_hold".split())
 """What the docstrings of `Log` and `Reads` let an embedding program read or derive."""
 MARK = "vote_pages_end"
@@ -61,6 +62,10 @@ def test_the_log_is_proved() -> None:
     assert [one for one in report["invariants"] if one["answer"] != "proved"] == []
     assert {*CLAIMS, *AT_THE_BOUNDARY} <= {one["name"] for one in report["invariants"]}
     assert done.returncode == 0 and "only nodes of replica lose disks" in str(report["assumed"])
+    assert {*OF_SESSIONS} <= {one["name"] for one in report["invariants"]}
+    *stated, unread = report["left_open"]
+    assert "that a sender never gives two commands one number" in stated
+    assert re.match(r"\d+ rules on which no claim depends: .*\d+ in stalls.py", unread)
 
 
 def of_the_log() -> set[str]:
@@ -70,7 +75,7 @@ def of_the_log() -> set[str]:
 def read_of_the_log(statement: str) -> set[str]:
     """Return the log's collections that a statement reads, directly or through the records."""
     cluster = load(PROOF).cluster
-    (role,), claims = cluster.deployment.roles, cluster.claims
+    (role, _), claims = cluster.deployment.roles, cluster.claims
 
     def behind(names: Iterable[str], program: ir.Program, ends: Set[str]) -> set[str]:
         found = list(names)
@@ -241,7 +246,8 @@ def test_the_log_is_proved_with_the_rules_that_a_node_adds() -> None:
     """These let a learner catch up, and let replicas pause for a checksum."""
     target = load(PROOF)
     deployment = target.cluster.deployment
-    roles = tuple(replace(one, program=as_nodes_run_it(one.program)) for one in deployment.roles)
+    replica, deliverer = deployment.roles
+    roles = replace(replica, program=as_nodes_run_it(replica.program)), deliverer
     assert texts(roles[0].program, "") != texts(deployment.roles[0].program, "")
     cluster = replace(target.cluster, deployment=replace(deployment, roles=roles))
     assert list(prover_of(replace(target, cluster=cluster)).failures()) == []
