@@ -23,6 +23,7 @@ from zlib import crc32
 from bloomish.runtime.evaluate.changes import TUPLE, LongValueLocation, split_changes
 from bloomish.runtime.store.commit_marker import CHECKSUM_BYTES, CommitId
 from bloomish.runtime.store.disk_files import create_private_file
+from bloomish.runtime.store.invariants import require_invariant
 from bloomish.runtime.store.sql_tables import ENGINE
 
 if ENGINE:
@@ -129,6 +130,8 @@ class Journal:
         self.allocated = os.fstat(self.file).st_size
         """The size of the file."""
         self._end = 0
+        self._last_number = 0
+        """The number of the journal's last commit, if the journal has one."""
         self.contents: list[bytes] = []
         """The content of each commit in the journal, without its long values."""
         self.long: dict[int, tuple[LongValueLocation, int]] = {}
@@ -159,6 +162,9 @@ class Journal:
 
     def write(self, commit: CommitId, content: bytes) -> None:
         """Write the next commit.  Then sync `file`, and call `mark_synced`."""
+        # Recovery reads a journal only up to a gap.
+        is_next = not self._end or commit.number == self._last_number + 1
+        require_invariant(is_next, "the commits of a journal have no gap", self.path)
         header = _HEADER.pack(len(content), commit.checksum)
         end = self._end + _HEADER.size + len(content)
         if end <= self.allocated and len(content) <= STEP:
@@ -173,11 +179,12 @@ class Journal:
             _write_fully(self.file, part, place)
             place += len(part)
 
-    def mark_synced(self, content: bytes) -> int:
+    def mark_synced(self, commit: CommitId, content: bytes) -> int:
         """Note that the last written commit is on disk.
 
         Return how many bytes of the journal's `room` the commit uses.
         """
+        self._last_number = commit.number
         places, tables = split_changes(content)
         first = self._end + _HEADER.size
         light = 0

@@ -329,6 +329,8 @@ class Store:
 
     def lend(self) -> tuple[JournalLoan, Mapping[int, object]]:
         """Return where the next commit goes, and the long values that the journal has."""
+        is_idle = self._syncing is None
+        require_invariant(is_idle, "a journal is lent between two commits", self.path)
         journal = self._journal
         marker = self._marker
         files = journal.file, journal.allocated, journal.size, marker.file, marker.next_slot
@@ -358,7 +360,7 @@ class Store:
         self._slow_syncs = (self._slow_syncs << 1 | (seconds > SLOW_SYNC)) & 0xFF
         self._last = commit
         self._has_unsynced = False
-        return self._journal.mark_synced(content)
+        return self._journal.mark_synced(commit, content)
 
     def _make_room(self, weight: int) -> None:
         if self._is_rewriting or self._new_tables:
@@ -389,6 +391,8 @@ class Store:
         return self._rewriting is not None and not self._rewriting.done()
 
     def _rotate_journals(self) -> None:
+        is_idle = self._syncing is None
+        require_invariant(is_idle, "the journals change places between two commits", self.path)
         self._finish_checkpoint()
         self._journal, self._other = self._other, self._journal
         self._moving = JournalCheckpoint(self._other, self._database, self._last, self._journal)

@@ -100,7 +100,7 @@ def _written_journal():
         file, last = Journal(path := Path(folder, "journal")), _START
         for content in _COMMITS:
             file.write(last := next_commit_id(last, content), content)
-            file.mark_synced(content)
+            file.mark_synced(last, content)
         file.close()
         return path.read_bytes().rstrip(b"\0")
 

@@ -22,6 +22,7 @@ from bloomish.runtime.client.session import Session
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.selection import Comparison, Selection
 from bloomish.runtime.network.framing import MalformedMessage, pack, unpack
+from bloomish.runtime.store.invariants import require_invariant
 
 FEED = f"{SERVING}.feed"
 CHANGES = f"{SERVING}.changes"
@@ -184,6 +185,9 @@ class _GroupFeed:
             raise _cursor_expired_error(
                 "the cursor is older than the changes that the service keeps"
             )
+        numbers = [number for _, number, *_ in changes]
+        has_no_gap = numbers == [*range(place.number, place.number + len(numbers))]
+        require_invariant(has_no_gap, "a cursor passes each change once", CHANGES)
         return changes
 
     async def _read_page(self, first: int) -> tuple[_FeedRange, list[Any]]:

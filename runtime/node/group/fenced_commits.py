@@ -54,7 +54,7 @@ class GroupCommits(CommitPipeline):
         """Call `send` when the group has taken the next commit."""
         if self._is_open:
             self._needed = self._disk.number + self._disk.is_committing + 1
-            self._held.append((self._needed, send))
+            self._hold(send)
             self._commit_soon()
 
     def answer(self, tell: Callable[[], None]) -> None:

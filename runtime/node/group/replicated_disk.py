@@ -16,6 +16,7 @@ from bloomish.runtime.node.group.keeper_program import LogHead, portable_text
 from bloomish.runtime.node.group.row_encoding import NOTES, Cell, CellWrites, HostedState
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.store.database import PROGRAM
+from bloomish.runtime.store.invariants import require_invariant
 from bloomish.runtime.store.upgrade import upgrade_tables
 
 BEGUN = "begun"
@@ -136,7 +137,8 @@ class GroupDisk:
 
     def start_commit(self) -> None:
         """Begin to commit all changes.  Without any, the commit only confirms the reign."""
-        assert not self.is_committing, "one commit at a time"
+        is_idle = not self.is_committing and not self._parts
+        require_invariant(is_idle, "a commit begins after the last one has ended", self.path)
         pending, self._pending = self._pending, []
         self._writes.append(join_changes(*pending))
         self._parts = deque(self._writes.parts())
@@ -150,6 +152,8 @@ class GroupDisk:
 
     def on_log_applied(self, head: LogHead) -> bool:
         """Take note of what the log has applied.  Return whether a commit has just ended."""
+        is_own = head.reign != self.reign or head.number <= self.commands
+        require_invariant(is_own, "only one primary commits in a term", self.path)
         if not self.is_committing or (head.reign, head.number) != (self.reign, self.commands):
             return False
         if self._parts:

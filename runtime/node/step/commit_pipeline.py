@@ -21,6 +21,7 @@ from bloomish.runtime.network.counters import Counters
 from bloomish.runtime.node.status.latencies import Histogram
 from bloomish.runtime.node.step.core import Core
 from bloomish.runtime.node.step.durable_delivery import Frames
+from bloomish.runtime.store.invariants import require_invariant
 from bloomish.runtime.store.store import Store
 
 AHEAD = 1.0
@@ -89,6 +90,10 @@ class CommitPipeline:
                 self._start(store, wait or not store.is_slow)
             if is_needed and self._syncing is not None:
                 self._needed = last + 1 + self._is_due
+            is_on_disk = self._syncing is None and not store.has_uncommitted
+            is_awaited = self._needed > store.number + store.has_uncommitted
+            is_safe = is_on_disk or (not wait and (is_awaited or not is_needed))
+            require_invariant(is_safe, "nothing leaves before its commit is on disk", store.path)
         acknowledgements = core.mark_synced()
         if self.is_holding or self._syncing is not None:
             self._release_held_messages()
@@ -103,9 +108,14 @@ class CommitPipeline:
     def send_after_commit(self, send: Callable[[], None]) -> None:
         """Call `send` now, or once the commit that it may depend on is on disk."""
         if self.is_holding:
-            self._held.append((self._needed, send))
+            self._hold(send)
         else:
             send()
+
+    def _hold(self, send: Callable[[], None]) -> None:
+        is_in_order = not self._held or self._held[-1][0] <= self._needed
+        require_invariant(is_in_order, "messages wait in the order of their commits", "the node")
+        self._held.append((self._needed, send))
 
     def answer(self, tell: Callable[[], None]) -> None:
         """Like `send_after_commit`, for a function that writes to clients."""

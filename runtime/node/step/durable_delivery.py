@@ -48,6 +48,7 @@ from bloomish.runtime.network.framing import (
     rows_in_frame,
     unpack,
 )
+from bloomish.runtime.store.invariants import require_invariant
 
 WINDOW = 1024
 """How many unacknowledged messages a sender repeats, or sends ahead, to one receiver."""
@@ -255,9 +256,12 @@ class DurableDelivery:
                 rest.append((receiver, pack([MessageKind.ROWS, self._address, plain])))
             _, stream, last = self._sent.get(receiver, (receiver, self._stream, 0))
             number = max(last + 1, self._least_number)
+            numbers = self._outgoing[receiver].numbers
+            is_new = not numbers or numbers[-1] < number
+            require_invariant(is_new, "the numbers of messages rise", OUTBOX.name)
             self._sent[receiver] = (receiver, stream, number)
             self._outbox[receiver, number] = (receiver, number, pack(durable))
-            self._outgoing[receiver].numbers.append(number)
+            numbers.append(number)
         return rest
 
     def _split_by_durability(self, frame: bytes) -> tuple[Channels, Channels]:
@@ -278,6 +282,10 @@ class DurableDelivery:
                 number = numbers[outgoing.sent]
                 outgoing.sent += 1
                 if (kept := self._outbox.get((receiver, number))) is not None:
+                    is_committed = (receiver, number) not in self._outbox.before
+                    require_invariant(
+                        is_committed, "a message is sent after its commit", OUTBOX.name
+                    )
                     message = [MessageKind.KEPT, stream, numbers[0], number, kept[2]]
                     due.append((receiver, pack(message)))
         return due
@@ -393,6 +401,8 @@ class DurableDelivery:
             streams = self._taken_by_stream(sender)
             before = streams.pop(stream, (0, ()))
             taken = _mark_taken(before, first, number)
+            is_taken = taken[0] >= before[0] and (number <= taken[0] or number in taken[1])
+            require_invariant(is_taken, "a message that was taken stays taken", TAKEN.name)
             newest = [*streams.items(), (stream, taken)][-STREAMS:]
             self._taken[sender] = (sender, tuple(newest))
             self._owed[sender, stream] = None
@@ -419,6 +429,8 @@ class DurableDelivery:
         """Return the acknowledgements to send after a commit."""
         if not self._owed:
             return []
+        is_committed = not self._taken.before
+        require_invariant(is_committed, "a message is acknowledged after its commit", TAKEN.name)
         owed, self._owed = self._owed, {}
         return [
             (

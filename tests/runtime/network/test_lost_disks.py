@@ -40,6 +40,7 @@ def sent(shop: DurableDelivery, *items: int) -> list[bytes]:
     """Send one message for each item."""
     for item in items:
         shop.keep([("stock", pack([1, "shop", {"order": [["stock", item]]}]))])
+    shop.changes()
     return [frame for _, frame in shop.due()]
 
 
@@ -54,9 +55,12 @@ def taken(stock: DurableDelivery, frames: list[bytes]) -> list[object]:
     return items
 
 
-def acknowledged(shop: DurableDelivery, stock: DurableDelivery) -> None:
+def acknowledged(shop: DurableDelivery, stock: DurableDelivery) -> dict:
+    """Return what `stock` has committed before its acknowledgement."""
+    committed = stock.changes()
     for _, frame in stock.acknowledgements():
         shop.receive("stock", frame)
+    return committed
 
 
 def test_a_receiver_without_its_disk_gets_what_it_had_not_acknowledged() -> None:
@@ -67,10 +71,10 @@ def test_a_receiver_without_its_disk_gets_what_it_had_not_acknowledged() -> None
     assert taken(stock, unanswered) == [3]
     stock = started("stock")
     assert taken(stock, unanswered + sent(shop, 4) + unanswered) == [3, 4]
-    acknowledged(shop, stock)
+    committed = acknowledged(shop, stock)
     assert not shop.unacknowledged()
     # It knows that 1 and 2 will not come, so it need not remember 3 and 4 one by one.
-    assert stock.changes()["-taken"][1] == [("shop", (("a", (4, ())),))]
+    assert committed["-taken"][1] == [("shop", (("a", (4, ())),))]
 
 
 def test_an_acknowledgement_for_the_lost_disk_says_nothing_about_the_new_one() -> None:
@@ -121,11 +125,10 @@ def test_a_sender_without_its_disk_starts_a_new_stream() -> None:
         shop = started("shop", str(number))
         new = sent(shop, number)
         assert taken(stock, old + new + new) == [number]
-        acknowledged(shop, stock)
+        committed = acknowledged(shop, stock)
         assert not shop.unacknowledged()
         old = new
-    (removed, rows) = stock.changes()["-taken"]
-    assert not removed
+    _, rows = committed["-taken"]
     assert [len(streams) for _, streams in rows] == [STREAMS]
 
 

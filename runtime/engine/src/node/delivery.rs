@@ -109,9 +109,11 @@ impl Delivery {
         let known = self.sent.rows.get(receiver).cloned();
         let (stream, last) = known.unwrap_or_else(|| (self.terms.stream.clone(), 0));
         let number = self.least_number.max(last + 1);
+        let numbers = &mut self.outgoing.entry(receiver.into()).or_default().numbers;
+        assert!(numbers.back().is_none_or(|&last| last < number), "the numbers of messages rise");
+        numbers.push_back(number);
         self.sent.set(receiver.into(), (stream, number));
         self.outbox.set((receiver.into(), number), packed_channels(&durable));
-        self.outgoing.entry(receiver.into()).or_default().numbers.push_back(number);
         (!plain.is_empty()).then(|| frame_of_rows(&self.terms.address, &packed_channels(&plain)))
     }
 
@@ -122,7 +124,9 @@ impl Delivery {
             while *sent < numbers.len().min(self.terms.window) {
                 let (first, number) = (numbers[0], numbers[*sent]);
                 *sent += 1;
-                if let Some(rows) = self.outbox.rows.get(&(receiver.clone(), number)) {
+                let key = (receiver.clone(), number);
+                if let Some(rows) = self.outbox.rows.get(&key) {
+                    assert!(self.outbox.is_committed(&key), "a message is sent after its commit");
                     let stream = &self.sent.rows[receiver].0;
                     let message = Message::Kept { stream, first, number, rows };
                     due.push((receiver.clone(), message.packed()));
@@ -268,7 +272,10 @@ impl Delivery {
         if let Some(early) = self.early_of(&sender, &stream).filter(|_| has_jumped) {
             early.retain(|&other, _| other >= first);
         }
+        let least = before.0;
         let taken = with_number(before, first, number);
+        let is_taken = taken.0 >= least && (number <= taken.0 || taken.1.contains(&number));
+        assert!(is_taken, "a message that was taken stays taken");
         self.admit(&sender, &stream, taken.0.saturating_add(1));
         let mut streams = self.taken.rows.get(&sender).cloned().unwrap_or_default();
         streams.retain(|one| one.0 != stream);
@@ -285,6 +292,8 @@ impl Delivery {
 
     /// Return the acknowledgements that the senders get after a commit.
     pub fn acknowledgements(&mut self) -> AddressedFrames {
+        let is_committed = self.owed.is_empty() || !self.taken.has_changed();
+        assert!(is_committed, "a message is acknowledged after its commit");
         let owed = std::mem::take(&mut self.owed).into_iter();
         let answer = |(sender, stream): (String, String)| {
             let taken = self.taken_of(&sender, &stream);

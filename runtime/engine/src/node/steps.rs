@@ -286,6 +286,7 @@ impl Steps<'_> {
     /// Commit all writes so far, and acknowledge their messages. Return whether the disk has them.
     fn commit(&mut self) -> bool {
         assert!(!self.has_slow_disk(), "Python commits to a slow disk");
+        assert!(self.done.fault.is_none(), "no commit follows one that has failed");
         let (state, done) = (&mut self.state, &mut self.done);
         let writes = if self.policy.has_disk { &state.writes[done.saved..] } else { &[] };
         let mut content = join(self.engine, writes.iter().flatten(), self.known);

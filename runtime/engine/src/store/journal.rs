@@ -99,6 +99,8 @@ impl Journal {
     /// Write a commit, sync it, and record it in the commit marker. After an error, no further
     /// commit may be written.
     pub fn commit(&mut self, content: Vec<u8>) -> io::Result<Commit> {
+        assert!(self.end <= self.size, "a journal's file has all of its commits");
+        assert!(self.checksum.len() == CHECKSUM_BYTES, "a commit follows a known commit");
         let checksum = chained(&self.checksum, &content);
         let length = u32::try_from(content.len()).map_err(io::Error::other)?;
         let header = [&length.to_le_bytes(), &checksum[..]].concat();

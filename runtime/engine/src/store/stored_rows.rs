@@ -27,6 +27,11 @@ impl<K: Ord + Clone, V: PartialEq> StoredRows<K, V> {
         !self.before.is_empty()
     }
 
+    /// Return whether the row of a key is unchanged since the last commit.
+    pub fn is_committed(&self, key: &K) -> bool {
+        !self.before.contains_key(key)
+    }
+
     /// Return the packed changes since the last call, if there may be any. `put` packs a row.
     pub fn changes(&mut self, put: fn(&mut Vec<u8>, &K, &V)) -> Option<Vec<u8>> {
         if !self.has_changed() {

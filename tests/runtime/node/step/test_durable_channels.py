@@ -139,12 +139,14 @@ def test_messages_go_out_and_tick_in_bounded_portions() -> None:
     assert shop.keep([("stock", order)] * BACKLOG) == [] and shop.behind() == []
     shop.keep([("stock", order)])
     assert shop.behind() == ["stock"] and shop.unacknowledged() == {"stock": 1}
+    shop.changes()
     due = shop.due()
     assert (len(due), shop.due()) == (WINDOW, [])
     for _, frame in due[2:5]:
         stock.receive("shop", frame)
         stock.receive("shop", frame)
     assert [len(stock.take()) for _tick in range(4)] == [1, 1, 1, 0]
+    stock.changes()
     ((_, told),) = stock.acknowledgements()
     assert unpack(told)[2:] == (0, (3, 4, 5))
     shop.receive("stock", told)
@@ -152,6 +154,7 @@ def test_messages_go_out_and_tick_in_bounded_portions() -> None:
     for _, frame in due[:2]:
         stock.receive("shop", frame)
     assert stock.take() and stock.take()
+    stock.changes()
     shop.receive("stock", stock.acknowledgements()[0][1])
     assert [unpack(frame)[2:4] for _, frame in shop.due()] == [
         (6, WINDOW + number) for number in range(1, 6)
@@ -167,6 +170,7 @@ def test_only_durable_rows_for_known_nodes_are_kept() -> None:
     plain, stranger = shop.keep([("stock", mixed), ("nobody", for_nobody)])
     assert (plain[0], rows_in_frame(plain[1])) == ("stock", {"hint": (("stock", 8),)})
     assert stranger == ("nobody", for_nobody)
+    shop.changes()
     ((receiver, kept),) = shop.due()
     assert (receiver, rows_in_frame(kept)) == ("stock", {"order": (("stock", 7),)})
     assert (count_rows(plain[1]), count_rows(kept)) == (1, 0)  # lost with the frame
@@ -185,6 +189,7 @@ def test_a_frame_that_leaves_no_room_for_its_number_is_not_kept(
         monkeypatch.setattr(durable_delivery, "LARGEST", largest)
         shop = started("shop", "first")
         assert shop.keep([("stock", order)]) == ([] if kept else [("stock", order)])
+        shop.changes()
         assert len(shop.due()) == kept
 
 
