@@ -15,6 +15,7 @@ from itertools import combinations
 from typing import NamedTuple
 
 from bloomish import ir
+from bloomish.analysis.coordination.commit.proposed_lines import why_together_is_refused
 from bloomish.analysis.coordination.declared_intent import assume_line_text, source_name_of
 from bloomish.analysis.findings import CHOOSING, PointKind
 from bloomish.analysis.result import (
@@ -310,7 +311,8 @@ class AnomalySearch:
     def _request_parts(self, run: ScriptedRun) -> list[Delivery]:
         """Return the messages of a request that change tables, each for one receiver.
 
-        These are the messages that it sends at once, and all that pass an amount on.
+        These are the messages that it sends at once, and all that pass an amount on.  A reply is
+        no part: it says what has become of the request, which may be a refusal.
         """
         parts: dict[object, Delivery] = {}
         for delivery in run.deliveries:
@@ -321,7 +323,8 @@ class AnomalySearch:
             has_amount = any(
                 self._cluster.nouns.is_amount(program, declared, column) for column in columns
             )
-            is_part = (delivery.depth == 1 or has_amount) and self._writing_points(node, name)
+            is_onward = delivery.depth == 1 or (has_amount and not delivery.is_reply)
+            is_part = is_onward and self._writing_points(node, name)
             if is_part or self._is_stated("together", node, name):
                 parts.setdefault((name, order_key(delivery.message.row[1:])), delivery)
         return [
@@ -600,13 +603,28 @@ class AnomalySearch:
         if places and all(self._is_stated("together", *place) for place in places):
             return Fix("atomic commit", "add `--coordinate`: only then does `together` take effect")
         if places and all(self._declared[place].kind == "channel" for place in places):
-            names = (
-                source_name_of(self._program(place[0]), self._declared[place]) for place in places
-            )
-            line = assume_line_text("together", [*dict.fromkeys(names)])
-            text = f"make the parts one transaction: write `{line}`, and add `--coordinate`"
-            return Fix("atomic commit", text)
+            return self._fix_by_transaction(places)
         return Fix("atomic commit", "make the parts one transaction") if places else None
+
+    def _fix_by_transaction(self, channels: Sequence[NodeCollection]) -> Fix:
+        """Return the line that makes a transaction of some channels, or what stands in its way."""
+        whole = self._search.whole
+        roles = tuple(
+            ir.Role(role, whole.member(nodes[0]).program, len(nodes))
+            for role, nodes in whole.rosters.items()
+        )
+        deployment = ir.Deployment(whole.target, roles)
+        if why := why_together_is_refused(deployment, [name for _, name in channels]):
+            return Fix(
+                "rewrite", f"a line with `together` would be refused, with this reason: {why}"
+            )
+        names = (
+            source_name_of(self._program(node), self._declared[node, name])
+            for node, name in channels
+        )
+        line = assume_line_text("together", [*dict.fromkeys(names)])
+        text = f"make the parts one transaction: write `{line}`, and add `--coordinate`"
+        return Fix("atomic commit", text)
 
     def _node_visited_twice(self, found: FoundAnomaly) -> str:
         """Return a node that answers a message without a write, and gets the blamed write later."""

@@ -79,6 +79,8 @@ class Delivery(NamedTuple):
     before: int
     after: int
     is_lost: bool = False
+    is_reply: bool = False
+    """Whether the message returns to a node that the request has passed before its sender."""
 
 
 @dataclass
@@ -211,6 +213,9 @@ class ScriptWalker(ScheduleWalker):
             request: (0, index) for index, request in enumerate(requests)
         }
         """The depth of each parcel that is under way, and the request that has caused it."""
+        routes: dict[int | FifoBatch, tuple[int, ...]] = dict.fromkeys(requests, ())
+        """The nodes that the request has passed before each parcel, with its sender last."""
+        route: tuple[int, ...] = ()
         sides: dict[int, int] = {}
         deliveries: list[Delivery] = []
         twice = script.twice
@@ -231,6 +236,7 @@ class ScriptWalker(ScheduleWalker):
                 return deliveries
             for parcel in receivers:
                 causes.setdefault(parcel, (cause[0] + 1, cause[1]))
+                routes.setdefault(parcel, route)
             waiting = [parcel for parcel in causes if parcel in receivers]
             first = waiting[0]
             if script.order in ("crossed", "overtaken") and causes[first][0]:
@@ -247,6 +253,8 @@ class ScriptWalker(ScheduleWalker):
                 )
             node = receivers[first]
             cause = causes[first]
+            is_reply = node in routes[first][:-1]
+            route = (*routes[first], node)
             parcels = [first]
             if script.order == "batched" and isinstance(first, int):
                 parcels = [
@@ -268,8 +276,11 @@ class ScriptWalker(ScheduleWalker):
             self._make_move(move)
             for parcel in parcels:
                 del causes[parcel]
+                del routes[parcel]
             deliveries += (
-                Delivery(number, self.messages[number], cause[0], before, self._at, move.lost)
+                Delivery(
+                    number, self.messages[number], cause[0], before, self._at, move.lost, is_reply
+                )
                 for number in move.taken
             )
         raise UnusableRun

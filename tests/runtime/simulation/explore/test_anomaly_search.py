@@ -110,6 +110,81 @@ def test_a_torn_transfer_comes_first_with_the_line_that_joins_its_parts(bank):
     assert screen_height(str(bank).splitlines()) <= 40
 
 
+class Loans(Program):
+    borrow = channel(to=Address, edge=Address, account=str)
+    grant = channel(to=Address, account=str, amount=int)
+
+
+class Lender(Loans):
+    open = input(account=str, amount=int)
+    budget = table(account=Key(str), amount=int, durable=True)
+    lent = scratch(edge=Address, account=str, amount=int)
+    budget(a, n) < +open(a, n) & notin(budget(a, _))
+    lent(node, a, n) <= Loans.borrow(_, node, a) & budget(a, n)
+    lent(node, a, 0) <= Loans.borrow(_, node, a) & notin(budget(a, _))
+    budget(a, m - n) < +-lent(_, a, n) & budget(a, m)
+
+
+class Borrower(Loans):
+    lenders = roster("lender")
+    want = input(request=str, account=str)
+    tokens = table(account=Key(str), amount=int, durable=True)
+    Loans.borrow(node, here, a) < ~want(_, a) & lenders(node)
+    tokens(a, n) < +Loans.grant(_, a, n) & notin(tokens(a, _))
+    tokens(a, m + n) < +-Loans.grant(_, a, n) & tokens(a, m)
+
+
+class AnsweringLender(Lender):
+    Loans.grant(node, a, n) < ~Lender.lent(node, a, n)
+
+
+@pytest.mark.slow
+def test_a_refusal_in_a_reply_is_no_torn_request():
+    report = check(Cluster(lender=AnsweringLender, borrower=Borrower * 2))
+    assert report.harms and "torn request" not in [one.kind for one in report.harms]
+    assert "together" not in str(report)
+
+
+class Relayed(Wire):
+    forward = channel(to=Address, request=str, account=str, amount=int)
+
+
+class Gateway(Relayed):
+    payees = roster("payee")
+    Wire.credit(node, r, a, n) < ~Relayed.forward(_, r, a, n) & payees(node)
+
+
+class Payer(Relayed):
+    gateways = roster("gateway")
+    balance = table(account=Key(str), amount=int, durable=True)
+    paid = scratch(request=str, account=str, amount=int)
+    balance(a, n) < +Wire.opening(_, a, n) & notin(balance(a, _))
+    paid(r, a, n) <= Wire.debit(_, r, a, n) & balance(a, m) & (m >= n)
+    balance(a, m - n) < +-paid(_, a, n) & balance(a, m)
+    Relayed.forward(node, r, a, n) < ~paid(r, a, n) & gateways(node)
+
+
+class Payee(Wire):
+    received = table(account=Key(str), amount=int, durable=True)
+    received(a, n) < +Wire.credit(_, _, a, n) & notin(received(a, _))
+    received(a, m + n) < +-Wire.credit(_, _, a, n) & received(a, m)
+
+
+class Clerk(Wire):
+    payers = roster("payer")
+    open = input(account=str, amount=int)
+    pay = input(request=str, account=str, amount=int)
+    Wire.opening(node, a, n) < ~open(a, n) & payers(node)
+    Wire.debit(node, r, a, n) < ~pay(r, a, n) & payers(node)
+
+
+@pytest.mark.slow
+def test_no_line_is_proposed_for_parts_that_leave_different_nodes():
+    report = check(Cluster(clerk=Clerk, payer=Payer, gateway=Gateway, payee=Payee))
+    found, _, _ = harm(report, "torn request")
+    assert "assume(" not in found.fix.text and "in one tick of one node" in found.fix.text
+
+
 @pytest.mark.slow
 def test_an_effect_that_happens_twice_has_a_fix_that_says_what_it_leaves(bank):
     found, steps, end = harm(bank, "repeated effect")
