@@ -27,6 +27,7 @@ MODE_COLOURS: dict[str, str] = {
     "Commit": "#cfc3ee",
     "Query": "#a9cdf0",
     "State": "#e4e4e0",
+    "Protocol": "#ffffff",
 }
 
 MODE_MEANING: dict[str, str] = {
@@ -38,6 +39,7 @@ MODE_MEANING: dict[str, str] = {
     "Commit": "may need the logs of several groups",
     "Query": "reads its own replica",
     "State": "a table or an invariant of a service",
+    "Protocol": "the rules of a protocol that `coordinate` has inserted",
 }
 
 MODE_NAMES: dict[str, str] = {
@@ -49,5 +51,6 @@ MODE_NAMES: dict[str, str] = {
     "Seq": "follows a log",
     "Nondet": "depends on the order",
     "Agreed": "same at all replicas",
+    "Protocol": "inserted protocol",
 }
 """The legend's text for the modes whose names do not explain themselves."""

@@ -15,10 +15,14 @@ from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import NONDET, Mode
 from bloomish.analysis.report.text_formatting import verdict_word_text
 from bloomish.analysis.result import Report
+from bloomish.ir.errors import pluralize
 from bloomish.ir.text import collection_text, rule_text
+from bloomish.notation.printer_layout import INSERTED
 
 READABLE = 80
 """The maximum number of boxes in one group of the picture.  A larger group is split."""
+PROTOCOL_NAMES = {"one voice": "deduplication", "whole messages": "atomic messages"}
+"""The names of the mechanisms whose rules store another name as their origin."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,10 +78,12 @@ def build_picture(inference: Inference, report: Report) -> Picture:
     flagged = {(point.role, point.rule) for point in report.points if not point.guards}
     classes = _class_positions(system)
     boxes = []
+    origins: dict[str, str] = {}
     for id, node in system.nodes.items():
         if not system.producers[id] and not system.readers[id] and node.kind not in MONITORS:
             continue  # inherited, and unused in this program
         lane = node.role or _lane_of_channel(system, id)
+        origins[id] = node.collection.inserted_by
         boxes.append(
             Box(
                 id,
@@ -100,6 +106,7 @@ def build_picture(inference: Inference, report: Report) -> Picture:
         if id in seen:  # a frame with several negations is one rule of the program
             continue
         seen.add(id)
+        origins[id] = unit.rule.origin
         boxes.append(
             Box(
                 id,
@@ -116,8 +123,61 @@ def build_picture(inference: Inference, report: Report) -> Picture:
             )
         )
         lines += _rule_connectors(system, unit)
-    boxes = list(_split_large_groups(boxes, lines))
-    return Picture(report.name, tuple(system.roles), tuple(boxes), tuple(lines), report)
+    picture = Picture(report.name, tuple(system.roles), tuple(boxes), tuple(lines), report)
+    inserted = {id: origin for id, origin in origins.items() if origin.startswith(INSERTED)}
+    if inserted:
+        picture = _with_one_box_per_protocol(picture, inserted)
+    return replace(picture, boxes=tuple(_split_large_groups(picture.boxes, picture.lines)))
+
+
+def _with_one_box_per_protocol(picture: Picture, origins: Mapping[str, str]) -> Picture:
+    """Replace the inserted rules and collections of each role by one box for each protocol.
+
+    `origins` says for each inserted box which mechanism has inserted it.
+    """
+    protocols: dict[tuple[str, str], list[Box]] = {}
+    for box in picture.boxes:
+        if box.id in origins:
+            protocols.setdefault((box.lane, origins[box.id]), []).append(box)
+    boxes = [box for box in picture.boxes if box.id not in origins]
+    group_of_lane = {box.lane: box.group for box in boxes if box.is_rule}
+    replaced: dict[str, str] = {}
+    for (lane, origin), parts in protocols.items():
+        id = f"protocol {lane} {origin}"
+        replaced |= {part.id: id for part in parts}
+        name = _protocol_name(origin, parts)
+        rules = pluralize(sum(part.is_rule for part in parts), "rule")
+        text = f"{name}: {rules} that `bloomish coordinate -o FILE` prints"
+        group = group_of_lane.get(lane, name)
+        boxes.append(Box(id, name, "protocol", False, lane, group, "Protocol", text, ir.Span()))
+    moved = (
+        replace(
+            line,
+            source=replaced.get(line.source, line.source),
+            target=replaced.get(line.target, line.target),
+        )
+        for line in picture.lines
+    )
+    lines: dict[tuple[str, str], Connector] = {}
+    for line in moved:
+        if line.source != line.target:
+            lines.setdefault((line.source, line.target), line)
+    verdicts = [verdict for verdict in picture.report.verdicts if verdict.collection not in origins]
+    return replace(
+        picture,
+        boxes=tuple(boxes),
+        lines=tuple(lines.values()),
+        report=replace(picture.report, verdicts=tuple(verdicts)),
+    )
+
+
+def _protocol_name(origin: str, parts: Sequence[Box]) -> str:
+    """Return what a picture calls the protocol that a mechanism has inserted into one role."""
+    name = origin.removeprefix(INSERTED).strip(": ") or "protocol"
+    if name == "order":  # logs and queues have one origin
+        is_log = any(PurePath(part.span.file).stem == "ordering" for part in parts)
+        name = "log" if is_log else "queue"
+    return f"inserted {PROTOCOL_NAMES.get(name, name)}"
 
 
 def _split_large_groups(boxes: Sequence[Box], lines: Sequence[Connector]) -> Iterator[Box]:

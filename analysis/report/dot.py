@@ -15,6 +15,7 @@ SHAPES = {
     "periodic": "hexagon",
     "const": "note",
     "roster": "note",
+    "protocol": "box3d",
 }
 
 

@@ -52,7 +52,7 @@ function drawLine(line) {
   return shape("path", { class: names.join(" "), d: path, ...ends });
 }
 
-const ROUND = { table: 2, output: 2, const: 2, roster: 2, scratch: 9 };
+const ROUND = { table: 2, output: 2, const: 2, roster: 2, protocol: 2, scratch: 9 };
 
 function drawBox(place) {
   const box = data.boxes[place.id];

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from benchmarks.analysis import modules
-from bloomish import Program, _, input, output, table, variables
-from bloomish.analysis.report import html
+from bloomish import Program, _, coordinate, input, output, table, variables
+from bloomish.analysis.report import dot, html
 from bloomish.analysis.report.dataflow_diagram import READABLE, Picture, picture_of
 from bloomish.cli.main import run
 from tests.programs.micro import growing, racing, unsettled
@@ -28,6 +28,24 @@ def test_boxes_are_grouped_by_the_class_that_has_them() -> None:
     assert groups["replica.detector.suspect"] == ("replica", "FailureDetector")
     assert groups["replica.log"][1].startswith("Log: ")  # too large for one group
     assert max(Counter(groups.values()).values()) <= READABLE
+
+
+@pytest.mark.slow
+def test_an_inserted_protocol_is_one_box() -> None:
+    coordinated = coordinate("bloomish.programs.user_names")
+    picture = picture_of(coordinated.deployed.deployment)
+    protocols = {box.id: (box.lane, box.title) for box in picture.boxes if box.shape == "protocol"}
+    assert sorted(protocols.values()) == [
+        (role, f"inserted {name}")
+        for role in ("client", "registry")
+        for name in ("deduplication", "log")
+    ]
+    written = picture_of("bloomish.programs.user_names")
+    assert {box.id for box in picture.boxes} - {*protocols} <= {box.id for box in written.boxes}
+    assert {line.source for line in picture.lines} >= {*protocols}
+    verdicts = [verdict.collection for verdict in picture.report.verdicts]
+    assert verdicts == ["registry.owners", "client.told", "client.owned"]
+    assert "inserted log" in html.render(picture) and "box3d" in dot.render(picture)
 
 
 def test_an_empty_program_has_an_empty_picture() -> None:
