@@ -77,6 +77,17 @@ def _class_docstring(cls: type[Any]) -> str:
     return inspect.cleandoc(vars(cls).get("__doc__") or "")
 
 
+def _calls_caller(rule: ir.Rule, owner: type[Any]) -> bool:
+    """Return whether a rule calls `caller()`.
+
+    A compiled service is a Program, whose rules bind an ordinary variable with the same name.  So
+    in a Program, only the very term that `caller()` has returned counts.
+    """
+    if hasattr(owner, "_bloomish_service"):
+        return CALLER in walk(rule)
+    return any(part is CALLER for part in walk(rule))
+
+
 def _with_protocol_owner(owner: type[Any], statements: Sequence[Statement]) -> Sequence[Statement]:
     """If `owner` declares a protocol, record that class in the span of each statement."""
     scope = scope_of(owner)
@@ -233,7 +244,7 @@ class _Elaborator:
         head = stated.head.name
         ordinal = self.ordinals[head] = self.ordinals.get(head, 0) + 1
         if stated.rule is None:
-            stated.rule = self.build_rule(stated)
+            stated.rule = self.build_rule(stated, owner)
         (rule,) = _with_protocol_owner(owner, [replace(stated.rule, name=f"{head}_{ordinal}")])
         self.rules.append(rule)
         if READS_CALLER in rule.body:
@@ -241,14 +252,14 @@ class _Elaborator:
         if "_bloomish_compiled" not in vars(owner):
             self.new.append(rule)
 
-    def build_rule(self, stated: StatedRule) -> ir.Rule:
+    def build_rule(self, stated: StatedRule, owner: type[Any]) -> ir.Rule:
         """Return a stated rule as data, without its name."""
         args = tuple(
             arg if isinstance(arg, ir.Aggregate) else _lift_to_antichain(arg, column.type)
             for arg, column in zip(stated.args, stated.head.columns, strict=True)
         )
         rule = ir.Rule("", stated.head.name, args, stated.op, stated.body, span=stated.span)
-        if CALLER in walk(rule):
+        if _calls_caller(rule, owner):
             rule = replace(rule, body=(READS_CALLER, *rule.body))
             self.collections.setdefault(CALLER.name, replace(CALLERS, span=rule.span))
         built = (used for used in stated.uses if isinstance(used, RecordReference))

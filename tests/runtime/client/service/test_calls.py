@@ -283,11 +283,12 @@ def test_typed_methods(desk, tmp_path):
 
 
 @pytest.mark.slow
-def test_the_printed_program_loads_with_the_same_rules(tmp_path):
+@pytest.mark.parametrize("service", ["feed", "tracker"])  # the tracker calls `caller()`
+def test_the_printed_program_loads_with_the_same_rules(service, tmp_path):
     from bloomish.analysis.load import load_target
     from bloomish.targets.spec import TargetSpec
 
-    target, file = "bloomish.programs.services.feed", tmp_path / "printed.py"
+    target, file = f"bloomish.programs.services.{service}", tmp_path / "printed.py"
     subprocess.run([sys.executable, "-m", "bloomish", "coordinate", target, "-o", file], check=True)
     made, printed = (
         load_target(TargetSpec(str(one))).programs[0].program for one in (target, file)
