@@ -28,6 +28,8 @@ POLL_SECONDS = 1.0
 
 def gains_one_voice(running: ir.Program, newest: ir.Program) -> bool:
     """Return whether a new version sends some channel with one voice, and the running one not."""
+    if running is newest:
+        return False
     return bool(_voiced_channels(newest) - _voiced_channels(running))
 
 
