@@ -1,24 +1,23 @@
 """Makes the watermarks of `--feed` from the times in its rows, and an allowed lateness.
 
-A row is late if an earlier row of its own feed is more than the lateness ahead of it.  The nodes'
-watermark lags behind that bound, by a batch or by a slower feed.  So a late row waits here until
-the watermark has passed it.  Its node then refuses the row, whatever the batches and the timing.
+`runtime/input/lateness.py` says which rows are late.  The nodes' watermark lags behind the mark of
+a file, by a batch or by a slower file.  So a late row waits here until the watermark has passed it.
+Its node then refuses the row, whatever the batches and the timing.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 from heapq import heappop, heappush
 from itertools import count
 from typing import Any, NamedTuple
 
-from bloomish.ir.text import row_text, value_text
+from bloomish.ir.text import row_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.end_of_input import EndInput, end_inputs
-from bloomish.runtime.input.timestamp_outliers import duration_like
+from bloomish.runtime.input.lateness import LatenessTracker
 from bloomish.runtime.operate.file_input import BadOption, Feed, Inserts
 from bloomish.targets.roles import Roles
 
@@ -41,10 +40,10 @@ class _Watermark:
     nodes: Sequence[str]
     places: dict[int, int]
     """Maps the number of each unfinished feed to the position of its time column."""
-    newest: dict[int, Any] = field(default_factory=dict)
-    """The greatest time that has been read from each feed."""
-    latest: dict[int, Any] = field(default_factory=dict)
-    """The greatest time that the nodes have got from each feed."""
+    trackers: dict[int, LatenessTracker]
+    """Each follows the rows that have been read from one feed."""
+    marks: dict[int, Any] = field(default_factory=dict)
+    """The mark of each feed, as of the rows that the nodes have got."""
     sent: Any = None
     held: list[tuple[Any, int, Sequence[str], str, Row]] = field(default_factory=list)
     """A heap of the late rows: time, serial number, nodes, input and row."""
@@ -65,8 +64,7 @@ class InputWatermarks:
         self._serial = count()
         self.late = Counter[int]()
         """How many rows of each feed were late."""
-        self._lateness = lateness or 0.0
-        self._marks = [] if lateness is None else [*_role_watermarks(declared, feeds)]
+        self._marks = [] if lateness is None else [*_role_watermarks(declared, feeds, lateness)]
         if lateness is not None and not self._marks:
             raise BadOption(
                 "--lateness needs a --feed into an input with a watermark, and none into the "
@@ -88,21 +86,17 @@ class InputWatermarks:
             if feed in watermark.places
         ]
         for watermark, time in times:
-            newest = watermark.newest.get(feed, time)
-            if time < newest and _is_late(time, newest, self._lateness):
+            if why := watermark.trackers[feed].why_late(time):
                 given = self._feeds[feed]
                 input = given.selection.collection
                 self.late[feed] += 1
                 if self.late[feed] == 1:
-                    say(
-                        f"{given.name}: {row_text(input, row)} is the first late row: an earlier "
-                        f"row has the time {value_text(newest)}"
-                    )
+                    say(f"{given.name}: {row_text(input, row)} is the first late row: {why}")
                 if len(watermark.held) < MOST_HELD:
                     heappush(watermark.held, (time, next(self._serial), nodes, input, row))
                 return True
         for watermark, time in times:
-            watermark.newest[feed] = max(time, watermark.newest.get(feed, time))
+            watermark.trackers[feed].advance(time)
         return False
 
     def advance(self, feed: int, has_ended: bool = False) -> list[WatermarkAdvance]:
@@ -111,23 +105,19 @@ class InputWatermarks:
         for watermark in self._marks:
             if feed not in watermark.places:
                 continue
-            if feed in watermark.newest:
-                watermark.latest[feed] = watermark.newest[feed]
+            watermark.marks[feed] = watermark.trackers[feed].mark
             if has_ended and self.closes:
                 del watermark.places[feed]
-            if watermark.places and watermark.latest.keys() >= watermark.places.keys():
-                with suppress(OverflowError):  # a date before the year 1
-                    time = _subtract_lateness(
-                        min(watermark.latest[place] for place in watermark.places), self._lateness
-                    )
-                    if (watermark.sent is None or time > watermark.sent) and (
-                        row := watermark.end.row((time,))
-                    ):
-                        watermark.sent = time
-                        marks = {
-                            (node, watermark.end.collection.name): [row] for node in watermark.nodes
-                        }
-                        risen.append(WatermarkAdvance(marks, _take_late_rows(watermark, time)))
+            marks: list[Any] = [watermark.marks.get(place) for place in watermark.places]
+            if not marks or None in marks:
+                continue
+            time = min(marks)
+            if (watermark.sent is None or time > watermark.sent) and (
+                row := watermark.end.row((time,))
+            ):
+                watermark.sent = time
+                rows = {(node, watermark.end.collection.name): [row] for node in watermark.nodes}
+                risen.append(WatermarkAdvance(rows, _take_late_rows(watermark, time)))
         return risen
 
     def remaining_late_rows(self) -> Inserts:
@@ -156,13 +146,9 @@ def _take_late_rows(mark: _Watermark, below: Any) -> Inserts:
     return rows
 
 
-def _is_late(time: Any, newest: Any, lateness: float) -> bool:
-    with suppress(OverflowError):  # a date before the year 1
-        return bool(time < _subtract_lateness(newest, lateness))
-    return False
-
-
-def _role_watermarks(declared: Roles, feeds: Sequence[Feed]) -> Iterator[_Watermark]:
+def _role_watermarks(
+    declared: Roles, feeds: Sequence[Feed], lateness: float
+) -> Iterator[_Watermark]:
     for role in declared.roles:
         fed = {
             index: input_file.selection.collection
@@ -175,8 +161,5 @@ def _role_watermarks(declared: Roles, feeds: Sequence[Feed]) -> Iterator[_Waterm
                 if places := {
                     index: covered[name] for index, name in fed.items() if name in covered
                 }:
-                    yield _Watermark(end, role.nodes, places)
-
-
-def _subtract_lateness(time: Any, lateness: float) -> Any:
-    return time - duration_like(time, lateness)
+                    trackers = {index: LatenessTracker(lateness) for index in places}
+                    yield _Watermark(end, role.nodes, places, trackers)
