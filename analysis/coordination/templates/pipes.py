@@ -4,8 +4,11 @@ All of it is in durable tables.  So a position shares a commit with its rows, an
 a commit with the deletion of the rows that it was computed from.
 """
 
+from typing import NamedTuple
+
 from bloomish import (
-    Any, Key, Program, _, count, field, index, input, max_, notin, scratch, sum_, table, variables,
+    Any, Key, Program, _, as_record, count, index, input, max_, notin, scratch, sum_, table,
+    variables,
 )
 
 entry, identity, last, more, name, number, old, rank, row, state, version = variables(
@@ -63,6 +66,16 @@ class Sources(Counting):
     )
 
 
+class DroppedEntry(NamedTuple):
+    """The first fields of an entry.  Its partition and its place may follow."""
+
+    serial: int
+    collection: str
+    row: Any
+    reason: str
+    kind: str
+
+
 class Dropping(Program):
     """Counts the rows that the node drops: see `runtime/node/step/dropped_rows.py`.
 
@@ -82,7 +95,9 @@ class Dropping(Program):
     counts = table(collection=Key(str), kind=Key(str), rows=int, durable=True)
 
     dropped <= drop
-    changes(entry, field(entry, 1, str), field(entry, 4, str), more) <= dropped(entry, more)
+    changes(
+        entry, as_record(entry, DroppedEntry).collection, as_record(entry, DroppedEntry).kind, more
+    ) <= dropped(entry, more)
     changes(serial, name, "rejected", -1) <= replayed(serial, name, _)
     in_tick(name, kind, sum_(more)) <= changes(_, name, kind, more)
     counts(name, kind, more) <+ in_tick(name, kind, more) & notin(counts(name, kind, _))
