@@ -42,7 +42,7 @@ from bloomish.analysis.streams.order_dependent_rules import order_dependent_rule
 from bloomish.analysis.streams.quiescence import with_merging_channels, with_quiescence_waits
 from bloomish.analysis.streams.round_barriers import END, with_rounds
 from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
-from bloomish.analysis.streams.time_order_queue import entry_key_columns
+from bloomish.analysis.streams.time_order_queue import describe_ties, entry_key_columns
 from bloomish.analysis.streams.wait_insertion import DeploymentWithWaits
 from bloomish.analysis.streams.watermarks import (
     analyse_windows,
@@ -408,6 +408,7 @@ def _time_order_insertion(
         pairs=pairs,
         growing=tuple(flow.ids[name] for name in waiting.growing) if is_alone else (),
         times=tuple(times),
+        ties=describe_ties(queue),
     )
 
 

@@ -16,7 +16,8 @@ emits the rows of each window once, when no row can change that window any more.
 | `legacy_waits.py` | the waits in files that earlier releases have printed |
 | `watermarks.py` | inserts marks and frontiers for `assume("ends", ..., below=...)` |
 | `order_dependent_rules.py` | which rules need an order of rows, and can a queue give one? |
-| `time_order_cost.py` | inserts the queue that delivers these rows in the order of time |
+| `time_order_queue.py` | inserts the queue that delivers these rows in the order of time |
+| `change_order.py` | which column orders the changes of one time in that queue? |
 | `round_barriers.py` | inserts a barrier for a cycle of messages that counts its rounds |
 | `quiescence.py` | lets the rules behind a final output wait until the cluster is at rest |
 | `keys_as_invariants.py` | turns a key that cannot be proved into an invariant |

@@ -10,11 +10,12 @@ becomes
 
 `InTimeOrder` in `programs/protocols/streams.py` holds each row until the frontier has passed it.
 Commands are ordered as tuples: by time, then by the rank of their entry, then by their values.
+If some entries carry a change log, each rank is a pair: see `_tie_breaker`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Set
+from collections.abc import Mapping, Sequence, Set
 from dataclasses import replace
 from datetime import timedelta
 
@@ -25,6 +26,7 @@ from bloomish.analysis.coordination.program_editing import (
     role_of,
     with_renamed_reads,
 )
+from bloomish.analysis.streams.change_order import with_sequence_columns
 from bloomish.analysis.streams.monotone_time_functions import TIME, MonotoneFunction
 from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
 from bloomish.analysis.streams.wait_insertion import (
@@ -82,7 +84,7 @@ def with_time_columns(queue: TimeOrderQueue, survey: WindowAnalysis) -> TimeOrde
         for name in queue.timers
         if not _fires_after_its_cause(survey, ColumnRef(name, times[name]))
     )
-    return replace(queue, times=times, early=frozenset(early))
+    return with_sequence_columns(replace(queue, times=times, early=frozenset(early)), flow)
 
 
 def _timer_time_column(timer: ir.Collection, like: ir.Column) -> int:
@@ -116,7 +118,7 @@ def insert_queue(splice: WaitInserter, queue: TimeOrderQueue) -> None:
     splice.embed(role, ORDER, "InTimeOrder")
     reads = dict[str, str]()
     heads = dict[str, str]()
-    for rank, name in enumerate(queue.entries):
+    for name in queue.entries:
         declared = flow.local_declaration(role, name)
         source = TIMELY + flatten_name(declared.name) if name.role else declared.name
         reads[source] = delivered = NEXT + flatten_name(declared.name)
@@ -127,7 +129,8 @@ def insert_queue(splice: WaitInserter, queue: TimeOrderQueue) -> None:
             splice.scratch(role, source, *without_key(declared.columns))
             splice.add_rule(role, declared.name, row, NEVER, atom(source, *row), op="<~")
         label = ir.Const(declared.name)
-        command = ir.TupleExpr((row[queue.times[name]], ir.Const(rank), label, *row[first:]))
+        rank = _tie_breaker(queue, name, row)
+        command = ir.TupleExpr((row[queue.times[name]], rank, label, *row[first:]))
         key = row[keys[declared.name]] if keys else ir.Const(0)
         splice.add_rule(role, f"{ORDER}.submit", [key, command], atom(source, *row))
         values = [
@@ -158,6 +161,34 @@ def insert_queue(splice: WaitInserter, queue: TimeOrderQueue) -> None:
         splice.add_rule(
             role, output, column_variables(final), atom(kept.name, *column_variables(final))
         )
+
+
+def _tie_breaker(queue: TimeOrderQueue, entry: CollectionName, row: Sequence[ir.Expr]) -> ir.Expr:
+    """Return what orders a row among those of its time.
+
+    That is the rank of its entry.  The entries of one change log share a rank, and a sequence
+    number follows it.
+    """
+    rank = queue.entries.index(entry)
+    if not queue.sequences:
+        return ir.Const(rank)
+    if (own := queue.sequences.get(entry)) is None:
+        return ir.TupleExpr((ir.Const(rank), ir.Const(0)))
+    shared = min(
+        queue.entries.index(other)
+        for other, sequence in queue.sequences.items()
+        if sequence.change_log == own.change_log
+    )
+    return ir.TupleExpr((ir.Const(shared), row[own.place]))
+
+
+def describe_ties(queue: TimeOrderQueue) -> str:
+    """Return how a queue orders the rows of one entry and one time, for the plan."""
+    change_logs = dict.fromkeys(sequence.change_log for sequence in queue.sequences.values())
+    if not change_logs:
+        return "by the values of the rows, not by their arrival"
+    others = "; other rows by their values" if len(queue.sequences) < len(queue.entries) else ""
+    return f"the changes of {' and '.join(change_logs)} by their sequence{others}"
 
 
 def entry_key_columns(flow: StreamGraph, queue: TimeOrderQueue) -> Mapping[str, int]:

@@ -127,6 +127,13 @@ def _endless_reads(trace: TimeDerivation) -> Iterator[RuleNode]:
             yield from _endless_reads(maker)
 
 
+class SequenceColumn(NamedTuple):
+    """The column of an entry that has the sequence numbers of a change log."""
+
+    change_log: str
+    place: int
+
+
 @dataclass(frozen=True)
 class TimeOrderQueue:
     """Delivers the rows of a role's `entries` in the order of time: see `time_order_cost.py`."""
@@ -142,6 +149,8 @@ class TimeOrderQueue:
     """The time column of each entry; empty until a first analysis has found them."""
     early: frozenset[CollectionName] = frozenset()
     """The timers whose rows may have an earlier time than their causes."""
+    sequences: Mapping[CollectionName, SequenceColumn] = field(default_factory=dict, compare=False)
+    """The entries that carry the rows of a change log."""
 
 
 class TimeSource(NamedTuple):

@@ -495,6 +495,7 @@ class Assume:
     - "sealed": the rows of each `key` are complete when a rule reads them.
     - "ends": a row of this input says that the node's client has no more rows for that `key`.
     - "watermark": a row of this input says the same of all rows below a time, in the column `key`.
+    - "changes": this input is a change log of rows with that `key`.
     - "converged": at rest, all nodes of the role hold the same rows.
     - "ghost": only tests need the collection, and only other ghosts read it.
 
@@ -502,8 +503,9 @@ class Assume:
     """
 
     kind: OneOf[
-        "fd", "sealed", "injective", "ends", "watermark", "converged", "ghost", "final", "reclaimed"
-    ]
+        "fd", "sealed", "injective", "ends", "watermark", "changes", "converged", "ghost", "final",
+        "reclaimed",
+    ]  # fmt: skip
     collection: str
     key: tuple[str, ...]
     value: tuple[str, ...] = ()

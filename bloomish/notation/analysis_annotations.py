@@ -13,6 +13,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Literal
 
 from bloomish import ir
+from bloomish.checks.change_logs import OPERATION, SEQUENCE
 from bloomish.checks.watermarks import is_time_type
 from bloomish.deprecated.notation import sealed_as_third
 from bloomish.notation import scope
@@ -20,7 +21,7 @@ from bloomish.notation.class_body_records import StatedAnnotation
 from bloomish.notation.collections import Collection
 from bloomish.notation.source_locations import fail, span_at, user_frame
 
-KINDS = ("fd", "sealed", "injective", "ends")
+KINDS = ("fd", "sealed", "injective", "ends", "changes")
 OF_TABLES = ("copies", "varies", "decides")
 OF_MESSAGES = ("together", "apart")
 
@@ -132,6 +133,8 @@ def assume(
       rows for the day.
     - `assume("ends", watermark, below="time")`: a row of this input says that the client has no
       more rows with a smaller `time`, in any input that has such a column.
+    - `assume("changes", customer, key="id")`: this input is a change log of rows with this key.
+      It has the columns `op=str` and `sequence=int`.  Changes of one time apply in that sequence.
     """
     inside = scope.require_scope("`assume`")
     if kind in (*OF_TABLES, *OF_MESSAGES):
@@ -155,8 +158,8 @@ def assume(
             f"`assume({kind!r}, ...)`: there is no such assumption",
             'write "fd" (the key determines the value), "sealed" (complete for each key), '
             '"injective" (one value for each key, and one key for each value) or "ends" (the '
-            'client has no more rows of the key); or "copies", "varies", "together", "apart" or '
-            '"decides"',
+            'client has no more rows of the key); or "changes", "copies", "varies", "together", '
+            '"apart" or "decides"',
         )
     if not isinstance(collection, Collection):
         fail(
@@ -178,6 +181,8 @@ def assume(
                 '`assume("ends", ...)` takes an input and a key, and nothing else',
                 'write `assume("ends", finished, key="session")`',
             )
+    elif kind == "changes":
+        _check_change_log(collection, bool(keys and not values))
     elif kind != "sealed" and not (keys and values):
         fail(
             "PRO05",
@@ -226,6 +231,28 @@ def _check_watermark(kind: str, collection: Collection, below: Any, has_more: bo
             "PRO05",
             f"the watermark `{collection.name}` has no column `{below}` with numbers or dates",
             example,
+        )
+
+
+def _check_change_log(collection: Collection, has_only_key: bool) -> None:
+    declared = collection._data
+    if declared.kind != "input" or not has_only_key:
+        fail(
+            "PRO05",
+            '`assume("changes", ...)` takes an input and a key, and nothing else',
+            'write `assume("changes", customer, key="id")`',
+        )
+    if any(column.key for column in declared.columns):
+        fail(
+            "PRO05",
+            f"the change log `{collection.name}` has a `Key`, but one key may change many times",
+            "give the column its plain type",
+        )
+    if not {OPERATION, SEQUENCE} <= {*declared.columns}:
+        fail(
+            "PRO05",
+            f"the change log `{collection.name}` needs the columns `op=str` and `sequence=int`",
+            "add them; `bloomish source` fills both",
         )
 
 

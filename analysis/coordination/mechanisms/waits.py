@@ -43,11 +43,14 @@ class TimeOrder(ProgressTracking):
 
     times: tuple[str, ...]
     """For each entry: the column with its time."""
+    ties: str
+    """How the rows of one entry and one time are ordered."""
 
     @property
     def what(self) -> str:
         times = ", then ".join(self.times)
-        return f"each row waits for the watermark, and is delivered by its time: {times}"
+        delivery = f"each row waits for the watermark, and is delivered by its time: {times}"
+        return f"{delivery}. Ties: {self.ties}"
 
     @property
     def is_for_races(self) -> bool:

@@ -30,14 +30,14 @@ class TimeOrderedRun:
 
     def __init__(self, before: ir.Program, after: ir.Program, waiting: Set[str]) -> None:
         self._declared = {collection.name: collection for collection in before.collections}
-        self._entries: dict[str, tuple[int, object]] = {}
-        """For each entry: its time column, and its rank at equal times."""
+        self._entries: dict[str, tuple[int, object, int | None]] = {}
+        """For each entry: its time column, its rank at equal times, and its sequence column."""
         self.timers: set[str] = set()
         for rule in after.rules:
             if rule.head == f"{ORDER}.submit":
                 match rule.args[-1], atoms_of(rule)[0]:
-                    case ir.TupleExpr((time, ir.Const(rank), ir.Const(str(name)), *_)), source:
-                        self._entries[name] = source.args.index(time), rank
+                    case ir.TupleExpr((time, tie, ir.Const(str(name)), *_)), source:
+                        self._entries[name] = source.args.index(time), *_read_tie(tie, source)
                         self.timers |= (
                             {name} if outermost_path(source.collection) == ORDER else set()
                         )
@@ -87,8 +87,9 @@ class TimeOrderedRun:
         queue: list[tuple[Any, str, Row]] = []
 
         def hold(name: str, row: Row) -> None:
-            place, rank = self._entries[name]
-            if (entry := (order_key((row[place], rank, row)), name, row)) not in queue:
+            place, rank, sequence = self._entries[name]
+            tie = (rank, 0) if sequence is None else (rank, row[sequence], name)
+            if (entry := (order_key((row[place], tie, row)), name, row)) not in queue:
                 heapq.heappush(queue, entry)
 
         def take(arrivals: Iterable[tuple[str, Row]]) -> None:
@@ -113,6 +114,16 @@ class TimeOrderedRun:
                 return rows | {name: {*node.contents(name)} for name in tables}, sends
             take([heapq.heappop(queue)[1:]])
         return None
+
+
+def _read_tie(tie: ir.Expr, source: ir.Atom) -> tuple[object, int | None]:
+    """Return the rank of an entry, and the column that has the sequence of a change log."""
+    match tie:
+        case ir.TupleExpr((ir.Const(rank), ir.Var() as sequence)):
+            return rank, source.args.index(sequence)
+        case ir.TupleExpr((ir.Const(rank), _)) | ir.Const(rank):
+            return rank, None
+    raise AssertionError(tie)
 
 
 def _run_two_ticks(node: Evaluator) -> Iterator[None]:
