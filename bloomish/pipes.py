@@ -3,10 +3,11 @@
 from bloomish.runtime.operate.pipes.interface import (
     Chunk,
     Cursor,
+    Record,
     Results,
     Sink,
     Source,
     Unreachable,
 )
 
-__all__ = ["Chunk", "Cursor", "Results", "Sink", "Source", "Unreachable"]
+__all__ = ["Chunk", "Cursor", "Record", "Results", "Sink", "Source", "Unreachable"]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import signal
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -18,7 +19,7 @@ from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.pipes.dropped_row_notices import DROPPED
-from bloomish.runtime.operate.pipes.endpoint_lookup import resolve_source
+from bloomish.runtime.operate.pipes.endpoint_lookup import resolve_decoder, resolve_source
 from bloomish.runtime.operate.pipes.record_admission import SourceOptions
 from bloomish.runtime.operate.pipes.source_runner import SourceBinding, StopConditions, run_sources
 
@@ -82,6 +83,27 @@ def counts_printed_on_exit(noun: str, first: str, *others: str) -> Iterator[Coun
     metavar="COLUMN",
     help="Fill this int column with a number for each record, so that equal records all count.",
 )
+@click.option(
+    "--decode",
+    "decoders",
+    multiple=True,
+    metavar="[INPUT=]FILE.py:NAME",
+    help="A function that turns each record into rows. With INPUT, only for the sources of that "
+    "input. A source with a decoder may feed several inputs: order,refund=PLACE.",
+)
+@click.option(
+    "--idle-after",
+    "idle_times",
+    multiple=True,
+    metavar="[INPUT=]SECONDS",
+    help="Let the watermark go on without a partition that has had no row for this long. Results "
+    "then depend on timing. With INPUT, only for the sources of that input.",
+)
+@click.option(
+    "--allow-unreadable",
+    is_flag=True,
+    help="Go on even if nearly all first records of a new source are unreadable.",
+)
 @click.option("--until-quiet", is_flag=True, help="Stop when there is nothing more to read.")
 @click.option(
     "--end", is_flag=True, help="Like --until-quiet, but then end the input: all windows close."
@@ -105,6 +127,9 @@ def source(
     lateness: float | None,
     max_jump: float | None,
     id_column: str,
+    decoders: Sequence[str],
+    idle_times: Sequence[str],
+    allow_unreadable: bool,
     until_quiet: bool,
     end: bool,
     name: str | None,
@@ -131,9 +156,10 @@ def source(
     if lateness == float("inf"):
         raise click.UsageError("--lateness must be finite. With --end, you can leave it out.")
     feedings = [_parse_source_argument(pair, end) for pair in pairs]
+    feedings = _with_input_options(feedings, decoders, idle_times)
     feedings[0].source.name = name or feedings[0].source.name
     reading = SourceOptions(lateness, max_jump, TimeParser(time_zone, time_unit), id_column)
-    stop = StopConditions(until_quiet or end, end, max_waiting)
+    stop = StopConditions(until_quiet or end, end, max_waiting, allow_unreadable)
     file = ClusterFile.read(cluster_file)
     with counts_printed_on_exit("row", "inserted", *NOT_INSERTED) as counts:
         asyncio.run(run_sources(file, feedings, reading, stop, print_notice, counts))
@@ -147,9 +173,47 @@ def source(
 
 def _parse_source_argument(pair: str, is_whole: bool) -> SourceBinding:
     left, _, place = pair.partition("=")
-    who, _, input = left.rpartition(":")
-    if not (input and place) or "/" in left:
+    who, _, names = left.rpartition(":")
+    input, *others = inputs = names.split(",")
+    if not (all(inputs) and place) or "/" in left or len({*inputs}) < len(inputs):
         raise BloomishError(
             "a source is [NODE:]INPUT=PLACE", cure="write it like click=clicks.jsonl"
         )
-    return SourceBinding(who, input, resolve_source(place, is_whole))
+    return SourceBinding(who, input, resolve_source(place, is_whole), tuple(others))
+
+
+def _with_input_options(
+    bindings: Sequence[SourceBinding], decoders: Sequence[str], idle_times: Sequence[str]
+) -> list[SourceBinding]:
+    """Give each source its decoder, and the time after which its partitions are idle."""
+    places = _values_for_sources("--decode", decoders, bindings)
+    seconds = _values_for_sources("--idle-after", idle_times, bindings)
+    loaded = {place: resolve_decoder(place) for place in dict.fromkeys(places) if place}
+    completed = []
+    for binding, place, text in zip(bindings, places, seconds, strict=True):
+        if binding.other_inputs and not place:
+            raise BloomishError(
+                f"the source of {binding.input} feeds several inputs, so it needs a decoder",
+                cure="add `--decode FILE.py:NAME`",
+            )
+        idle_after = SecondsType().convert(text, None, None) if text else None
+        if idle_after == math.inf:
+            idle_after = None
+        completed.append(binding._replace(decoder=loaded.get(place), idle_after=idle_after))
+    return completed
+
+
+def _values_for_sources(
+    option: str, given: Sequence[str], bindings: Sequence[SourceBinding]
+) -> list[str]:
+    """Return the value that an option `[INPUT=]VALUE` has for each source, or ""."""
+    values = dict[str, str]()
+    fed = [(binding.input, *binding.other_inputs) for binding in bindings]
+    for text in given:
+        names, _, value = text.rpartition("=")
+        for name in names.split(","):
+            if name and not any(name in inputs for inputs in fed):
+                raise click.UsageError(f"{option}: no source of this command feeds {name!r}.")
+            if values.setdefault(name, value) != value or not value:
+                raise click.UsageError(f"{option} needs one value for each input.")
+    return [next((values[name] for name in (*inputs, "") if name in values), "") for inputs in fed]

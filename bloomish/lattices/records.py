@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import namedtuple
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import fields, is_dataclass
+from dataclasses import MISSING, fields, is_dataclass
 from enum import Enum, IntEnum, StrEnum
 from functools import partial
 from typing import Any
@@ -62,6 +62,14 @@ def _class_of(
 
 def _record_class(type_: ir.TupleOf, near: Mapping[str, Any]) -> type[Any]:
     return _class_of(type_.record, type_.fields, near, partial(namedtuple, rename=True))
+
+
+def default_values(type_: ir.TupleOf) -> dict[str, Any]:
+    """Return the defaults of a record's fields, if this process has declared its class."""
+    cls = _record_class(type_, {})
+    if not is_dataclass(cls):
+        return dict(cls._field_defaults)
+    return {field.name: field.default for field in fields(cls) if field.default is not MISSING}
 
 
 def _record_constructor(type_: ir.TupleOf, near: Mapping[str, Any]) -> Naming:

@@ -17,7 +17,7 @@ class Partition(NamedTuple):
     position: str = "null"
     """Where the source goes on, as JSON."""
     records: int = 0
-    """How many records it has read."""
+    """How many records it has read.  A decoded record counts once for each of its rows."""
     newest: Any = None
     """The greatest time of the rows that have passed."""
     mark: Any = None
@@ -28,6 +28,19 @@ class Partition(NamedTuple):
     late: int = 0
     implausible: int = 0
     unreadable: int = 0
+    other_inputs: tuple[str, ...] = ()
+    """The inputs that it feeds beside the one in the name of its source."""
+    last_change: tuple[Any, ...] = ()
+    """For a change log: see `LastChange` in `change_events.py`."""
+
+    def as_stored(self) -> tuple[Any, ...]:
+        """Return the state as a tuple.  Release 0.8.0 can read it if the last fields are unused."""
+        return tuple(self) if self.other_inputs or self.last_change else self[:-2]
+
+    @property
+    def unopposed_times(self) -> list[Any]:
+        """The times of the held rows that no later row has stayed behind."""
+        return [time for time, _, behind in self.held if not behind]
 
 
 class Span(NamedTuple):

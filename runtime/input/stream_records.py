@@ -12,10 +12,10 @@ import json
 from array import array
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import repeat
 from operator import itemgetter
-from typing import Any, NamedTuple
+from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, Message, pluralize
@@ -30,6 +30,7 @@ from bloomish.runtime.input.cell_parsing import (
     parse_json,
 )
 from bloomish.runtime.input.csv_layout import find_layout
+from bloomish.runtime.input.json_fields import FieldDefaults, ObjectFitter
 from bloomish.runtime.input.record_splitting import json_error_text
 from bloomish.runtime.input.row_reader import RowReader
 from bloomish.runtime.input.time_parsing import TimeParser
@@ -46,10 +47,13 @@ _NATIVE: dict[ir.Type, str] = {ir.Plain(name): name for name in ("int", "float",
 _PADDING = " \t\r\u00a0"
 
 
-class UnreadableRecord(NamedTuple):
+@dataclass(frozen=True)
+class UnreadableRecord:
     """Why a record is no row."""
 
     reason: str
+    record: Any = None
+    """The record as it was read, if this stands in its place."""
 
 
 class RecordReader:
@@ -62,7 +66,9 @@ class RecordReader:
         columns: Sequence[ir.Column],
         times: TimeParser,
         header: str = "",
+        defaults: FieldDefaults | None = None,
     ) -> None:
+        self._objects = ObjectFitter(source, columns, defaults or {})
         self._reader = reader = RowReader(source, input, columns, Values(), times=times)
         self._columns = columns
         self._header = header
@@ -132,6 +138,8 @@ class RecordReader:
             records, ends = zip(*map(JSON.scan_once, texts, repeat(0)), strict=True)  # type: ignore[attr-defined]
             if [*ends] != [*map(len, texts)]:
                 raise ValueError("a text is more than one value")
+        if not self._objects.is_flat:
+            records = [*map(self._objects.fit, records)]
         kinds = {*map(type, records)}
         reader = self._reader
         if kinds == {dict}:
@@ -180,31 +188,42 @@ class RecordReader:
 
     def _parse_record(self, record: Any) -> Row | UnreadableRecord | None:
         try:
+            if isinstance(record, UnreadableRecord):
+                return record
             if record is None:
                 raise ValueError("it has no value")
             (record,) = _decode_records([record])
             if not isinstance(record, str):
-                return self._reader.row_of_json(0, record)
+                return self._row_of_value(record)
             if not record.strip():
                 return None
-            return self._parse_csv_row(record) if self._header else self._parse_json_row(record)
+            if self._header:
+                return self._parse_csv_row(record)
+            return self._row_of_value(parse_record(record))
         except UnicodeDecodeError:
             return UnreadableRecord("it is not UTF-8")
-        except ValueError as fault:
+        except (ValueError, TypeError, RecursionError) as fault:
             return UnreadableRecord(" ".join(str(fault).split()))
 
-    def _parse_json_row(self, text: str) -> Row:
-        try:
-            value = parse_json(text)
-        except ValueError as fault:
-            raise ValueError(json_error_text(fault)) from None
-        return self._reader.row_of_json(0, value)
+    def _row_of_value(self, value: Any) -> Row:
+        return self._reader.row_of_json(0, self._objects.fit(value))
 
     def _parse_csv_row(self, line: str) -> Row:
         _, cells, fault = next(self._dialect.records([(1, line)]), (1, [""] * self._width, ""))
         if fault or len(cells) != self._width:
             raise ValueError(fault or f"{pluralize(len(cells), 'cell')} for {self._width} columns")
         return self._reader.row([cells[place] for place in self._order], self._parsers)
+
+
+def parse_record(record: Any) -> Any:
+    """Return the value of a JSON text, and any other record unchanged.  Raise ValueError."""
+    (text,) = _decode_records([record])
+    if not isinstance(text, str):
+        return text
+    try:
+        return parse_json(text.removeprefix("\ufeff"))
+    except ValueError as fault:
+        raise ValueError(json_error_text(fault)) from None
 
 
 def _decode_records(records: Sequence[Any]) -> Sequence[Any]:

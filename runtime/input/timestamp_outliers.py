@@ -6,9 +6,10 @@ late.  So a row that jumps ahead by more than a bound is *held*, and the next ro
 - If `FOLLOWERS` more rows in a row jump, too, the gap is real, and the rows pass.
 - If `WITNESSES` rows stay behind it, the row is *implausible*.  At the end of the input, all rows
   that are left take their place, if there is one.
+- If no later row has come, another partition or input may confirm its time.
 
-The first row has nothing to be compared with, so it is held until the second one.  Only the order
-of the rows matters, never their batches or their timing.
+The first row has nothing to be compared with, so it is held until the second one.  But for a
+confirmation, only the order of the rows matters, never their batches or their timing.
 """
 
 from __future__ import annotations
@@ -36,6 +37,11 @@ def duration_like(time: Any, length: float) -> Any:
     if isinstance(time, Decimal):
         return Decimal(str(length))
     return math.ceil(length) if isinstance(time, int) and math.isfinite(length) else length
+
+
+def default_jump_bound(lateness: float) -> float:
+    """Return how far a row may jump ahead, unless the user says otherwise."""
+    return max(3_600, 100 * lateness)
 
 
 class HeldRow(NamedTuple):
@@ -78,9 +84,19 @@ class OutlierFilter:
         self.held.append(HeldRow(time, item))
         in_a_row = [held_row.time for held_row in self.held if not held_row.behind]
         if len(in_a_row) > (1 if self.reached is None else FOLLOWERS):
-            yield from self.accept_time(min(in_a_row))
+            yield from self._accept_time(min(in_a_row))
 
-    def accept_time(self, time: Any) -> Iterator[tuple[HeldRow, bool]]:
+    def confirm(self, reached: Any) -> Iterator[tuple[HeldRow, bool]]:
+        """Yield the latest rows if they are near a time that another partition has `reached`."""
+        others = OutlierFilter(self._bound, reached)
+        waiting, self.held = self.held, []
+        for held_row in waiting:
+            if not held_row.behind and others._is_near(held_row.time):
+                yield self._accept_row(held_row)
+            else:
+                self.held.append(held_row)
+
+    def _accept_time(self, time: Any) -> Iterator[tuple[HeldRow, bool]]:
         """Take a time for real, and yield the rows that are near it."""
         waiting = self.held
         self.held = []

@@ -192,6 +192,8 @@ class SourceStatus(TypedDict):
     implausible: int
     unreadable: int
     holds_back: bool
+    others_time: NotRequired[str]
+    """The time that other partitions have reached, if this one has long held them back."""
 
 
 class DroppedStatus(TypedDict):

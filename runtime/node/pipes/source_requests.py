@@ -5,12 +5,14 @@ is the version that it has.  So a retry, or a second reader, adds nothing twice.
 
 Each partition has a *mark*.  A watermark is the least mark of all partitions that feed its inputs.
 A partition without a mark holds it back, and so does an input without a source, until an operator
-declares them idle.
+declares them idle.  A source may also report partitions as idle.  That is not stored, and lapses
+soon.  So a source that is down, or cannot reach its broker, holds the watermark back again.
 """
 
 from __future__ import annotations
 
 import time
+from collections import ChainMap
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
@@ -23,6 +25,7 @@ from bloomish.ir.sink_collections import DECLARE_IDLE, IDLE, MOVED, POSITIONS, P
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.input.end_of_input import EndInput, end_inputs, time_after_all_windows
+from bloomish.runtime.input.json_fields import find_field_defaults
 from bloomish.runtime.input.source_partitions import (
     MOVED_ON,
     PASSED,
@@ -30,6 +33,7 @@ from bloomish.runtime.input.source_partitions import (
     Span,
     partition_name,
 )
+from bloomish.runtime.input.timestamp_outliers import default_jump_bound, duration_like
 from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.network.framing import unpack_value
 from bloomish.runtime.network.node_status import SourceStatus
@@ -42,6 +46,10 @@ from bloomish.runtime.node.step.dropped_rows import Origin
 
 Positions = dict[str, tuple[int, Sequence[Any]]]
 """For each source: the version of its position, and its partitions as tuples."""
+LEASE = 5.0
+"""For how many seconds the report of a source counts for the watermark."""
+LONG = 60.0
+"""A partition has long held a watermark back if others have gone on for so many seconds."""
 
 
 class PackedRows(Sequence[Row]):
@@ -71,7 +79,7 @@ class _Batch:
     """The last rows of one source, and where it has read them."""
 
     def __init__(self, rows: PackedRows, packed_spans: bytes) -> None:
-        self._rows = rows
+        self.rows = rows
         self._packed_spans = packed_spans
 
     @cached_property
@@ -83,7 +91,7 @@ class _Batch:
             for span in spans
             for place in span.all_places()
         )
-        pairs = [*zip(self._rows, origins, strict=False)]
+        pairs = [*zip(self.rows, origins, strict=False)]
         return dict(reversed(pairs))  # of equal rows, the first one counts
 
 
@@ -91,13 +99,32 @@ class _SourcePartition(NamedTuple):
     """A partition, or a stand-in for a source or an input that has none yet."""
 
     name: str
-    input: str
+    source: str
     state: Partition
     is_idle: bool
+    is_running: bool
+
+    @property
+    def input(self) -> str:
+        return self.source.partition(":")[0]
+
+    @property
+    def inputs(self) -> set[str]:
+        return {self.input, *self.state.other_inputs}
 
     @property
     def is_active(self) -> bool:
         return not (self.is_idle or self.state.has_ended)
+
+
+class _Report(NamedTuple):
+    """What a source has last said of its partitions."""
+
+    heard: float
+    unit: str
+    lags: Mapping[str, int]
+    idle: Sequence[Row] = ()
+    """The idle partitions, in the form of the table `IDLE`."""
 
 
 class SourceRequests:
@@ -108,16 +135,25 @@ class SourceRequests:
         self._clients = clients
         self._names = {collection.name for collection in program.collections}
         self._ends = [(end, _covered_inputs(program, end)) for end in end_inputs(program)]
-        self._heard: dict[str, tuple[float, str, Mapping[str, int]]] = {}
-        """For each source: when it has reported its lag, the unit, and the lag by partition."""
-        self._batches: dict[str, _Batch] = {}
-        """For each source: its last batch."""
+        self._reports: dict[str, _Report] = {}
+        self._batches: dict[tuple[str, str], _Batch] = {}
+        """For each source and input: its last batch."""
+        self._started = time.monotonic()
+        self._advanced: dict[str, tuple[Any, float]] = {}
+        """For each partition: its greatest time, and since when this node knows that time."""
+        self._input_types = [
+            column.type
+            for collection in program.collections
+            if collection.kind == "input"
+            for column in collection.columns
+        ]
 
     @property
     def verbs(self) -> dict[str, Callable[..., None]]:
         """The function that answers each request."""
         return {
             "position": self._handle_position,
+            "field_defaults": self._handle_field_defaults,
             "insert_at": self._handle_insert_at,
             "lag": self._handle_lag,
             "declare_idle": self._handle_declare_idle,
@@ -125,8 +161,8 @@ class SourceRequests:
 
     def origin_of(self, input: str, row: Row) -> Origin | None:
         """Return where a source has read a row of the next tick, if it has."""
-        for source, batch in self._batches.items():
-            if source.partition(":")[0] == input and (origin := batch.origins.get(row)):
+        for (_, fed), batch in self._batches.items():
+            if fed == input and (origin := batch.origins.get(row)):
                 return origin
         return None
 
@@ -149,20 +185,36 @@ class SourceRequests:
         rows = sorted(self._rows_with_arrivals(POSITIONS, MOVED), key=lambda row: row[:2])
         return {source: (version, state) for source, version, state in rows}
 
-    def _partitions(self, positions: Positions, idle: Sequence[Row]) -> list[_SourcePartition]:
+    def _partitions(
+        self, positions: Positions, newly_idle: Sequence[Row] = ()
+    ) -> list[_SourcePartition]:
         """Return all partitions.  One is idle until it gets a record after that was declared."""
-        states = [
-            (partition_name(source, state.name), source.partition(":")[0], state)
+        now = time.monotonic()
+        running = {name for name, report in self._reports.items() if now - report.heard < LEASE}
+        idle = {*self._rows_with_arrivals(IDLE, DECLARE_IDLE), *newly_idle}
+        idle.update(row for source in running for row in self._reports[source].idle)
+
+        def partition(source: str, state: Partition) -> _SourcePartition:
+            name = partition_name(source, state.name)
+            is_idle = (name, state.records) in idle
+            return _SourcePartition(name, source, state, is_idle, source in running)
+
+        feeders = [
+            partition(source, state)
             for source, (_, rows) in positions.items()
             for state in [Partition(*row) for row in rows] or [Partition("")]
         ]
-        fed = {input for _, input, _ in states}
+        fed = {input for feeder in feeders for input in feeder.inputs}
         awaited = {name for _, inputs in self._ends if inputs & fed for name in inputs}
-        states += [(input, input, Partition("")) for input in sorted(awaited - fed)]
-        return [
-            _SourcePartition(name, input, partition, (name, partition.records) in idle)
-            for name, input, partition in states
-        ]
+        return feeders + [partition(input, Partition("")) for input in sorted(awaited - fed)]
+
+    def _watermark_peers(
+        self, feeders: Sequence[_SourcePartition], inputs: set[str]
+    ) -> list[_SourcePartition]:
+        """Return the partitions under the watermark of some inputs."""
+        covered = (names for end, names in self._ends if end.watermark and names & inputs)
+        shared = next(covered, set[str]())
+        return [feeder for feeder in feeders if feeder.inputs & shared]
 
     def _watermark_time(self, end: EndInput) -> Any:
         """Return the time of a watermark, or None."""
@@ -170,20 +222,19 @@ class SourceRequests:
         rows = self._evaluator.contents(table) if table in self._names else []
         return rows[0][1] if rows else None
 
-    def _lateness_cutoff(self, input: str) -> Any:
-        """Return the time below which the node refuses the rows of an input, or None."""
-        times = (self._watermark_time(end) for end, inputs in self._ends if input in inputs)
+    def _lateness_cutoff(self, inputs: set[str]) -> Any:
+        """Return the time below which the node refuses the rows of some inputs, or None."""
+        times = (self._watermark_time(end) for end, covered in self._ends if inputs & covered)
         return next((feeder_time for feeder_time in times if feeder_time is not None), None)
 
     def _watermark_rows(
-        self, feeders: Sequence[_SourcePartition], input: str
+        self, feeders: Sequence[_SourcePartition], inputs: set[str]
     ) -> Iterator[tuple[str, list[Row]]]:
-        """Yield the watermark of an input if it rises, or the row that ends the input."""
-        for pair in self._ends:
-            if input not in pair[1]:
+        """Yield the watermark of some inputs if it rises, or the row that ends them."""
+        for end, covered in self._ends:
+            if not inputs & covered:
                 continue
-            end, inputs = pair
-            own = [feeder for feeder in feeders if feeder.input in inputs]
+            own = [feeder for feeder in feeders if feeder.inputs & covered]
             part: Row | None = () if _has_ended(own) else None
             if end.watermark is not None:
                 mark = _watermark(own, end.watermark.type)
@@ -198,9 +249,15 @@ class SourceRequests:
         """Reply with the version of a source's position, its partitions, and the watermark."""
         self._require_tables()
         version, state = self._positions().get(source, (0, ()))
-        send_reply(
-            client, request, [version, state, self._lateness_cutoff(source.partition(":")[0])]
-        )
+        if source in self._reports:  # the source begins anew, and may have much to read
+            self._reports[source] = self._reports[source]._replace(idle=())
+        floor = self._lateness_cutoff(_inputs_of(source, state))
+        send_reply(client, request, [version, state, floor])
+
+    def _handle_field_defaults(self, client: ClientConnection, request: int) -> None:
+        """Reply with the defaults of all records in the inputs."""
+        found = map(find_field_defaults, self._input_types)
+        send_reply(client, request, dict(ChainMap(*found)))
 
     def _handle_insert_at(
         self,
@@ -213,32 +270,41 @@ class SourceRequests:
         earliest: Any,
         aside: Sequence[Row],
         packed_spans: bytes = b"",
+        others: Sequence[tuple[str, bytes, bytes]] = (),
     ) -> None:
         """Put rows and the position behind them into one tick.  `earliest` is their least time.
 
-        `packed_spans` has a list of `Span`, which say where these rows were read.
+        `packed_spans` has a list of `Span`, which say where these rows were read.  `others` has the
+        name, the rows and the spans of each further input.
         """
         self._require_tables()
         input = source.partition(":")[0]
+        inputs = {input, *(name for name, _, _ in others)}
         old, new = versions
         positions = self._positions()
         if positions.get(source, (0,))[0] != old or new <= old:
             raise RequestError(MOVED_ON)
         if (
             earliest is not None
-            and (floor := self._lateness_cutoff(input)) is not None
+            and (floor := self._lateness_cutoff(inputs)) is not None
             and earliest < floor
         ):
             raise RequestError(PASSED)
-        feeders = self._partitions(
-            positions | {source: (new, state)}, self._rows_with_arrivals(IDLE, DECLARE_IDLE)
-        )
-        rows = PackedRows(packed)
+        feeders = self._partitions(positions | {source: (new, state)})
+        batches = {
+            name: _Batch(PackedRows(data), spans)
+            for name, data, spans in [(input, packed, packed_spans), *others]
+        }
+        rows = batches[input].rows
         entries = [((order, *entry),) for order, entry in enumerate(aside)]
-        own = (MOVED, [(source, new, state)]), (PUT_ASIDE, entries), (input, rows)
-        self._insert_atomically([*own, *self._watermark_rows(feeders, input)])
+        own = (MOVED, [(source, new, state)]), (PUT_ASIDE, entries)
+        given = ((name, batch.rows) for name, batch in batches.items())
+        self._insert_atomically([*own, *given, *self._watermark_rows(feeders, inputs)])
         if packed_spans:
-            self._batches[source] = _Batch(rows, packed_spans)
+            self._batches |= {(source, name): batch for name, batch in batches.items()}
+        for feeder in feeders:
+            if self._advanced.get(feeder.name, (None,))[0] != feeder.state.newest:
+                self._advanced[feeder.name] = feeder.state.newest, time.monotonic()
         self._clients.expect_insert(session, request, input, rows)
 
     def _insert_atomically(self, inserts: Sequence[tuple[str, Sequence[Row]]]) -> None:
@@ -255,25 +321,43 @@ class SourceRequests:
             raise
 
     def _handle_lag(
-        self, client: ClientConnection, request: int, source: str, unit: str, lags: dict[str, int]
+        self,
+        client: ClientConnection,
+        request: int,
+        source: str,
+        unit: str,
+        lags: dict[str, int],
+        idle: Sequence[tuple[str, int]] = (),
     ) -> None:
-        """Note how much a source has yet to read."""
-        if source in self._positions():
-            self._heard[source] = time.monotonic(), str(unit), {key: int(lags[key]) for key in lags}
-        send_reply(client, request, None)
+        """Note how much a source has yet to read, and which of its partitions are idle.
+
+        Reply with the greatest time under its watermark.
+        """
+        positions = self._positions() if POSITIONS in self._names else {}
+        if source not in positions:
+            send_reply(client, request, None)
+            return
+        rows = [(partition_name(source, name), int(records)) for name, records in idle]
+        lags = {key: int(lags[key]) for key in lags}
+        self._reports[source] = _Report(time.monotonic(), str(unit), lags, rows)
+        feeders = self._partitions(positions)
+        inputs = _inputs_of(source, positions[source][1])
+        peers = self._watermark_peers(feeders, inputs)
+        if idle and peers:
+            self._insert_atomically([*self._watermark_rows(feeders, inputs)])
+        send_reply(client, request, _greatest_time(peers))
 
     def _handle_declare_idle(self, session: ClientSession, request: int, name: str) -> None:
         """Let the watermark go on without a partition.  Reply as for an insert."""
         self._require_tables()
         positions = self._positions()
-        idle = self._rows_with_arrivals(IDLE, DECLARE_IDLE)
         found = next(
-            (feeder for feeder in self._partitions(positions, idle) if feeder.name == name), None
+            (feeder for feeder in self._partitions(positions) if feeder.name == name), None
         )
         if found is None:
             raise RequestError(f"this node has no source or partition {name!r}")
         row = name, found.state.records
-        marks = self._watermark_rows(self._partitions(positions, [*idle, row]), found.input)
+        marks = self._watermark_rows(self._partitions(positions, [row]), found.inputs)
         self._insert_atomically([(DECLARE_IDLE, [row]), *marks])
         self._clients.expect_insert(session, request, DECLARE_IDLE, [row])
 
@@ -281,20 +365,37 @@ class SourceRequests:
         """Return how far each partition has come, and whether it holds a watermark back."""
         if POSITIONS not in self._names:
             return []
-        feeders = self._partitions(self._positions(), self._rows_with_arrivals(IDLE, DECLARE_IDLE))
-        holding = {
-            feeder.name
-            for end, inputs in self._ends
-            for feeder in _lagging_partitions([other for other in feeders if other.input in inputs])
-            if end.watermark is not None
-        }
-        return [self._partition_status(feeder, feeder.name in holding) for feeder in feeders]
+        feeders = self._partitions(self._positions())
+        statuses = []
+        for feeder in feeders:
+            peers = self._watermark_peers(feeders, feeder.inputs)
+            holds_back = feeder in _lagging_partitions(peers)
+            statuses.append(self._partition_status(feeder, holds_back))
+            if holds_back and self._is_far_behind(feeder, peers):
+                statuses[-1]["others_time"] = time_text(_greatest_time(peers))
+        return statuses
+
+    def _is_far_behind(self, feeder: _SourcePartition, peers: Sequence[_SourcePartition]) -> bool:
+        """Return whether other partitions have long gone on: by their times, or by the clock."""
+        newest = feeder.state.newest
+        if newest is None or feeder.state.mark is None:
+            return False
+        lateness = newest - feeder.state.mark
+        length = lateness.total_seconds() if isinstance(lateness, timedelta) else float(lateness)
+        if _greatest_time(peers) - newest > duration_like(newest, default_jump_bound(length)):
+            return True
+
+        def advanced_at(partition: _SourcePartition) -> float:
+            return self._advanced.get(partition.name, (None, self._started))[1]
+
+        ahead = (peer for peer in peers if _greatest_time([peer, feeder]) > newest)
+        return any(advanced_at(peer) - advanced_at(feeder) > LONG for peer in ahead)
 
     def _partition_status(self, feeder: _SourcePartition, holds_back: bool) -> SourceStatus:
         state = feeder.state
-        source = feeder.name.removesuffix(f"/{state.name}") if state.name else feeder.name
-        heard, unit, lags = self._heard.get(source, (None, "", {}))
-        marks = (end for end, inputs in self._ends if end.watermark and feeder.input in inputs)
+        source = feeder.source
+        heard, unit, lags, _ = self._reports.get(source, (None, "", {}, ()))
+        marks = (end for end, inputs in self._ends if end.watermark and feeder.inputs & inputs)
         return {
             "name": feeder.name,
             "source": source,
@@ -312,6 +413,17 @@ class SourceRequests:
             "unreadable": state.unreadable,
             "holds_back": holds_back,
         }
+
+
+def _inputs_of(source: str, state: Sequence[Row]) -> set[str]:
+    """Return the inputs that a source feeds."""
+    others = (name for row in state for name in Partition(*row).other_inputs)
+    return {source.partition(":")[0], *others}
+
+
+def _greatest_time(feeders: Sequence[_SourcePartition]) -> Any:
+    times = (feeder.state.newest for feeder in feeders)
+    return max((newest for newest in times if newest is not None), default=None)
 
 
 def _covered_inputs(program: ir.Program, end: EndInput) -> set[str]:
@@ -349,14 +461,15 @@ def _lagging_partitions(feeders: Sequence[_SourcePartition]) -> list[_SourcePart
 
 def _watermark(feeders: Sequence[_SourcePartition], type_: ir.Type) -> Any:
     """Return the time below which these partitions have no more rows, or None."""
-    if holders := _lagging_partitions(feeders):
-        return holders[0].state.mark
-    if not _has_ended(feeders):
-        return max(
-            (feeder.state.mark for feeder in feeders if feeder.state.mark is not None), default=None
-        )
-    times = [feeder.state.newest for feeder in feeders if feeder.state.newest is not None]
-    return time_after_all_windows(max(times) if times else _future_time_bound(type_))
+    if _has_ended(feeders):
+        newest = _greatest_time(feeders)
+        return time_after_all_windows(_future_time_bound(type_) if newest is None else newest)
+    marks = (feeder.state.mark for feeder in _lagging_partitions(feeders) or feeders)
+    if (mark := max((mark for mark in marks if mark is not None), default=None)) is None:
+        return None
+    # An idle partition may hold a row, which its source lets pass once the others are near it.
+    running = (feeder.state for feeder in feeders if feeder.is_running and feeder.is_idle)
+    return min([mark, *(held for state in running for held in state.unopposed_times)])
 
 
 def _future_time_bound(type_: ir.Type) -> Any:

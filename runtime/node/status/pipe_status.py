@@ -50,6 +50,13 @@ def pipe_warnings(status: Status) -> Iterator[tuple[str, str]]:
                 f"closes no window, because {source['name']} has no time yet",
                 f"if no rows are to come there: `bloomish idle {shlex.quote(source['name'])}`",
             )
+        if "others_time" in source and not source["lag"]:
+            yield (
+                f"holds all results back at the time {source['time']}, because {source['name']} "
+                f"is quiet; other rows have reached {source['others_time']}",
+                f"if that is usual, give its source `--idle-after {source['input']}=SECONDS`"
+                f"; for now: `bloomish idle {shlex.quote(source['name'])}`",
+            )
         if counts := [f"{source[kind]:,} {kind}" for kind in SET_ASIDE if source[kind]]:
             yield (
                 f"has set aside records of {source['name']}: {', '.join(counts)}",

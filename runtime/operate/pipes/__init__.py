@@ -4,13 +4,18 @@
 |---|---|
 | `interface.py` | what a source and a sink must do; `bloomish.pipes` offers these names |
 | `source_runner.py` | runs a source: inserts its rows together with its position |
+| `source_inputs.py` | finds the inputs of a source, and checks its options against them |
+| `record_decoding.py`, `avro_decoding.py` | run a user's decoder; decode Avro |
+| `change_events.py` | reads a change log: Debezium's envelopes, plain rows and tombstones |
 | `record_admission.py` | decides which records are late, implausible or unreadable |
+| `source_batch.py` | what one commit of a node gets from a source |
 | `sink_runner.py` | runs a sink: stores results together with their numbers |
 | `dropped_row_notices.py` | tells both of the rows that the nodes drop meanwhile |
 | `node_connections.py` | the connections of both, which outlive any node |
 | `endpoint_lookup.py` | from a path or a URL to a source or a sink |
 | `file_source.py`, `kafka_source.py` | the sources that come with bloomish |
 | `file_sink.py`, `kafka_sink.py`, `database_sinks.py` | the sinks that come with bloomish |
+| `kafka_settings.py` | the settings that only a Kafka source has, and those that it ignores |
 | `kafka_topic.py` | the settings and connections that both ends of a topic share |
 | `file_pipes.py`, `kafka.py` | each offers a source together with its sink |
 

@@ -9,6 +9,7 @@ from typing import Any
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.operate.pipes.file_pipes import FileSink, FileSource
 from bloomish.runtime.operate.pipes.interface import Sink, Source
+from bloomish.runtime.operate.pipes.record_decoding import Decoder
 from bloomish.targets.module_loading import run_file
 
 OWN = re.compile(r"(.+\.py):(\w+)")
@@ -26,6 +27,17 @@ def resolve_source(place: str, is_whole: bool) -> Source:
         source.name = found[2] if source.name == Source.name else source.name
         return source
     return FileSource(place, is_whole)
+
+
+def resolve_decoder(place: str) -> Decoder:
+    """Return the function that `FILE.py:NAME` names."""
+    found = OWN.fullmatch(place)
+    decoder: Decoder | None = _find_user_callable(found[1], found[2]) if found else None
+    if decoder is None:
+        raise BloomishError(
+            f"--decode: {place} is no function", cure="name a file and a function: decode.py:decode"
+        )
+    return decoder
 
 
 def resolve_sink(place: str, table: str) -> Sink:
@@ -54,10 +66,16 @@ def resolve_sink(place: str, table: str) -> Sink:
     )
 
 
+def _find_user_callable(file: str, name: str) -> Any:
+    """Return a class or a function of a user's file, or None."""
+    found = getattr(run_file(Path(file)), name, None) if Path(file).is_file() else None
+    return found if callable(found) else None
+
+
 def _load_user_endpoint(file: str, name: str, kind: type[Any]) -> Any:
     """Return what a class or a function in a user's file makes without arguments."""
-    make = getattr(run_file(Path(file)), name, None) if Path(file).is_file() else None
-    if not callable(make) or not isinstance(made := make(), kind):
+    make = _find_user_callable(file, name)
+    if make is None or not isinstance(made := make(), kind):
         raise BloomishError(
             f"{file}:{name} makes no {kind.__name__}",
             cure="name a subclass of "

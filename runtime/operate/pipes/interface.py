@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
+from datetime import datetime
 from typing import Any, NamedTuple
 
 from bloomish import ir
@@ -18,11 +19,27 @@ class Incomplete(BloomishError):
     """A sink lacks results: its cursors do not fit, its table is gone, or a rule fails."""
 
 
+class Record(NamedTuple):
+    """One record with all that is known of it, as a decoder gets it."""
+
+    key: Any
+    """Bytes, or None.  With a schema registry, a key in Avro is already decoded."""
+    value: Any
+    """The same, or the line of a file.  The value of a tombstone is None."""
+    headers: Mapping[str, bytes | None]
+    time: datetime | None
+    partition: Any
+    offset: Any
+
+
 class Chunk(NamedTuple):
     """The next records of one partition."""
 
     records: Sequence[Any]
-    """Each is a row: a JSON text as `str` or `bytes`, a dict of the columns, or a tuple."""
+    """Each is a row: a JSON text as `str` or `bytes`, a dict of the columns, or a tuple.
+
+    It may also be a `Record` with such a value.
+    """
     position: Any
     """Where the partition goes on after them: any value that JSON can hold."""
     lag: int = 0
@@ -43,6 +60,10 @@ class Source(ABC):
     lag_unit = "records"
     skips_blanks = False
     """Whether an empty text is no record at all.  Otherwise it is an unreadable one."""
+    needs_metadata = False
+    """Whether a decoder or a change log reads more than the values, if it gets each `Record`."""
+    may_become_idle = False
+    """Whether a lag of 0 lets the watermark go on, so that it must not hide any record."""
 
     @abstractmethod
     def open(self, positions: Mapping[str, Any]) -> None:

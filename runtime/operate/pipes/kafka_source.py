@@ -18,10 +18,13 @@ import math
 import time
 from collections import defaultdict, deque
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
 from confluent_kafka import (
     OFFSET_BEGINNING,
+    IsolationLevel,
     KafkaError,
     KafkaException,
     TopicPartition,
@@ -31,9 +34,12 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
 )
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.input.stream_records import LONGEST
+from bloomish.ir.scalars import EPOCH
+from bloomish.runtime.input.stream_records import LONGEST, UnreadableRecord
+from bloomish.runtime.operate.pipes import kafka_settings
 from bloomish.runtime.operate.pipes.interface import (
     Chunk,
+    Record,
     Source,
     Unreachable,
 )
@@ -45,6 +51,9 @@ REFRESH = 2.0
 """Seconds between two looks for new partitions."""
 RECORDS = 10_000
 """How many records one read takes at most."""
+EXPANSION = 8
+"""A read takes this many times fewer bytes if it is decoded, so that its rows fit one message."""
+MILLISECOND = timedelta(milliseconds=1)
 log = logging.getLogger("bloomish.kafka")
 
 
@@ -60,7 +69,7 @@ class _Position(NamedTuple):
 
 
 class KafkaSource(Source):
-    """Reads the values of a topic as JSON.  If it `is_whole`, it waits for open transactions."""
+    """Reads a topic of JSON or Avro.  If it `is_whole`, it waits for open transactions."""
 
     place_name = "offset"
 
@@ -72,6 +81,14 @@ class KafkaSource(Source):
         self._consumer: Any = None
         if not all(map(str.isdecimal, topic.partitions.split(","))) and topic.partitions:
             raise BloomishError("`partitions` are numbers", cure="write ?partitions=0,2")
+        self._begin = kafka_settings.parse_start(
+            topic.settings.pop("start", kafka_settings.BEGINNING)
+        )
+        self._avro = kafka_settings.take_avro_decoder(topic.settings)
+        self._is_first_open = True
+        self._driver_log = kafka_settings.DriverLog(topic.settings)
+        for warning in kafka_settings.find_ignored_settings(topic.settings):
+            log.warning("warning: %s", warning)
 
     def open(self, positions: Mapping[str, Any]) -> None:
         stored = {int(name): _Position(*fields) for name, fields in positions.items() if fields}
@@ -96,14 +113,34 @@ class KafkaSource(Source):
                 raise BloomishError(f"the topic {self._topic.name} has no partition {min(missing)}")
             for number in sorted(wanted or {partition.id for partition in described.partitions}):
                 self._positions[number] = stored.get(number) or _Position(None, self._id)
+            self._apply_start(is_new=not stored)
+            self._leaderless = _partitions_without_leader(described)
             starts = [self._start(number) for number in self._positions]
-            self._consumer = self._topic.consumer()
+            self._consumer = self._topic.consumer(**self._driver_log.settings)
             self._consumer.assign(starts)
             for start in starts:
                 if start.leader_epoch is not None:
                     self._consumer.seek(start)  # a seek always compares the epoch with the log
         self._asked: Any = None
         self._refreshed = time.monotonic()
+
+    def _apply_start(self, is_new: bool) -> None:
+        """Move a new source to the end of the topic, or to a time, if the URL asks for that."""
+        is_first_open, self._is_first_open = self._is_first_open, False
+        if self._begin == kafka_settings.BEGINNING:
+            return
+        if not is_new:
+            if is_first_open:
+                log.warning("warning: start is ignored: the source goes on at its stored offsets")
+            return
+        offsets = self._list_offsets(OffsetSpec.latest(), [*self._positions])  # type: ignore[no-untyped-call]
+        if isinstance(self._begin, datetime):
+            milliseconds = max(0, (self._begin - EPOCH) // MILLISECOND)
+            found = self._list_offsets(OffsetSpec.for_timestamp(milliseconds), [*offsets])  # type: ignore[no-untyped-call]
+            offsets |= {number: offset for number, offset in found.items() if offset >= 0}
+        self._positions = {
+            number: _Position(offsets[number], self._id) for number in self._positions
+        }
 
     def _start(self, partition: int) -> Any:
         """Return where the consumer begins to read a partition."""
@@ -119,10 +156,17 @@ class KafkaSource(Source):
         return TopicPartition(self._topic.name, partition, offset, leader_epoch=epoch)
 
     def _first_offset(self, partition: int) -> int:
-        earliest = OffsetSpec.earliest()  # type: ignore[no-untyped-call]
-        wanted = {TopicPartition(self._topic.name, partition): earliest}
-        (answer,) = self._admin.list_offsets(wanted, request_timeout=PATIENCE).values()
-        return int(answer.result().offset)
+        return self._list_offsets(OffsetSpec.earliest(), [partition])[partition]  # type: ignore[no-untyped-call]
+
+    def _list_offsets(self, which: Any, partitions: Sequence[int]) -> dict[int, int]:
+        wanted = {TopicPartition(self._topic.name, number): which for number in partitions}
+        answers = self._admin.list_offsets(
+            wanted, isolation_level=IsolationLevel.READ_COMMITTED, request_timeout=PATIENCE
+        )
+        return {
+            asked.partition: int(self._topic.result(self._admin, answer).offset)
+            for asked, answer in answers.items()
+        }
 
     def _refresh_partitions(self) -> None:
         """Ask for the partitions now and then.  After a change, the source is opened again."""
@@ -130,7 +174,8 @@ class KafkaSource(Source):
             asked = self._asked
             self._asked = None
             self._refreshed = time.monotonic()
-            described = asked.result()
+            described = self._topic.result(self._admin, asked)
+            self._leaderless = _partitions_without_leader(described)
             if str(described.topic_id) != self._id:
                 raise Unreachable(f"the topic {self._topic.name} was made anew")
             numbers = {partition.id for partition in described.partitions}
@@ -146,14 +191,16 @@ class KafkaSource(Source):
             self._refresh_partitions()
             self._unread += () if self._unread else self._consumer.consume(RECORDS, WAIT)
             size = 0
-            while self._unread and size < LONGEST:
+            is_decoded = self.needs_metadata or self._avro is not None
+            most = LONGEST // EXPANSION if is_decoded else LONGEST
+            while self._unread and size < most:
                 message = self._unread.popleft()
                 number = message.partition()
                 if (error := message.error()) is not None:
                     self._handle_error(error, number, message.offset())
                     continue
                 offset = message.offset()
-                values[number].append(message.value())
+                values[number].append(self._decode(message) if is_decoded else message.value())
                 places[number].append(offset)
                 size += len(message)
                 self._move(number, offset, message.leader_epoch())
@@ -161,6 +208,23 @@ class KafkaSource(Source):
                 Chunk(values[number], position, self._lag(number), str(number), places[number])
                 for number, position in self._positions.items()
             ]
+
+    def _decode(self, message: Any) -> Any:
+        """Return the value of a message, or its `Record` if that is needed."""
+        value = self._avro.decode_value(message.value()) if self._avro else message.value()
+        if not self.needs_metadata:
+            return value
+        key = self._avro.decode_key(message.key()) if self._avro else message.key()
+        moment = None
+        with suppress(OverflowError):  # a producer may write any number
+            if (milliseconds := message.timestamp()[1]) >= 0:
+                moment = EPOCH + milliseconds * MILLISECOND
+        try:
+            headers = dict(message.headers() or ())
+        except (UnicodeDecodeError, SystemError):
+            headers = {}
+            value = UnreadableRecord("the name of a header is not UTF-8", value)
+        return Record(key, value, headers, moment, message.partition(), message.offset())
 
     def _move(self, partition: int, offset: int, epoch: int | None) -> None:
         """Move a position behind a record."""
@@ -217,7 +281,10 @@ class KafkaSource(Source):
 
     def _lag(self, partition: int) -> int:
         is_at_end = partition in self._at_end
-        if is_at_end and not self._is_whole:
+        if self.may_become_idle:  # a partition is not known to be empty while its broker is silent
+            is_silent = time.monotonic() - self._refreshed > 2 * REFRESH
+            is_at_end &= not (is_silent or partition in self._leaderless)
+        elif is_at_end and not self._is_whole:
             return 0
         _, high_watermark = self._consumer.get_watermark_offsets(
             TopicPartition(self._topic.name, partition), cached=True
@@ -245,3 +312,11 @@ class KafkaSource(Source):
         if self._consumer is not None:
             self._consumer.close()
         self._consumer = self._admin = self._asked = None
+
+
+def _partitions_without_leader(described: Any) -> set[int]:
+    return {
+        partition.id
+        for partition in described.partitions
+        if partition.leader is None or partition.leader.id < 0
+    }

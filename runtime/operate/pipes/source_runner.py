@@ -12,15 +12,12 @@ import time
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
-from bloomish import ir
-from bloomish.checks.watermarks import declared_watermarks
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.ir.json import from_json
 from bloomish.ir.sink_collections import DROP, KEPT
 from bloomish.ir.text import row_text
-from bloomish.runtime.client.client import NodeUnavailable, RemoteNode, RequestFailed
+from bloomish.runtime.client.client import NodeUnavailable, RequestFailed
 from bloomish.runtime.input.source_partitions import (
     MOVED_ON,
     PASSED,
@@ -32,7 +29,7 @@ from bloomish.runtime.input.timestamp_outliers import FOLLOWERS
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.status.dropped_rows_text import DropKey
 from bloomish.runtime.operate.pipes.dropped_row_notices import DropWatch
-from bloomish.runtime.operate.pipes.interface import Chunk, Source, Unreachable
+from bloomish.runtime.operate.pipes.interface import Chunk, Record, Source, Unreachable
 from bloomish.runtime.operate.pipes.node_connections import (
     RETRY,
     NodeConnections,
@@ -40,11 +37,15 @@ from bloomish.runtime.operate.pipes.node_connections import (
     WaitReporter,
     WorkerThread,
 )
-from bloomish.runtime.operate.pipes.record_admission import (
-    RecordAdmission,
-    SourceBatch,
-    SourceOptions,
+from bloomish.runtime.operate.pipes.record_admission import RecordAdmission, SourceOptions
+from bloomish.runtime.operate.pipes.record_decoding import Decoder, decode_chunk
+from bloomish.runtime.operate.pipes.source_batch import RejectedRecord, SourceBatch
+from bloomish.runtime.operate.pipes.source_inputs import (
+    check_options,
+    find_ignored_options,
+    find_inputs,
 )
+from bloomish.runtime.store.invariants import require_invariant
 
 MESSAGES = 64
 """A source waits while a node has more messages than this for a peer that has not taken them."""
@@ -59,14 +60,24 @@ NAP = 0.1
 """Seconds for which a source sleeps if it has found no record."""
 NOTE_EVERY = 60.0
 """Seconds between two notes that a source waits for a backlog."""
+FIRST_RECORDS = 100
+"""A source is new until it has read this many records."""
+UNREADABLE_SHARE = 0.9
+"""A new source stops if at least this share of its records is unreadable."""
+EVIDENCE = 10
+"""With fewer records than this, it waits for more before it stops."""
 
 
 class SourceBinding(NamedTuple):
-    """A source, and the input that gets its rows.  `who` is a node, a role, or ""."""
+    """A source, and the inputs that get its rows.  `who` is a node, a role, or ""."""
 
     who: str
     input: str
     source: Source
+    other_inputs: tuple[str, ...] = ()
+    decoder: Decoder | None = None
+    idle_after: float | None = None
+    """A partition without a row for this many seconds holds the watermark back no longer."""
 
 
 @dataclass(frozen=True)
@@ -79,6 +90,8 @@ class StopConditions:
     """Whether it then says that no more rows will come."""
     max_waiting: int = 100_000
     """It waits while a node keeps more results than this for a sink."""
+    allows_unreadable: bool = False
+    """Whether a new source goes on although nearly all its records are unreadable."""
 
 
 async def run_sources(
@@ -97,6 +110,7 @@ async def run_sources(
     notes = WaitReporter(say)
     nodes = NodeConnections(file, notes)
     readers = [_SourceRunner(feeding, nodes, notes, stop, counts) for feeding in feedings]
+    unread = {*readers}
     tasks: list[asyncio.Task[None]] = []
     try:
         for reader in readers:
@@ -105,12 +119,15 @@ async def run_sources(
             raise BloomishError(
                 "two sources of one input have the same name", cure="rename one of the files"
             )
+        inputs = [input for reader in readers for input in reader.inputs]
+        for warning in find_ignored_options(reading, inputs):
+            say(f"warning: {warning}")
         for reader in readers:  # no source may move the watermark before the node knows them all
             await nodes.retry_until_up(reader.register_with_node)
         drops = DropWatch(nodes, notes, counts)
         drops.counted_elsewhere = {(reader.node, reader.rejected) for reader in readers}
         async with drops.running():
-            tasks += (asyncio.create_task(reader.run()) for reader in readers)
+            tasks += (asyncio.create_task(reader.run(unread)) for reader in readers)
             await asyncio.gather(*tasks)
             await drops.look_until_rest()
     finally:
@@ -150,46 +167,38 @@ class _SourceRunner:
         self._rows_since = 0
         self._is_open = False
         self._next_note = 0.0
+        self._reached: Any = None
+        """The greatest time of all partitions under the same watermark."""
+        self._last_rows: dict[str, float] = {}
+        """When each partition has last had a row or a lag."""
+        self._idle: list[tuple[str, int]] = []
+        """The partitions that the last read has found idle, each with its count of records."""
+        self._undecided: list[Chunk] = []
+        """The first few records of a new source, while nearly all of them are unreadable."""
 
     async def prepare(self, reading: SourceOptions) -> None:
-        """Find the node, and raise BloomishError if the options do not fit its input."""
-        who, name, _ = self._feeding
-
-        def has_input(node: RemoteNode) -> bool:
-            return name in node.collections and node.collections[name].kind == "input"
-
-        async def program_text() -> str:
-            return await (await self._nodes.get(self.node)).program_text()
-
-        found = await self._nodes.nodes_having(who, f"the input {name}", has_input)
-        if not found:
-            raise BloomishError(
-                f"{who or 'the cluster'} has no input {name!r}",
-                cure="name an input of the program, as in `click=clicks.jsonl`",
-            )
-        if len(found) > 1:
-            raise BloomishError(
-                f"several nodes have the input {name}, and a source feeds one",
-                cure="write "
-                f"`{found[0]}:{name}=...`. Each of these nodes needs a source of its own",
-            )
-        (self.node,) = found
-        program = from_json(await self._nodes.retry_until_up(program_text))
-        input = next(collection for collection in program.collections if collection.name == name)
-        self._time = next(
-            (
-                watermark.covered[name]
-                for watermark in declared_watermarks(program)
-                if name in watermark.covered
-            ),
-            None,
-        )
-        _check_options(reading, input, self._time is not None, self._stop)
-        self._admission = RecordAdmission(self._source, input, self._time, reading)
+        """Find the node, and raise BloomishError if the options do not fit its inputs."""
+        binding = self._feeding
+        names = binding.input, *binding.other_inputs
+        self.node, self.inputs = await find_inputs(self._nodes, binding.who, names)
+        for input in self.inputs:
+            check_options(reading, input, self._stop.ends_input)
+        if binding.idle_after is not None and all(input.time is None for input in self.inputs):
+            self._notes.say(f"warning: --idle-after is ignored: {binding.input} has no watermark")
+        has_change_log = any(input.change_key for input in self.inputs)
+        self._source.needs_metadata = has_change_log or binding.decoder is not None
+        self._source.may_become_idle = binding.idle_after is not None
+        self._admission = RecordAdmission(self._source, self.inputs, reading)
 
     async def register_with_node(self) -> None:
         """Open the source, and let the node know that it exists."""
         await self._open()
+        is_old = DROP not in (await self._nodes.get(self.node)).collections
+        if is_old and (self._feeding.other_inputs or self._feeding.idle_after is not None):
+            raise BloomishError(
+                f"{self.node} runs a release that knows neither --idle-after nor several inputs",
+                cure="update the node first",
+            )
         if not self._version:
             try:
                 await self._commit({}, SourceBatch())
@@ -203,7 +212,17 @@ class _SourceRunner:
         self._version, stored, floor = await self._nodes.ask(self.node, "position", self.name)
         self._partitions = {row[0]: Partition(*row) for row in stored}
         self._lags = {}
+        self._last_rows = {}
+        self._idle = []
+        self._undecided = []
         self._admission.floor = floor
+        for partition in self._partitions.values():
+            missing = {*partition.other_inputs}.difference(self._feeding.other_inputs)
+            if missing and partition.held:
+                raise BloomishError(
+                    f"{self.name} may still hold rows for {min(missing)}",
+                    cure="name the same inputs as before",
+                )
         if self._is_open:
             self._is_open = False
             await self._in_thread(self._source.close)
@@ -216,13 +235,14 @@ class _SourceRunner:
     def close(self) -> None:
         self._in_thread.end(self._source.close if self._is_open else tuple)
 
-    async def run(self) -> None:
+    async def run(self, unread: set[_SourceRunner]) -> None:
+        """Run until the stop conditions hold.  `unread` has the sources that have more to read."""
         is_in_doubt = False
         while True:
             try:
                 if is_in_doubt:
                     await self._open()
-                while await self._move_next_records():
+                while await self._move_next_records(unread):
                     self._notes.clear_waiting(self.name)
                 return
             except (RequestFailed, Unreachable) as fault:
@@ -235,87 +255,189 @@ class _SourceRunner:
                 is_in_doubt = True
                 await asyncio.sleep(0 if str(fault) == PASSED else RETRY)
 
-    async def _move_next_records(self) -> bool:
+    async def _move_next_records(self, unread: set[_SourceRunner]) -> bool:
         """Move the next records to the node.  Return whether the source goes on."""
+        are_others_read = unread <= {self}
         await self._wait_for_backpressure()
-        chunks: Sequence[Chunk] = await self._in_thread(self._source.read)
-        batch = SourceBatch()
-        partitions = dict(self._partitions)
-        admission = self._admission
-        for chunk in chunks:
-            state = partitions.get(chunk.partition) or Partition(chunk.partition)
-            moved = admission.admit(state, chunk, batch)
-            is_same = not chunk.records and moved.position == state.position
-            partitions[chunk.partition] = state if is_same else moved
-            self._lags[chunk.partition] = chunk.lag
+        chunks: list[Chunk] = await self._in_thread(self._read_chunks)
+        self._lags |= {chunk.partition: chunk.lag for chunk in chunks}
         is_read = bool(self._lags) and not any(self._lags.values())
+        may_stop = is_read and self._stop.when_read
+        if may_stop:
+            await self._report_lag()  # the other sources may have come further
+        batch = SourceBatch()
+        partitions = self._admit_chunks([*self._undecided, *chunks], batch)
+        if self._is_nearly_all_unreadable(partitions, batch):
+            self._wait_for_evidence(chunks, partitions, batch, may_stop)
+            await asyncio.sleep(NAP)
+            return True
+        self._undecided = []
         if is_read and self._stop.ends_input:
             partitions = {
-                name: admission.end(partition, batch) for name, partition in partitions.items()
+                name: self._admission.end(partition, batch)
+                for name, partition in partitions.items()
             }
-        elif is_read:
-            partitions = self._release_first_rows(partitions, batch)
-        if partitions != self._partitions:
+        else:
+            partitions = self._confirm_held_rows(partitions, batch)
+        if has_moved := partitions != self._partitions:
             await self._commit(partitions, batch)
+        self._find_idle_partitions(chunks)
         if is_read:
             self._report_held_rows()
-        if is_read and self._stop.when_read:
-            await self._report_lag()
-            return False
-        if not any(chunk.records for chunk in chunks):
+        if may_stop:
+            unread.discard(self)
+            if self._stop.ends_input or self._is_finished(are_others_read):
+                await self._report_lag()
+                return False
+        if not has_moved:
             await asyncio.sleep(NAP)
         return True
 
-    def _release_first_rows(
+    def _read_chunks(self) -> list[Chunk]:
+        """Read the next records, and decode them.  Both may block."""
+        names = [input.name for input in self.inputs]
+        chunks = [*self._source.read()]
+        for at, chunk in enumerate(chunks):
+            if chunk.records and (
+                self._source.needs_metadata or isinstance(chunk.records[0], Record)
+            ):
+                first = self._partitions.get(chunk.partition, Partition("")).records + 1
+                decoder = self._feeding.decoder
+                chunks[at] = decode_chunk(chunk, first, names, decoder, self._source.skips_blanks)
+        return chunks
+
+    def _admit_chunks(self, chunks: Sequence[Chunk], batch: SourceBatch) -> dict[str, Partition]:
+        """Add some chunks to a batch.  Return the state of all partitions behind them."""
+        partitions = dict(self._partitions)
+        for chunk in chunks:
+            state = partitions.get(chunk.partition) or Partition(chunk.partition)
+            state = state._replace(other_inputs=self._feeding.other_inputs)
+            moved = self._admission.admit(state, chunk, batch)
+            is_same = not chunk.records and moved.position == state.position
+            partitions[chunk.partition] = state if is_same else moved
+        return partitions
+
+    def _is_nearly_all_unreadable(
+        self, partitions: dict[str, Partition], batch: SourceBatch
+    ) -> bool:
+        """Return whether a new source seems to have the wrong format, or the wrong input."""
+        is_new = sum(state.records for state in self._partitions.values()) < FIRST_RECORDS
+        if self._stop.allows_unreadable or not (is_new and batch.counts["unreadable"]):
+            return False
+        unreadable = sum(state.unreadable for state in partitions.values())
+        return unreadable >= UNREADABLE_SHARE * sum(state.records for state in partitions.values())
+
+    def _wait_for_evidence(
+        self,
+        chunks: Sequence[Chunk],
+        partitions: dict[str, Partition],
+        batch: SourceBatch,
+        is_last_read: bool,
+    ) -> None:
+        """Keep a few unreadable records until more come.  Raise BloomishError if there are many."""
+        records = sum(state.records for state in partitions.values())
+        first = _rejection_text(next(row for row in batch.aside if row.kind == "unreadable"))
+        if is_last_read or records >= EVIDENCE:
+            unreadable = sum(state.unreadable for state in partitions.values())
+            raise BloomishError(
+                f"{self.name}: {unreadable:,} of the first {pluralize(records, 'record')} cannot "
+                f"be read, so the source stops before them\n  {first}",
+                cure="correct the input's columns, or name a decoder with --decode. For Avro, add "
+                '?schema.registry.url=URL; for Debezium, `assume("changes", ...)`. To reject such '
+                "records and go on, add --allow-unreadable",
+            )
+        self._undecided += (chunk for chunk in chunks if chunk.records)
+        self._notes.say_once((self.name, "undecided"), f"waiting: for a readable record\n  {first}")
+
+    def _confirm_held_rows(
         self, partitions: dict[str, Partition], batch: SourceBatch
     ) -> dict[str, Partition]:
-        """Let the only row of a partition pass if the other partitions are near its time."""
-        times = [
-            partition.newest for partition in partitions.values() if partition.newest is not None
-        ]
+        """Let the last rows of each partition pass if other partitions are near their times."""
+        times = [self._reached, *(state.newest for state in partitions.values())]
+        reached = max((known for known in times if known is not None), default=None)
         return {
-            name: self._admission.release_held_rows(partition, max(times), batch)
-            if times and partition.newest is None
-            else partition
-            for name, partition in partitions.items()
+            name: self._admission.confirm_held_rows(state, reached, batch)
+            if state.held and reached is not None and self._lags.get(name) == 0
+            else state
+            for name, state in partitions.items()
         }
+
+    def _find_idle_partitions(self, chunks: Sequence[Chunk]) -> None:
+        if (idle_after := self._feeding.idle_after) is None:
+            return
+        now = time.monotonic()
+        for chunk in chunks:
+            if chunk.records or chunk.lag or chunk.partition not in self._last_rows:
+                self._last_rows[chunk.partition] = now
+        self._idle = [
+            (name, self._partitions[name].records)
+            for name, last_row in self._last_rows.items()
+            if now - last_row >= idle_after and not self._lags[name]
+        ]
+
+    def _is_finished(self, are_others_read: bool) -> bool:
+        """Return whether a source that has nothing more to read may stop.
+
+        Held rows wait for the times of the other sources, and these need the idle partitions.
+        """
+        if self._feeding.idle_after is not None:
+            return are_others_read and len(self._idle) == len(self._last_rows)
+        return are_others_read or not any(state.held for state in self._partitions.values())
 
     def _report_held_rows(self) -> None:
         for partition in self._partitions.values():
             name = partition_name(self.name, partition.name)
             if partition.held and partition.newest is not None:
-                _, (row, place), _ = partition.held[0]
-                what = f"{self._source.place_name} {place}: {row_text(self._feeding.input, row)}"
+                input, row, place = self._admission.unpack_held_row(partition.held[0][1])
+                what = f"{self._source.place_name} {place}: {row_text(input.name, row)}"
                 self._notes.say_once(
                     f"held {name}",
                     f"NOTE: {name}, {what} is held, because it jumps ahead by more than "
-                    f"--max-jump. It passes if {FOLLOWERS} later rows in a row jump, too",
+                    f"--max-jump. It passes if {FOLLOWERS} later rows in a row jump, too, or if "
+                    "another partition or input comes near its time",
                 )
             else:
                 self._notes.clear_waiting(f"held {name}")
 
     async def _commit(self, partitions: dict[str, Partition], batch: SourceBatch) -> None:
         """Let the node store a batch and the position behind it, or raise RequestFailed."""
+        for name, old in self._partitions.items():
+            goes_on = name in partitions and partitions[name].records >= old.records
+            require_invariant(goes_on, "no partition goes back", partition_name(self.name, name))
         versions = self._version, max(self._version + 1, time.time_ns())
-        earliest = None if self._time is None else batch.earliest_time(self._time)
-        state = [*map(tuple, partitions.values())]
-        aside = batch.aside[-KEPT:]
-        arguments = [self.name, versions, state, batch.all_rows(), earliest, aside]
-        if DROP in (await self._nodes.get(self.node)).collections:  # earlier releases take no spans
-            arguments.append(batch.all_spans())
+        times = (
+            batch.inputs[input.name].earliest_time(input.time)
+            for input in self.inputs
+            if input.time is not None
+        )
+        earliest = min((least for least in times if least is not None), default=None)
+        state = [partition.as_stored() for partition in partitions.values()]
+        first = batch.inputs[self._feeding.input]
+        arguments = [self.name, versions, state, first.all_rows(), earliest, batch.aside[-KEPT:]]
+        if DROP in (await self._nodes.get(self.node)).collections:  # earlier releases take no more
+            others = [
+                (name, batch.inputs[name].all_rows(), batch.inputs[name].all_spans())
+                for name in self._feeding.other_inputs
+            ]
+            arguments += first.all_spans(), others
         rejected, reasons = await self._nodes.ask(self.node, "insert_at", *arguments)
         self._version = versions[1]
         self._partitions = partitions
         self._rows_since += batch.size
+        for subject, record in batch.firsts.items():
+            self._notes.say_once((self.name, *subject), _rejection_text(record))
         for row, reason in reasons[:1]:
-            batch.firsts["rejected", ""] = row, f"rejected: {' '.join(reason.split())}"
-        for subject, (row, reason) in batch.firsts.items():
-            text = f"{reason}\n  {row_text(self._feeding.input, row)}"
-            self._notes.say_once((self.name, *subject), text)
+            text = f"rejected: {' '.join(reason.split())}\n  {row_text(self._feeding.input, row)}"
+            self._notes.say_once((self.name, "rejected"), text)
         self._counts.update(batch.counts, inserted=batch.size - rejected, rejected=rejected)
 
     async def _report_lag(self) -> None:
-        await self._nodes.ask(self.node, "lag", self.name, self._source.lag_unit, self._lags)
+        """Tell the node the lags.  A partition counts as idle only right after a read."""
+        arguments: list[Any] = [self.name, self._source.lag_unit, self._lags]
+        if self._feeding.idle_after is not None:
+            arguments.append(self._idle)
+            self._idle = []
+        self._reached = await self._nodes.ask(self.node, "lag", *arguments)
 
     async def _wait_for_backpressure(self) -> None:
         """Wait while a sink or a node is behind, so that no backlog fills a node's memory."""
@@ -357,17 +479,5 @@ class _SourceRunner:
         return ""
 
 
-def _check_options(
-    reading: SourceOptions, input: ir.Collection, has_watermark: bool, stop: StopConditions
-) -> None:
-    if has_watermark and reading.lateness is None and not stop.ends_input:
-        raise BloomishError(
-            f"{input.name} has a watermark, so the source must know how late a row may be",
-            cure="add `--lateness NUMBER`; 0 if the rows come in the order of their times",
-        )
-    numbers = [column.name for column in input.columns if column.type == ir.Plain("int")]
-    if reading.id_column and reading.id_column not in numbers:
-        raise BloomishError(
-            f"--id: {input.name} has no int column {reading.id_column!r}",
-            cure=f"give the input a column such as `{reading.id_column}=int`",
-        )
+def _rejection_text(record: RejectedRecord) -> str:
+    return f"{record.reason}\n  {row_text(record.input, record.row)}"

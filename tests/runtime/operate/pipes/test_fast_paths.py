@@ -23,9 +23,10 @@ from bloomish.runtime.operate.pipes import record_admission
 from bloomish.runtime.operate.pipes.interface import Chunk
 from bloomish.runtime.operate.pipes.record_admission import (
     RecordAdmission,
-    SourceBatch,
+    SourceInput,
     SourceOptions,
 )
+from bloomish.runtime.operate.pipes.source_batch import SourceBatch
 
 USUAL = {
     "int": ["0", "7", "-33", "70000", str(2**63 - 1), str(-(2**63))],
@@ -100,15 +101,18 @@ class Case:
         state, batch, sizes = Partition(""), SourceBatch(), Random(most)
         for start, end, lateness in ((0, 300, 0), (300, 600, 5))[self.now % 2 :]:
             reading = SourceOptions(lateness, max_jump=50, id_column=self.id)
-            admit = RecordAdmission(self.source, self.input, self.time, reading).admit
+            admit = RecordAdmission(
+                self.source, [SourceInput(self.input, self.time)], reading
+            ).admit
             while records := self.records[start : min(end, start + sizes.randint(1, most))]:
                 start += len(records)
                 state = admit(state, Chunk(records, start, header=self.header), batch)
-        rows = unpack_value(batch.all_rows())
-        earliest = None if self.time is None else batch.earliest_time(self.time)
+        given = batch.inputs[self.input.name]
+        rows = unpack_value(given.all_rows())
+        earliest = None if self.time is None else given.earliest_time(self.time)
         assert len(rows) == batch.size
         found = Counter(map(repr, rows)), earliest, state, batch.aside, batch.counts
-        return found, sum(one.rows for one in batch.packed)
+        return found, sum(one.rows for one in given.packed)
 
 
 def one_by_one(self, records):
@@ -154,7 +158,7 @@ def test_a_greater_lateness_does_not_take_a_mark_back():
         Partition(""),
     )
     for lateness, records in ((0, ["[9]", "[10]"]), (5, ["[8]", "[11]"])):
-        admit = RecordAdmission(source, input, 0, SourceOptions(lateness)).admit
+        admit = RecordAdmission(source, [SourceInput(input, 0)], SourceOptions(lateness)).admit
         state = admit(state, Chunk(records, lateness), SourceBatch())
     assert (state.late, state.mark) == (1, 10)
 

@@ -13,9 +13,10 @@ from bloomish.runtime.network.framing import pack, unpack_value
 from bloomish.runtime.operate.pipes.interface import Chunk
 from bloomish.runtime.operate.pipes.record_admission import (
     RecordAdmission,
-    SourceBatch,
+    SourceInput,
     SourceOptions,
 )
+from bloomish.runtime.operate.pipes.source_batch import SourceBatch
 
 INT = ir.Plain("int")
 INPUT = ir.Collection("click", "input", (ir.Column("id", INT), ir.Column("time", INT)))
@@ -28,14 +29,15 @@ def admitted(records, sizes):
     state, batch, start = Partition("0"), SourceBatch(), 0
     while some := records[start : start + next(sizes)]:
         start += len(some)
-        admission = RecordAdmission(SOURCE, INPUT, 1, READING)
+        admission = RecordAdmission(SOURCE, [SourceInput(INPUT, 1)], READING)
         state = Partition(*unpack_value(pack(admission.admit(state, Chunk(some, start), batch))))
-    spans = (Span(*span) for span in unpack_value(batch.all_spans()))
+    given = batch.inputs["click"]
+    spans = (Span(*span) for span in unpack_value(given.all_spans()))
     places = [place for span in spans for place in span.all_places()]
-    for (_, time), place in zip(unpack_value(batch.all_rows()), places, strict=True):
+    for (_, time), place in zip(unpack_value(given.all_rows()), places, strict=True):
         assert json.loads(records[place - 1]) == [time]
-    batch.rows, batch.packed = sorted(unpack_value(batch.all_rows())), []
-    batch.spans = []
+    given.rows, given.packed = sorted(unpack_value(given.all_rows())), []
+    given.spans = []
     return state, batch
 
 
@@ -55,16 +57,16 @@ def test_batches_and_restarts_change_nothing(seed):
     state, batch = whole
     assert (state.late, state.implausible, state.unreadable) == (len(late), 1, 1)
     assert [one.row[1] for one in batch.aside if one.kind == "late"] == late
-    assert len({number for number, _ in batch.rows}) == 700 - len(late)
+    assert len({number for number, _ in batch.inputs["click"].rows}) == 700 - len(late)
     assert (state.records, state.mark, state.held) == (702, max(times) - 5, ())
     assert ("implausible", "click:clicks/0", 251) in [one[3:] for one in batch.aside]
 
 
 def test_a_held_row_passes_at_the_end_unless_a_later_row_is_behind_it():
     state, batch = admitted(["[1]", "[2]", "[9000]", "[3]", "[7000]"], iter(lambda: 2, 0))
-    assert [time for _, time in batch.rows] == [1, 2, 3] and state.mark == -2
-    state = RecordAdmission(SOURCE, INPUT, 1, READING).end(state, batch)
-    assert [time for _, time in batch.rows] == [1, 2, 3, 7000]
+    assert [time for _, time in batch.inputs["click"].rows] == [1, 2, 3] and state.mark == -2
+    state = RecordAdmission(SOURCE, [SourceInput(INPUT, 1)], READING).end(state, batch)
+    assert [time for _, time in batch.inputs["click"].rows] == [1, 2, 3, 7000]
     assert (state.implausible, state.has_ended, state.held) == (1, True, ())
     assert batch.aside[0][2].endswith("offset 3: 1 later row stayed far behind its time")
 
@@ -81,7 +83,7 @@ def test_a_held_row_passes_at_the_end_unless_a_later_row_is_behind_it():
 def test_a_time_whose_window_cannot_close_is_implausible(type_, usual, great):
     input = ir.Collection("click", "input", (ir.Column("time", ir.Plain(type_)),))
     for max_jump in (None, math.inf):
-        admission = RecordAdmission(SOURCE, input, 0, SourceOptions(5, max_jump))
+        admission = RecordAdmission(SOURCE, [SourceInput(input, 0)], SourceOptions(5, max_jump))
         state, batch = Partition("0"), SourceBatch()
         for time in (usual, usual, great, great, great):
             state = admission.admit(state, Chunk([json.dumps([time])], 0), batch)

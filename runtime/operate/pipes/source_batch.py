@@ -1,0 +1,84 @@
+"""What one commit of a node gets from a source: rows, their places, and rejected records."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from dataclasses import dataclass, field
+from itertools import chain
+from operator import itemgetter
+from typing import Any, NamedTuple
+
+from msgpack import Packer
+
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.input.source_partitions import Span
+from bloomish.runtime.network.framing import pack
+
+
+class PackedBatchRows(NamedTuple):
+    """Rows that the engine has read: their bytes in MessagePack, their number and least time."""
+
+    data: bytes
+    rows: int
+    least: int
+    span: Span
+
+
+class RejectedRecord(NamedTuple):
+    """A record that is set aside.  A client gets it as a `RejectedRow`."""
+
+    input: str
+    row: Row
+    reason: str
+    kind: str
+    partition: str
+    place: int | str
+
+
+@dataclass
+class InputRows:
+    """The rows of a batch for one input."""
+
+    rows: list[Row] = field(default_factory=list)
+    spans: list[Span] = field(default_factory=list)
+    """Where the `rows` were read."""
+    packed: list[PackedBatchRows] = field(default_factory=list)
+    """Further rows."""
+
+    @property
+    def size(self) -> int:
+        """The number of all rows."""
+        return len(self.rows) + sum(batch.rows for batch in self.packed)
+
+    def earliest_time(self, time: int) -> Any:
+        """Return the least value that a row has in its time column, or None."""
+        times = chain(map(itemgetter(time), self.rows), (batch.least for batch in self.packed))
+        return min(times, default=None)
+
+    def all_rows(self) -> bytes:
+        """Return all rows as an array in MessagePack."""
+        header = Packer().pack_array_header
+        others = pack(self.rows).removeprefix(header(len(self.rows)))
+        return b"".join([header(self.size), others, *(batch.data for batch in self.packed)])
+
+    def all_spans(self) -> bytes:
+        """Return where `all_rows` were read, as an array in MessagePack."""
+        spans = [*self.spans, *(packed.span for packed in self.packed)]
+        return pack([*map(tuple, spans)])
+
+
+@dataclass
+class SourceBatch:
+    """What one commit of a node gets from a source."""
+
+    inputs: defaultdict[str, InputRows] = field(default_factory=lambda: defaultdict(InputRows))
+    aside: list[RejectedRecord] = field(default_factory=list)
+    counts: Counter[str] = field(default_factory=Counter)
+    """How many records were late, implausible and unreadable."""
+    firsts: dict[tuple[str, str], RejectedRecord] = field(default_factory=dict)
+    """The first record of each of these kinds and each partition."""
+
+    @property
+    def size(self) -> int:
+        """The number of all rows."""
+        return sum(rows.size for rows in self.inputs.values())
