@@ -110,10 +110,10 @@ class Hop:
 class Point:
     """A point of order: a rule whose effect depends on the schedule.
 
-    Order or completeness matters only among rows that agree in the columns of `gate`; an empty gate
-    means the whole collection. `entry` is the path from a channel or input to the head of the rule.
-    `inference` is the label of the inference rule that found the point. `guards` names what guards
-    the order, if the rule belongs to a protocol that declares it.
+    Order or completeness matters only among rows that agree in the columns of `gate`; an empty
+    scope means the whole collection. `entry` is the path from a channel or input to the head of the
+    rule.  `inference` is the label of the inference rule that found the point. `guards` names what
+    guards the order, if the rule belongs to a protocol that declares it.
 
     `missing` is the fact about the rule that has no proof. `why` says what could go wrong without
     that fact. It is known to go wrong only if the point has a `counterexample`. `rejects` says that

@@ -1,4 +1,4 @@
-"""Does a program come to rest?  Replicas that never do cannot agree.
+"""Does a program become quiescent?  Replicas that never do cannot agree.
 
 A clock that is read in every tick makes new rows for ever. So does a rule that keeps incrementing
 its own result, unless each step needs a message from outside.

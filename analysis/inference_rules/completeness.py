@@ -102,9 +102,10 @@ def _groups_by(case: RuleContext, use: BodyAtom, key: tuple[str, ...]) -> bool:
 def r14_contract(case: RuleContext) -> None:
     """Trust a module that declares which of its rows are complete, and when.
 
-    `protocol(sealed={rows: complete})` promises that all rows of a group are there once `complete`
-    names the group. A rule that waits for `complete(k)` may therefore negate or total the rows of
-    `k` as if they were constant. Only what depends on other groups or collections may still change.
+    `protocol(sealed={rows: complete})` promises that all rows of a seal group are there once
+    `complete` names the group. A rule that waits for `complete(k)` may therefore negate or total
+    the rows of `k` as if they were constant. Only what depends on other groups or collections may
+    still change.
 
         seal = use(Receiver)                       # from bloomish.programs.protocols.sealing
         total = output(job=Any, n=int)

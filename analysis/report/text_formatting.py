@@ -44,7 +44,7 @@ def source_line(source: str) -> Iterator[str]:
 
 
 def warning_lines(warnings: Iterable[str]) -> Iterator[str]:
-    """Yield each warning with its cure, and with the comment that answers it if there is one."""
+    """Yield each warning with its fix, and with the comment that answers it if there is one."""
     for warning in warnings:
         yield f"warning: {warning}"
         if isinstance(warning, Diagnostic):

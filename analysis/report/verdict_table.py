@@ -80,7 +80,7 @@ def lines_by_verdict(report: Report) -> Iterator[str]:
 
 
 def _is_folded(verdict: Verdict) -> bool:
-    """Return whether a verdict is on a protocol's own collection, or on the outbox of one voice."""
+    """Return whether a verdict is on a protocol's own collection, or on a deduplication outbox."""
     is_voice = Path(verdict.span.file).match("programs/log/voice.py")
     return verdict.word == "protocol" or (is_voice and verdict.word == "ordered")
 

@@ -229,7 +229,7 @@ def _print_report(report: dict[str, Any], tried: Coverage) -> None:
         click.echo("  trusting verdicts: some schedules were left out, so nothing is proved")
     print_lines(report["inserts"], "  inserted: ")
     if report["busy_rules"]:
-        click.echo("  some schedules never come to rest")
+        click.echo("  some schedules never become quiescent")
     print_lines(busy_rule_lines(report["busy_rules"]))
     print_lines(report["bounded"], "  limit reached: ")
     if report["converged"]:

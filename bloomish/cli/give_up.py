@@ -1,4 +1,4 @@
-"""`bloomish give-up`: the cure for a command of a log that never ends."""
+"""`bloomish give-up`: the fix for a command of a log that never ends."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`bloomish idle`: the cure for a partition that holds a watermark back."""
+"""`bloomish idle`: the fix for a partition that holds a watermark back."""
 
 from __future__ import annotations
 

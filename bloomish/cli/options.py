@@ -14,7 +14,7 @@ from bloomish.targets.spec import TargetSpec
 
 
 class IntegerType(click.ParamType[int]):
-    """An option that takes a whole number with a given minimum."""
+    """An option that takes an integer with a given minimum."""
 
     name = "n"
 

@@ -1,4 +1,4 @@
-"""`bloomish repair`: the cure for replicas that differ, if no majority agrees."""
+"""`bloomish repair`: the fix for replicas that differ, if no majority agrees."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`bloomish reset-time`: the cure for a wrong clock that has got into the log of a service."""
+"""`bloomish reset-time`: the fix for a wrong clock that has got into the log of a service."""
 
 from __future__ import annotations
 

@@ -159,7 +159,7 @@ def _primary_lines(statuses: Statuses) -> Iterator[str]:
     hosted = hosted_nodes(statuses)
     members = member_reports(statuses)
     for node, name in primary_by_node(statuses).items():
-        line = f"{node}: the primary is {name}, in reign {members[node][name]['reign']:,}"
+        line = f"{node}: the primary is {name}, in term {members[node][name]['reign']:,}"
         rejected = hosted[node]["rejected_rows"]
         yield line + f"; {pluralize(rejected, 'rejected row')}" * bool(rejected)
 

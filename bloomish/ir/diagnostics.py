@@ -50,7 +50,7 @@ class Diagnostic(Message):
 
     @property
     def how_to_ignore(self) -> str:
-        """The line that follows the cure."""
+        """The line that follows the fix."""
         return f"  if it is meant, add the comment `# bloomish: ignore[{self.code}]`"
 
 

@@ -11,7 +11,7 @@ from bloomish.deprecated import former_keywords, former_name
 from bloomish.ir import Span
 
 HELP = "\n  help: "
-"""Stands between what is wrong and its cure."""
+"""Stands between what is wrong and its fix."""
 _CELL = re.compile(r"^<ipython-input-|/ipykernel_\d+/\d+\.py$")
 """The names that IPython gives to the cells of a notebook."""
 

@@ -49,7 +49,7 @@ def tick_values() -> int:
     """Return how many values one tick may derive."""
     text = os.environ.get(TICK_VARIABLE) or str(TICK_VALUES)
     if not (text.isdecimal() and len(text) < 16 and int(text) > 0):
-        raise BloomishError(f"{TICK_VARIABLE}={text}: this is not a positive whole number")
+        raise BloomishError(f"{TICK_VARIABLE}={text}: this is not a positive integer")
     return min(int(text), _LOWER_LIMIT.get() or int(text))
 
 

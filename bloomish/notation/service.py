@@ -262,7 +262,7 @@ class Migration(CompoundCollection):
 
 def _check_limit(name: str, value: Any, types: tuple[type, ...], most: int) -> None:
     if value is not None and not (type(value) in types and 0 < value <= most):
-        number = "number" if float in types else "whole number"
+        number = "number" if float in types else "integer"
         fail(
             "SRV05",
             f"`{name}` of a task is {value!r}, but must be a {number} above 0 and up to {most:,}",

@@ -47,7 +47,7 @@ INDEX = ".[]"
 
 
 def index_error(text: str) -> tuple[str, str]:
-    """Return what is wrong with `text[...]` for a value that is no Json, and the cure."""
+    """Return what is wrong with `text[...]` for a value that is no Json, and the fix."""
     return (
         f"`{text}[...]`: only a value of type Json can be indexed in a rule, and not by a slice",
         f"a MapUnion has `{text}.at(key)`; an item of a tuple is `field({text}, 0, int)`",

@@ -478,7 +478,7 @@ class RemoteNode(SharedState):
         return rows
 
     async def _dropped_entries(self) -> list[Any]:
-        """Return the numbered entries that the node has set aside, on disk or in memory."""
+        """Return the numbered entries of the node's rejected rows, on disk or in memory."""
         if ASIDE in self.collections:
             return await self.contents(ASIDE)
         entries: list[Any] = []

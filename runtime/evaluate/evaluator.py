@@ -83,7 +83,7 @@ class Series:
 
 @dataclass(frozen=True, slots=True)
 class RejectedRow:
-    """A row that made a tick fail, or was set aside.  `number` counts those of its node."""
+    """A row that made a tick fail, or was rejected.  `number` counts those of its node."""
 
     number: int
     collection: str
@@ -98,7 +98,7 @@ class RejectedRow:
 
 
 def is_same_rejection(row: RejectedRow, entry: Sequence[object]) -> bool:
-    """Return whether an entry that a node has set aside on disk is this row from its memory."""
+    """Return whether an entry in a node's table of rejected rows is this row from its memory."""
     number, collection, _, reason, kind = entry[:5]
     is_alike = (number, collection, kind) == (row.number, row.collection, row.kind)
     return is_alike and str(reason).endswith(row.reason)

@@ -50,7 +50,7 @@ class ConnectionLimits:
 
 
 class Primary(NamedTuple):
-    """The member of a group that runs its node in some reign.  Later reigns count higher."""
+    """The member of a group that runs its node in some primary term.  Later terms count higher."""
 
     reign: int
     member: str
@@ -165,9 +165,9 @@ class ConnectionContext:
     """The latest primary that this node has heard of, for each replicated peer."""
     gate: Callable[[Callable[[], None]], None] | None = None
     """If this node is replicated: takes a function that writes to a client, and calls it when the
-    group has confirmed the reign."""
+    group has confirmed the primary term."""
     hosted: Callable[[], object] | None = None
-    """At a keeper: returns the `Inbound` of the hosted node, or why there is none."""
+    """At a storage node: returns the `Inbound` of the hosted node, or why there is none."""
     loop: LoopCallbacks = field(init=False)
     clients: ClientCallbacks = field(init=False)
     """The node sets `loop` and `clients` when it is created."""

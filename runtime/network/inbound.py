@@ -338,7 +338,7 @@ class InboundConnection(FramedConnection):
             self._welcome_client(hello.get("brief") is True, hello.get("operator") is True)
 
     def _hand_to_hosted_node(self, hosted: object, hello: dict[str, Any], body: bytes) -> None:
-        """Give this connection to the node that a keeper hosts, or say why that is impossible."""
+        """Give this connection to the hosted node of a group, or say why that is impossible."""
         self.inbound.unidentified.pop(self, None)
         if not isinstance(hosted, Inbound):  # that is usual, so it is not counted
             self.send(pack([MessageKind.REFUSED, hosted, True]))

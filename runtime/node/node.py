@@ -167,7 +167,7 @@ class Node:
         self.memory = MemoryMonitor(program, self, core, context, loop.wake)
         self.holds = BackupBarriers(self)
         clients.verbs |= self.administration.verbs | self.memory.request_handlers
-        if disk is None:  # otherwise the keeper has the store
+        if disk is None:  # otherwise the storage node has the store
             clients.verbs |= self.copies.request_handlers | self.holds.request_handlers
         context.loop = loop
         context.clients = loop.audience = clients

@@ -362,7 +362,7 @@ async def _pause_calls(nodes: Mapping[str, RemoteNode], pause: str) -> AsyncIter
                     why = cuts.why_no_cut(dict(zip(nodes, states, strict=True)), pause)
         except TimeoutError:
             raise BloomishError(
-                f"the groups did not come to rest within {PAUSED - ANSWER:g} s: {why}",
+                f"the groups did not become quiescent within {PAUSED - ANSWER:g} s: {why}",
                 cure="each group needs a majority; see `bloomish status`, and try again",
             ) from None
         yield

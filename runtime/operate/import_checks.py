@@ -86,7 +86,7 @@ def require_complete_export(lines: Iterable[str], program: ir.Program, file: Pat
         raise BloomishError(
             f"{file} lacks the rows of the log. It is only a part of an export, or its replica "
             "never had the state",
-            cure="use a whole export, a backup, or the disk of a replica",
+            cure="use a complete export, a backup, or the disk of a replica",
         )
 
 

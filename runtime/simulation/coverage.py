@@ -108,7 +108,7 @@ def compute_coverage(
     """Return what runs have tried.
 
     `kept_promise` says whether `pre` and `post` shared a row.  `compared` has the collections whose
-    replicas were compared at rest; it is None if the test does not do that.
+    replicas were compared at quiescence; it is None if the test does not do that.
     """
     properties = specification_collections(cluster)
     untested = [*_untested_invariants(cluster, fired)]
@@ -132,7 +132,7 @@ def compute_coverage(
             name = f"converged({replicated_table.collection})"
             properties = (*properties, name)
             if replicated_table.collection not in compared:
-                why = "no two nodes had it at rest, with rows in it"
+                why = "no two nodes had it at quiescence, with rows in it"
                 untested.append(UntestedProperty(name, why))
     return Coverage(properties, tuple(untested), tuple(idle_rules(_programs(cluster), fired)))
 

@@ -52,7 +52,7 @@ def coverage_lines(tried: Coverage) -> Iterator[str]:
 
 
 def busy_rule_lines(busy: Sequence[str]) -> Iterator[str]:
-    """Yield a line for each rule in `busy`, which keeps the program from coming to rest."""
+    """Yield a line for each rule in `busy`, which keeps the program from becoming quiescent."""
     yield from (f"    kept busy by {text}" for text in busy[:SHOWN])
     if len(busy) > SHOWN:
         yield f"    and {len(busy) - SHOWN} more: see --format json"

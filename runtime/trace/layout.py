@@ -62,7 +62,7 @@ class Diagram:
     unrecorded: list[list[int]] = field(default_factory=list)
     """[moment, node, collection] of a table that has grown too large for the trace"""
     replicas: list[list[Any]] = field(default_factory=list)
-    """[collection, nodes] that should be equal at rest"""
+    """[collection, nodes] that should be equal at quiescence"""
     findings: list[list[Any]] = field(default_factory=list)
     """[moment, node, text, is a violation]: what is wrong, in the order of time"""
     opening: tuple[int, int] = (0, -1)

@@ -102,7 +102,7 @@ def generated_collections(members: Sequence[tuple[str, ir.Program]]) -> tuple[st
 
 
 def replicated_tables(members: Sequence[tuple[str, ir.Program]]) -> Iterator[Replicas]:
-    """Yield the tables that several nodes hold, and that should be equal at rest.
+    """Yield the tables that several nodes hold, and that should be equal at quiescence.
 
     A program states them with `converged(table)`.  If it states none, all its tables and outputs
     are compared, but not those of the modules that it uses: protocols keep different notes at each

@@ -1,4 +1,4 @@
-"""Plays a story for a page to draw: who heard what, and what the nodes hold at rest."""
+"""Plays a story for a page to draw: who heard what, and what the nodes hold at quiescence."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Message(TypedDict):
 
 
 class Node(TypedDict):
-    """What a node heard, in this order, and the rows that it holds at rest, by collection."""
+    """What a node heard, in this order, and the rows that it holds at quiescence, by collection."""
 
     name: str
     up: bool

@@ -225,7 +225,7 @@ def net_changes(
 
 
 class StateCollections:
-    """Names the collections that hold the tables and kept views of one state.
+    """Names the collections that hold the tables and materialised views of one state.
 
     It adds each collection when it is first needed.
 

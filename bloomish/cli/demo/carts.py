@@ -105,7 +105,7 @@ def recorded_actions(limit: int | None) -> dict[str, list[Action]]:
 async def run_cart(
     cart: Cart, actions: dict[str, list[Action]], evaluator: str, progress: Callable[[int], None]
 ) -> CartRun:
-    """Run six processes from start to rest, and return what the replicas hold then."""
+    """Run six processes from start to quiescence, and return what the replicas hold then."""
     outcome = CartRun(cart, sum(map(len, actions.values())))
     # One cart is meant to go wrong, so the warning about missing coordination is turned off.
     launching = launch(cart.target, coordinate=cart.coordinate, evaluator=evaluator, check=False)

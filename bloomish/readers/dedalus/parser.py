@@ -229,7 +229,7 @@ class _DedalusParser:
             raise self.unexpected_token_error("a variable or a constant")
         if word.replace(".", "", 1).isdigit():
             if not _WHOLE.fullmatch(word) or int(word) >= 2**63:
-                raise self.unexpected_token_error("a whole number of 64 bits")
+                raise self.unexpected_token_error("an integer of 64 bits")
             return ir.Const(sign * int(self.consume_token()))
         self.consume_token()
         return ir.Var(word) if word[0] == "_" or word[0].isupper() else ir.Const(word)

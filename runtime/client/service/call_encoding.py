@@ -285,7 +285,7 @@ class Signature:
         raise BadCall(
             f"{self.name}: `{self.limit_option}` is {truncated_repr(limit)}, but a page has at "
             "least one row",
-            cure="pass a whole number above 0, or leave it out",
+            cure="pass an integer above 0, or leave it out",
         )
 
     def page_start(self, cursor: object, arguments: Sequence[Any]) -> PageStart | None:

@@ -22,7 +22,7 @@ class Item(NamedTuple):
 class Entries:
     """The items of a map.
 
-    Keys are text, bytes, whole numbers, and tuples of these.  Values may also be floats and bools,
+    Keys are text, bytes, integers, and tuples of these.  Values may also be floats and bools,
     and dicts and lists that JSON can hold.
     """
 

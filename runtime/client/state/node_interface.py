@@ -79,9 +79,9 @@ def checked_seconds(name: str, seconds: float, zero: bool = True, endless: bool 
 
 
 def checked_count(name: str, count: int, least: int = 1, most: int = (1 << 62) - 1) -> int:
-    """Return a whole number, or raise RequestFailed."""
+    """Return an integer, or raise RequestFailed."""
     if isinstance(count, bool) or not isinstance(count, int) or not least <= count <= most:
         raise RequestFailed(
-            f"`{name}` cannot be {count!r}", cure=f"give a whole number from {least} to {most}"
+            f"`{name}` cannot be {count!r}", cure=f"give an integer from {least} to {most}"
         )
     return count

@@ -25,7 +25,7 @@ def checked_key(key: Any) -> Any:
     if isinstance(key, bool) or not isinstance(key, (str, bytes, int)):
         raise RequestFailed(
             f"{key!r} ({type(key).__name__}) cannot be a key",
-            cure="use text, bytes, whole numbers, or tuples of these",
+            cure="use text, bytes, integers, or tuples of these",
         )
     return key
 

@@ -46,7 +46,7 @@ READS = {
     "inequality": ("and tests each", "look up the values that pass, or delete the other rows"),
     "comparison": (
         "and compares each",
-        "give one column two bounds, as in `(t - 60 <= at) & (at <= t)`, or test its kept `min_`",
+        "give one column two bounds, as in `(t - 60 <= at) & (at <= t)`, or test a stored `min_`",
     ),
     "range": (
         "and compares each",

@@ -4,7 +4,7 @@ A step that finds many rows is fine if each of them gives a row of the result.  
 later step may drop the rows, or if the head may merge them.  The rows of an event are followed
 through further rules, until they reach a result.
 
-The engine cures some waste by itself, and that is left out here: it keeps totals, the summaries of
+The engine fixes some waste by itself, and that is left out here: it keeps totals, the summaries of
 large groups, and the matches of a computed column.  See `docs/explanation/engine.md`.
 """
 

@@ -71,7 +71,7 @@ class BackupBarriers:
         return send_reply(client, request, None)
 
     def _handle_release(self, client: ClientConnection, request: int, name: str) -> None:
-        """End a hold.  Reply whether it has lasted until now, in one life and in one reign."""
+        """End a hold.  Reply whether it has lasted, in one incarnation and one primary term."""
         speaker = self._end_hold(name)
         if speaker is None or speaker.stopped is not None:
             return send_reply(client, request, False)

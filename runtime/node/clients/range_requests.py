@@ -235,7 +235,7 @@ class RangeRequests:
         """
         asked = self._parse_range(view, name, start, end)
         if limit is not None and (type(limit) is not int or limit < 0):
-            raise RequestError(f"a limit is a whole number from 0 on, and this one is {limit!r}")
+            raise RequestError(f"a limit is an integer from 0 on, and this one is {limit!r}")
 
         def send(rows: Sequence[Row]) -> int:
             return self._clients.replies.send_rows(client, request, rows)

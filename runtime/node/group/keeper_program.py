@@ -1,6 +1,6 @@
-"""The program of a group's members: the keeper, which carries the program of the hosted node.
+"""The storage program, which a group's members run.  It carries the hosted node's program.
 
-That program is a fact of the keeper, and the keeper declares its functions.  So a change of the
+That program is a fact of the storage program, which declares its functions.  So a change of the
 hosted program is an upgrade of the log.  The members switch together, once all have the new one.
 """
 
@@ -24,9 +24,9 @@ from bloomish.targets.external_lookup import find_external
 from bloomish.targets.roles import Roles, TargetRole
 
 ROLE = "replica"
-"""The role of the members in the keeper's rules."""
+"""The role of the members in the storage node's rules."""
 LOG = "order.log."
-"""The path of the keeper's log."""
+"""The path of the storage node's log."""
 CLAIM = "claim"
 COMMIT = "commit"
 HOSTING = "hosting"
@@ -34,15 +34,15 @@ HEAD = "head"
 STORED = "stored"
 VACANCY = "vacancy"
 ACCEPT, DECIDE, SUSPECT = (LOG + name for name in ("accept", "decide", "detector.suspect"))
-"""The collections of the keeper that the runtime uses."""
+"""The collections of the storage node that the runtime uses."""
 PROGRAM = "hosted_program"
 """The const with the text of the hosted program."""
 _PREFIX = "hosted."
-"""The keeper declares each function of the hosted program under its name with this prefix."""
+"""The storage node declares each function of the hosted program under its name with this prefix."""
 
 
 class LogHead(NamedTuple):
-    """The present reign, the claim that began it, and the number of its last command."""
+    """The present term, the claim that began it, and the number of its last command."""
 
     reign: int
     holder: str
@@ -113,14 +113,14 @@ def _storage_program_ir() -> ir.Program:
 
 
 def hosted_text(keeper: ir.Program) -> str:
-    """Return the text of the program that a keeper hosts; "" if it is no keeper."""
+    """Return the text of the program that a storage node hosts; "" if it is no storage node."""
     is_keeper = any(collection.name.startswith(LOG) for collection in keeper.collections)
     found = (facts.rows[0][0] for facts in keeper.facts if facts.collection == PROGRAM)
     return str(next(found, "")) if is_keeper else ""
 
 
 def hosted_program(keeper: Version, newest: Version) -> Version:
-    """Return the program that a keeper hosts.  That is `newest`, unless an upgrade is under way."""
+    """Return the hosted program.  That is `newest`, unless an upgrade is under way."""
     functions: Mapping[str, Any] = {
         name.removeprefix(_PREFIX): function
         for name, function in keeper.externals.functions.items()
@@ -134,7 +134,7 @@ def hosted_program(keeper: Version, newest: Version) -> Version:
 
 
 def expand_groups(declared: Roles) -> Roles:
-    """Return a cluster as its processes see it: each group is a role of replicas, with a keeper."""
+    """Return a cluster as its processes see it: each group is a role of storage nodes."""
     found: list[TargetRole] = []
     for role in declared.roles:
         require_replicable(role)

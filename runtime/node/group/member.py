@@ -1,4 +1,4 @@
-"""What a member of a group does beside its keeper: it claims reigns, and runs the hosted node."""
+"""What a member does beside its storage node: it claims terms, and runs the hosted node."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ if TYPE_CHECKING:
     from bloomish.runtime.client.client import RemoteNode
 
 LOOK = 0.1
-"""Seconds between two looks at the keeper."""
+"""Seconds between two looks at the storage node."""
 STEP_DOWN = 30
 """A primary steps down if its log has taken none of its commands for this many looks."""
 PATIENCE = 20
@@ -97,17 +97,17 @@ def require_compatible_rows(store: Path, hosted: Version) -> None:
 
 
 class GroupMember:
-    """One member of a group, for as long as one node runs its keeper."""
+    """One member of a group, for as long as one node runs its storage node."""
 
     def __init__(self, keeper: Node, hosting: HostingCallbacks) -> None:
         self._keeper = keeper
         self._hosting = hosting
         self._claim = (0, "")
-        """The reign that this member has claimed last, and the name of that claim."""
+        """The term that this member has claimed last, and the name of that claim."""
         self._node: Node | None = None
         self._disk: GroupDisk | None = None
         self._news = asyncio.Event()
-        """Set when a claim or the first commit may have taken effect, or a reign has ended."""
+        """Set when a claim or the first commit may have taken effect, or a term has ended."""
         self._has_ended = asyncio.Event()
         self._seed = find_initial_store(hosting.data, hosting.node)
         keeper.transport.context.hosted = self._hosted_inbound
@@ -153,7 +153,7 @@ class GroupMember:
     # -- claims
 
     async def run(self) -> None:
-        """Claim each reign that this member should have.  Stop the keeper if the node fails."""
+        """Claim each term that is due.  Stop the storage node if the hosted node fails."""
         try:
             while True:
                 await self._wait_for_news()
@@ -169,7 +169,9 @@ class GroupMember:
         except (BloomishError, StoreError, UpgradeRefused, OSError) as fault:
             self._keeper.stop(f"cannot run {self._hosting.node}: {fault}")
         except Exception:
-            self._keeper.stop(f"a reign ended in a bug of bloomish:\n{traceback.format_exc()}")
+            self._keeper.stop(
+                f"a primary term ended in a bug of bloomish:\n{traceback.format_exc()}"
+            )
 
     def _has_rows(self) -> bool:
         return BEGUN in decode_cells(self._keeper.evaluator.contents(STORED)).notes
@@ -178,7 +180,7 @@ class GroupMember:
         keeper = self._keeper
         keeper.loop.on_changes = None
         is_vacant = (head.reign + 1,) in keeper.evaluator.contents(VACANCY)
-        if is_vacant or head.holder == keeper.address:  # then an earlier life or reign has ended
+        if is_vacant or head.holder == keeper.address:  # then an earlier term has ended
             self._claim = (head.reign + 1, token_hex(8))
             patience = PATIENCE + keeper.evaluator.count(STORED) // ROWS_PER_BEAT
             keeper.loop.on_changes = self._make_head_callback
@@ -199,7 +201,7 @@ class GroupMember:
         elif disk is None or disk.on_log_applied(head):
             self._news.set()
 
-    # -- a reign
+    # -- a term
 
     async def _run_as_primary(self, reign: int) -> None:
         """Run the hosted node until this member is deposed, or loses touch with its group."""
@@ -223,7 +225,7 @@ class GroupMember:
             if self._seed is not None and not disk.is_new:
                 retire_initial_store(self._seed)
             self._seed = None
-            keeper.log.info("this member is the primary of %s, in reign %s", hosting.node, reign)
+            keeper.log.info("this member is the primary of %s, in term %s", hosting.node, reign)
             self._node = node = hosting.make(disk, lambda _: self._has_ended.set())
             await hosting.run(node, self._has_ended, partial(self._insert, HOSTING, (reign,)))
             if node.stopped:
@@ -243,7 +245,7 @@ class GroupMember:
                 await ended.close(0.0)
 
     async def _prepared_disk(self, reign: int) -> GroupDisk:
-        """Return the disk of a reign, with the changes that must be committed before it begins."""
+        """Return the disk of a term, with the changes that must be committed before it begins."""
         keeper = self._keeper
         hosting = self._hosting
         path = (hosting.data or Path()) / f"{keeper.address}.sqlite"
@@ -288,7 +290,7 @@ class GroupMember:
         return [] if keeper.evaluator.count(SUSPECT) else others
 
     async def _watch_commits(self, bundles: FrameBatcher) -> None:
-        """End the reign if a command waits for too long.  Clients then look for another primary.
+        """End the term if a command waits for too long.  Clients then look for another primary.
 
         This counts looks, so that the time in which the process was busy or paused does not count.
         At each look, it also tells the `bundles` how many commits have got through.

@@ -1,4 +1,4 @@
-"""Turns the rows of a hosted node into the cells of its keeper, and back.
+"""Turns the rows of a hosted node into the cells of its storage node, and back.
 
 A cell has the name of its table and its row, as MessagePack.  Its key is a hash of that name and of
 the row's key.  The notes of the node's store are the rows of a table without a name.  Stores keep
@@ -7,7 +7,7 @@ the cells, so their form must not change.
 A cell for each changed row would cost all members much work, and most rows are soon changed again
 or deleted.  So a commit is usually one cell of the *journal*, with the changes as the evaluator has
 packed them.  When the journal is full, one commit *folds* it: that commit deletes the journal, and
-writes the cells of its net changes.  The first commit of a reign folds, too.  So the journal always
+writes the cells of its net changes.  The first commit of a term folds, too.  So the journal always
 belongs to the program that the notes name.
 """
 

@@ -5,9 +5,9 @@ breaks that, and so does damaged memory.  So each replica keeps *checksums* of i
 its position in the log, and compares them with those of the other members.
 `table_digests.py` computes them from the writes, and checks them with a slow scan.
 
-At rest, all replicas stand at one position.  Under load, each replica pauses its log at the next
-round whose number is a multiple of a power of two.  That power follows from the rate of rounds, so
-the replicas need no message to agree on it.
+At quiescence, all replicas stand at one position.  Under load, each replica pauses its log at the
+next round whose number is a multiple of a power of two.  That power follows from the rate of
+rounds, so the replicas need no message to agree on it.
 
 If a node has several logs, each advances at its own pace.  So the replicas hold a *meeting*.  One
 member asks all members to pause their logs where they are.  Then it asks them to advance each log

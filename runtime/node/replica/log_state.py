@@ -52,7 +52,7 @@ LAGS = 1000
 STUCK = 5.0
 """A node is not ready if one of its commands has waited for this many seconds."""
 AT_REST = (*HEARTBEATS, "Clocks.clock_reading")
-"""The name suffixes of the channels on which nodes send all the time, even at rest."""
+"""The name suffixes of the channels on which nodes send all the time, even at quiescence."""
 DECLARED = ("position", "member", "leader", "voting", "next_command", "undecided", "heartbeats")
 """The collections of `LogStatus`."""
 SAME_VERSION = "just after an upgrade, this ends by itself. If it lasts, install their version here"

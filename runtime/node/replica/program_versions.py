@@ -246,7 +246,7 @@ def _running_version(
             except FileNotFoundError:
                 pass
             except (Exception, SystemExit) as fault:  # the user's code may raise anything
-                log.warning("%s: the kept code of the running version fails: %r", path, fault)
+                log.warning("%s: the stored code of the running version fails: %r", path, fault)
         raise lost from None
 
 

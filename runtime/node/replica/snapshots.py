@@ -1,4 +1,4 @@
-"""Sends snapshots to other replicas (*receivers*) without blocking the sending replica.
+"""Sends snapshots to other replicas (*recipients*) without blocking the sending replica.
 
 The rules of `programs/log/snapshots.py` derive, sort and keep a whole snapshot in one tick.  That
 takes seconds for a million rows.  So a node runs other rules in their place:
@@ -6,7 +6,7 @@ takes seconds for a million rows.  So a node runs other rules in their place:
 1. When a replica wants a snapshot, the log applies nothing until the node has copied the tables.
    The engine copies only the machine words that encode the rows, which is quick.  Then the log goes
    on.
-2. When the receiver asks for a block, the node reads that many rows of the copy, and inserts them.
+2. When the recipient asks for a block, the node reads that many rows of the copy, and inserts them.
    The program's own rules turn these rows into snapshot parts, which are sent at once.
 
 This applies to each rule for `part` that reads a single table.  Other parts are derived by their
@@ -46,13 +46,13 @@ from bloomish.runtime.store.invariants import require_invariant
 COPIED = "-copied"
 """The input that says that the tables are copied."""
 SERVED = "-served"
-"""The input that says that a block goes to a receiver."""
+"""The input that says that a block goes to a recipient."""
 NUMBERS = "-numbers"
 """The input with the numbers of that block's rows."""
 SOURCE = "-source"
 """The prefix of the inputs for rows of the copy.  The name of the rows' table follows it."""
 ASKED = "-asked"
-"""The collection of the blocks that receivers of a snapshot wait for."""
+"""The collection of the blocks that recipients of a snapshot wait for."""
 MADE = "-made"
 """The collection of the snapshot parts that were made from this tick's rows."""
 NO_PART = ("",)
@@ -63,7 +63,7 @@ def send_snapshots_in_blocks(program: ir.Program) -> ir.Program:
     """Rewrite the snapshot rules of a program, so that `Snapshots` sends them in blocks."""
     declared = {collection.name: collection for collection in program.collections}
     for log in log_prefixes(program):
-        # In earlier releases, a receiver could not tell two copies of the same state apart.
+        # In earlier releases, a recipient could not tell two copies of the same state apart.
         piece = declared.get(log + PIECE)
         if piece is not None and any(column.name == "copy" for column in piece.columns):
             program = _rewrite_snapshot_rules(program, log)
@@ -188,10 +188,10 @@ class _TableCopy:
 
     name: str
     size: int
-    """How many rows receivers are told to expect.  They install the snapshot after that many."""
+    """How many rows recipients are told to expect.  They install the snapshot after that many."""
     unread: Iterator[tuple[str, Row]]
     blocks: list[bytes] = field(default_factory=list)
-    """The blocks read so far, kept in case a receiver asks again.  They are stored as bytes, so the
+    """The blocks read so far, in case a recipient asks again.  They are stored as bytes, so the
     garbage collector ignores them.
     """
 

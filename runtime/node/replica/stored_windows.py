@@ -26,7 +26,7 @@ from bloomish.targets.roles import roles
 log = logging.getLogger("bloomish.coordination")
 KEPT = (
     "keeps the windows and the order that its data was written with; a new cluster would take a "
-    "shorter window, take rows in the order of time, or wait for rest"
+    "shorter window, take rows in the order of time, or wait for quiescence"
 )
 KEPT_LOOKUPS = (
     "keeps the waits that its data was written with, so a final output may lack a row; a new "

@@ -77,7 +77,7 @@ def history_mismatch_text(first: str, second: str) -> str:
 
 
 def disk_loss_cure(name: str) -> str:
-    """Return the cure for a node without a log that runs with another disk."""
+    """Return the fix for a node without a log that runs with another disk."""
     return (
         f"start {name} with its own data folder. If that is gone, accept the loss of its rows: "
         f"`bloomish members replace {name} --empty`"
@@ -309,7 +309,7 @@ class DiskHandshake:
                 await self._shake_hands_with(self._peers)
             if self._other_rosters:
                 raise BloomishError(self._other_rosters)
-        if self._store is not None and not self._context.primary:  # the keeper has done that
+        if self._store is not None and not self._context.primary:  # the storage node has done that
             save_rosters(self._store.path, self._rosters)
 
     async def handshake_with_remaining_peers(self) -> None:

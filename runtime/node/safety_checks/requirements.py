@@ -5,8 +5,8 @@ A roster *places rows* if a rule ranks, counts or negates it, as in `index(node)
 the rule would look for a row at a node that never got it.  A rule that only joins a roster, as a
 broadcast does, places nothing.
 
-A roster *decides a frontier* if a window or a round closes, or the cluster is at rest, once all its
-nodes have reported.  A node that came later would send rows for windows that are closed.
+A roster *decides a frontier* if a window or a round closes, or the cluster is quiescent, once all
+its nodes have reported.  A node that came later would send rows for windows that are closed.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ REPLY_RECEIVERS = {
     "bloomish.programs.log.voice:ReplyReceiver",
     "bloomish.programs.log.backlog:StampedReplyReceiver",
 }
-"""The ears that get only replies.  A client that loses its disk loses their effects, too."""
+"""The receivers that get only replies.  A client that loses its disk loses their effects, too."""
 AWAITED = {
     f"{STREAMS}:Frontier": "producers",
     f"{STREAMS}:Rounds": "peers",

@@ -169,7 +169,7 @@ def clock_skew_warnings(statuses: Mapping[str, Status]) -> Iterator[tuple[str, s
 
 
 def agreed_time_warnings(statuses: Mapping[str, Status]) -> Iterator[tuple[bool, str, str]]:
-    """For each agreed time that is ahead, yield whether that is harmful, a text, and the cure."""
+    """For each agreed time that is ahead, yield whether that is harmful, a text, and the fix."""
     leads: dict[tuple[str, bool], list[float]] = defaultdict(list)
     for name, status in statuses.items():
         if (clock := status.get("clock")) and clock["agreed"] is not None:

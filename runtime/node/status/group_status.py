@@ -15,7 +15,7 @@ def member_reports(statuses: Statuses) -> dict[str, dict[str, GroupStatus]]:
 
 
 def primary_by_node(statuses: Statuses) -> dict[str, str]:
-    """Return the member that runs each replicated node, unless another knows of a later reign."""
+    """Return the member that runs each replicated node, unless another knows of a later term."""
     return {
         node: name
         for node, members in member_reports(statuses).items()

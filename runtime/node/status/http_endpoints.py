@@ -49,9 +49,9 @@ OF_SOURCES = {
     "records": "Records that were read",
     "holds_back": "1: the watermark waits for this partition",
     "silent_seconds": "Since the source has last reported its lag",
-    "late": "Records that were set aside as late",
-    "implausible": "Records that were set aside, because their time jumped ahead",
-    "unreadable": "Records that were set aside, because they are no rows",
+    "late": "Records that were rejected as late",
+    "implausible": "Records that were rejected, because their time jumped ahead",
+    "unreadable": "Records that were rejected, because they are no rows",
 }
 OF_SINKS = {
     "lag": "Results that wait for the sink",

@@ -57,7 +57,7 @@ def gap_acceptance_inputs(program: ir.Program) -> list[str]:
 
 
 def _module_paths(program: ir.Program, collection: str) -> list[str]:
-    """Return the paths of the modules of one voice that have a collection of this name."""
+    """Return the paths of the deduplication modules that have a collection of this name."""
     names = {declaration.name for declaration in program.collections}
     said = (
         declaration.name

@@ -50,7 +50,7 @@ class RolloutGate:
             return ""
         else:
             what = "down or without a vote"
-            cure = "`bloomish status` has the cure for each"
+            cure = "`bloomish status` has the fix for each"
         return (
             "this replica is not ready, because one more restart would take away the majority. "
             f"These members are {what}: {', '.join(sorted(unlisted or gone))}{HELP}{cure}"

@@ -486,9 +486,9 @@ class RunningCluster:
         return None
 
     async def quiet(self, window: float = 0.5, poll: float = 0.1) -> dict[str, Status]:
-        """Wait until the cluster is at rest, and return the statuses of its nodes.
+        """Wait until the cluster is quiescent, and return the statuses of its nodes.
 
-        At rest, every row sent to a running node has been processed and no insert waits. For
+        At quiescence, every row sent to a running node has been processed and no insert waits. For
         `window` seconds no tick has sent, stored or output anything; heartbeats and repeated sends
         of the same rows do not count.
         """

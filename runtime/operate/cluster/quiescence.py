@@ -1,13 +1,13 @@
-"""Decides from the statuses of its nodes whether a cluster is at rest (quiescent).
+"""Decides from the statuses of its nodes whether a cluster is quiescent.
 
-A cluster is *at rest* if all of this holds:
+A cluster is *quiescent* if all of this holds:
 
 1. No node has had news for a while: see `TickLoop.idle_seconds`.
 2. Every row that was sent to a running node has arrived, and no insert waits.
 3. After that, each node has ticked until its rules wanted no further tick.
 
-Timers and heartbeats go on at rest.  A slow node is therefore seldom seen between two ticks, and
-all nodes at once may never be.  So the third condition compares the statuses of two moments.
+Timers and heartbeats go on at quiescence.  A slow node is therefore seldom seen between two ticks,
+and all nodes at once may never be.  So the third condition compares the statuses of two moments.
 """
 
 from __future__ import annotations

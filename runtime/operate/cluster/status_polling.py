@@ -173,7 +173,7 @@ async def ready_replicas(file: ClusterFile) -> dict[str, Status]:
 
 
 def _with_default_fix(reason: str | Exception, cure: str) -> NoAnswer:
-    """Return the reason that a node or a connection gives, with its own cure or else `cure`."""
+    """Return the reason that a node or a connection gives, with its own fix or else `cure`."""
     message = Message.of(reason)
     return NoAnswer(message.what, message.cure or cure)
 

@@ -79,7 +79,7 @@ class BackupFollower:
             self._is_damaged = True
         for name in self.folder.unindexed_files():
             self._warn(f"the index does not list {self.folder.path / name}, so it is never pruned")
-        # Deleting comes before writing, so that a shorter `keep` cures a full disk.
+        # Deleting comes before writing, so that a shorter `keep` fixes a full disk.
         self.folder.discard_leftovers()
         self.prune_old_files(time.time())
         if self.segment:

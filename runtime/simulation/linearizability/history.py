@@ -254,7 +254,7 @@ def _int_field(
     value = fields.get(key, default)
     if type(value) is not int:
         raise InvalidHistory(
-            name, line, f"`{key}` is missing" if value is None else f"`{key}` is not a whole number"
+            name, line, f"`{key}` is missing" if value is None else f"`{key}` is not an integer"
         )
     return value
 

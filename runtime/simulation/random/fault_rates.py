@@ -77,7 +77,7 @@ def parse_rates(text: str) -> FaultRates:
         try:
             amount = int(value) if name in _COUNTS else float(value)
         except ValueError:
-            kind = "a whole number" if name in _COUNTS else "a number between 0 and 1"
+            kind = "an integer" if name in _COUNTS else "a number between 0 and 1"
             raise BloomishError(f"{word!r}: {name} takes {kind}") from None
         if amount < 0 or (name not in _COUNTS and amount > 1):
             raise BloomishError(f"{word!r}: out of range")

@@ -74,7 +74,7 @@ class _ReplayedCall(NamedTuple):
 
 
 def check_history(machine: Machine, history: ServiceHistory) -> HistoryVerdict:
-    """Judge a history that has come to rest: only lost calls are still missing from the log."""
+    """Judge a history that has become quiescent: only lost calls are still missing from the log."""
     replay = _LogReplay(machine, history)
     findings = [
         *replay.findings,

@@ -22,7 +22,7 @@ from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
 
 UNFINISHED = ("locks", "queue", "debts")
-"""The tables of the protocol that are empty at rest."""
+"""The tables of the protocol that are empty at quiescence."""
 CLOCK_ERROR = 2 * SECOND
 """While no clock is further from the true time, the time of a key must never go back."""
 

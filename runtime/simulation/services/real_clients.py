@@ -207,7 +207,7 @@ class RealServiceClients:
         return check_history(self.machine, history)
 
     async def collect_history(self) -> ServiceHistory | None:
-        """Wait for rest, and return the history; None if the journals lack a part of the log."""
+        """Wait for quiescence, and return the history; None if the journals are incomplete."""
         history = self._history
         running = self._running_replicas()
         history.bases = [await self._settled_tables(name) for name in running]

@@ -201,7 +201,7 @@ class ReplicaObserver:
                 self.world.insert(members[0], f"{SERVING}.{LOG}.{ADD}", [(node, disk)])
 
     def unsettled_reason(self, position: int) -> str:
-        """Return why some running replica is not at rest, or "" if all are.
+        """Return why some running replica is not quiescent, or "" if all are.
 
         Each replica must have applied the log up to `position`.
         """
@@ -215,7 +215,7 @@ class ReplicaObserver:
         return ""
 
     def finish_history(self, at_rest: bool) -> None:
-        """Complete the history.  Unless the run came to rest, any pending call may be missing."""
+        """Complete the history.  Unless the run is quiescent, any pending call may be missing."""
         disks = {
             (node, self._protocol_value(node, f"{LOG}.disk", ""))
             for node in self._running_nodes(self.nodes)

@@ -26,7 +26,7 @@ STEP = SECOND // 4
 FEWEST = 8
 """A service with fewer operations than this gets as many calls as if it had this many."""
 RECOVERY = 40 * SECOND
-"""How long a service may take to come to rest after the last fault."""
+"""How long a service may take to become quiescent after the last fault."""
 
 
 def cluster_services(cluster: SimulatedCluster) -> list[list[list[str]]]:
@@ -118,7 +118,7 @@ class ServiceWorld(World):
             self.run(self.now + STEP)
 
     def verdicts(self) -> list[HistoryVerdict]:
-        """End all faults, let the services come to rest, and judge each of them."""
+        """End all faults, let the services become quiescent, and judge each of them."""
         self.heal()
         return [self._check_service(clients) for clients in self.services]
 

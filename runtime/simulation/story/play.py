@@ -26,7 +26,7 @@ from bloomish.runtime.simulation.world.world import World
 from bloomish.runtime.trace.trace import Record
 
 SETTLED = 6 * SECOND
-"""How long a cluster with timers runs on at the end.  Such a cluster never comes to rest."""
+"""How long a cluster with timers runs on at the end.  Such a cluster never becomes quiescent."""
 
 
 @dataclass(frozen=True)

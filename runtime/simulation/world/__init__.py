@@ -16,7 +16,7 @@ One run:
 Properties:
 
 - `property_collections.py`: the collections that state properties.
-- `convergence.py`: whether all replicas hold the same rows at rest.
+- `convergence.py`: whether all replicas hold the same rows at quiescence.
 - `coverage_probes.py`: rules that show whether a run has tested an invariant.
 - `determinism_check.py`: detects a function that gives two results for the same arguments.
 - `program_slicing.py`: the part of a cluster that some collections depend on.

@@ -1,4 +1,4 @@
-"""Do all replicas hold the same rows at rest?  A program asks for it with `converged(collection)`.
+"""Do quiescent replicas hold the same rows?  A program asks for it with `converged(collection)`.
 
 Convergence does not say which rows the replicas must hold.  So it also fits programs whose result
 depends on what each node had seen when its user acted, such as shared lists and texts.
@@ -87,7 +87,7 @@ def converged_collections(cluster: SimulatedCluster) -> tuple[ConvergedCollectio
         for name in stated:
             if name in ephemeral_collections(member.program):
                 raise BloomishError(
-                    f"converged({name}): `{name}` holds events, which are gone at rest",
+                    f"converged({name}): `{name}` holds events, which are gone at quiescence",
                     cure="name a table, or a view of tables",
                 )
             nodes.setdefault((roles.get(member.node, ""), name), []).append(member.node)

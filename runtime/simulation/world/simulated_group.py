@@ -1,8 +1,8 @@
-"""The disk of a simulated node that is `replicated`: a group of keepers, with real failovers.
+"""The disk of a simulated node that is `replicated`: a group of storage nodes, with real failovers.
 
-The keepers run in a world of their own, whose time passes only during a failover.  Then the group
-takes the node's commits, its primary is cut off, and another member claims the next reign.  The old
-primary tries to go on.  The node restarts from the cells of the new primary.
+The storage nodes run in a world of their own, whose time passes only during a failover.  Then the
+group takes the node's commits, its primary is cut off, and another member claims the next primary
+term.  The old primary tries to go on.  The node restarts from the cells of the new primary.
 """
 
 from __future__ import annotations
@@ -38,20 +38,20 @@ from bloomish.runtime.simulation.world.virtual_network import VirtualNetwork
 FAILOVER = SECOND
 """For how long the other nodes miss a replicated node whose primary has failed."""
 STEP = SECOND // 50
-"""The keepers run in steps of this time."""
+"""The storage nodes run in steps of this time."""
 STEPS = 3_000
-"""The keepers get this many steps for each thing that they must do."""
+"""The storage nodes get this many steps for each thing that they must do."""
 
 
 class KeeperWorld(Protocol):
-    """What a group needs of the simulated world in which its keepers run."""
+    """What a group needs of the simulated world in which its storage nodes run."""
 
     now: int
     network: VirtualNetwork
 
     @property
     def nodes(self) -> Mapping[str, Any]:
-        """The keepers, by name."""
+        """The storage nodes, by name."""
 
     def run(self, until: int) -> None:
         """Let events happen until a virtual time."""
@@ -76,7 +76,7 @@ def _storage_cluster(node: ClusterMember) -> SimulatedCluster:
 
 
 class SimulatedGroup(SimulatedDisk):
-    """The group of one node.  `world_of` starts the world of its keepers."""
+    """The group of one node.  `world_of` starts the world of its storage nodes."""
 
     def __init__(
         self, node: ClusterMember, seed: int, world_of: Callable[[SimulatedCluster], KeeperWorld]
@@ -86,9 +86,9 @@ class SimulatedGroup(SimulatedDisk):
         self._world_of = world_of
         self._chance = random.Random(f"group/{node.node}/{seed}")
         self._unsent: Writes = []
-        """The synced writes that the keepers have not got yet."""
+        """The synced writes that the storage nodes have not got yet."""
         self._reign: tuple[KeeperWorld, str, GroupDisk] | None = None
-        """The keepers, their primary, and its disk."""
+        """The storage nodes, their primary, and its disk."""
 
     def sync(self) -> None:
         """Make all writes safe."""
@@ -127,7 +127,7 @@ class SimulatedGroup(SimulatedDisk):
     def _claim_primary_term(
         self, world: KeeperWorld, able: Sequence[str]
     ) -> tuple[KeeperWorld, str, GroupDisk]:
-        """Let the member claim whom the rules ask for it.  Return the new reign."""
+        """Let the member claim whom the rules ask for it.  Return the new primary term."""
         _run_until(world, lambda: any(world.rows(name, VACANCY) for name in able))
         name = next(name for name in able if world.rows(name, VACANCY))
         ((reign,),) = world.rows(name, VACANCY)

@@ -50,7 +50,7 @@ _KINDS = {
 
 
 class Problem(Exception):
-    """A request has no answer.  `text` says why, and may be a `Message` with a cure."""
+    """A request has no answer.  `text` says why, and may be a `Message` with a fix."""
 
     def __init__(self, error: str, text: str, headers: Mapping[str, str] | None = None) -> None:
         super().__init__(text)

@@ -85,7 +85,7 @@ def _failed_call_warnings(recent: TrafficInterval) -> Iterator[Finding]:
             f"{key.replace(' ', '.')}: {outcomes['failed']:,} of "
             f"{pluralize(outcomes.total(), 'attempt')} failed in the last minute"
             + (f"; the last error: {reason}" if reason else ""),
-            "if the cluster has problems, cure them first. Else correct the rule or the arguments",
+            "if the cluster has problems, fix them first. Else correct the rule or the arguments",
             is_warning=True,
         )
 

@@ -80,7 +80,7 @@ WRONG = {
     "no EDN in a log": (["\n", "started\n", "0 :invoke :read {\n"], 3, "not EDN: this `{` has no"),
     "prose": (["\n", "nothing\n", "happened\n"], 2, "neither JSON, nor EDN, nor a log"),
     "prose later on": ([line(1, "invoke"), "\n", "7\n"], 3, "not an object or a map: 7$"),
-    "a time of no number": ([line(1, "invoke", time=1.5)], 1, "`time` is not a whole number"),
+    "a time of no number": ([line(1, "invoke", time=1.5)], 1, "`time` is not an integer"),
     "header after a note": (['{"type": "note"}\n', '{"type": "history"}\n'], 2, "only the first"),
     "two headers": (['{"type": "history"}\n'] * 2, 2, "only the first line can"),
     "not JSON": (["{\n"], 1, "not JSON"),
@@ -89,7 +89,7 @@ WRONG = {
     "no f": (['{"process": 1, "type": "invoke"}\n'], 1, "`f`, the name of the operation"),
     "no process": (['{"type": "invoke", "f": "read"}\n'], 1, "`process` is missing"),
     "a process of no number": (
-        ['{"type": "invoke", "f": "read", "process": true}\n'], 1, "not a whole number",
+        ['{"type": "invoke", "f": "read", "process": true}\n'], 1, "not an integer",
     ),
     "two at once": (
         [line(1, "invoke"), line(1, "invoke")], 2, "not finished its operation of line 1",
