@@ -8,11 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import replace
-from itertools import combinations
+from itertools import combinations, product
 
 import networkx as nx
 
-from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
+from bloomish import ir
+from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.coordination.message_paths.node_visits import Visit
 from bloomish.analysis.coordination.message_paths.path_tracing import MessagePaths
 from bloomish.analysis.coordination.message_paths.symbolic_terms import (
@@ -67,8 +68,7 @@ def _are_alternatives(system: AnalysisGraph, cause: Visit, first: Visit, second:
     return (
         is_one_message
         or are_mutually_exclusive(_tests_at(cause, first), _tests_at(cause, second))
-        or _negates_view_of(system, first.sender, second.sender)
-        or _negates_view_of(system, second.sender, first.sender)
+        or _exclude_each_other(system, first.sender, second.sender)
     )
 
 
@@ -84,20 +84,48 @@ def _tests_at(cause: Visit, effect: Visit) -> list[PathCondition]:
     return [replace(test, left=fixed(test.left), right=fixed(test.right)) for test in effect.tests]
 
 
-def _negates_view_of(system: AnalysisGraph, unit: RuleNode, other: RuleNode) -> bool:
-    """Return whether a rule fires only if a view lacks the row that another rule needs."""
-    needed = _deciding_views(system, other, negated=False)
-    return not needed.isdisjoint(_deciding_views(system, unit, negated=True))
+def _exclude_each_other(system: AnalysisGraph, first: RuleNode, second: RuleNode) -> bool:
+    """Return whether one of two rules needs a row that the other negates.
+
+    A rule excludes itself if its forms come from views whose rules exclude each other.
+    """
+    if first is not second:
+        pairs = [(first, second)]
+    else:
+        views = {use.node for use in _needed_atoms(system, first) if _is_view(system, use)}
+        pairs = [pair for view in views for pair in combinations(system.producers[view], 2)]
+    return bool(pairs) and all(
+        _negates(system, unit, other) or _negates(system, other, unit) for unit, other in pairs
+    )
 
 
-def _deciding_views(system: AnalysisGraph, unit: RuleNode, negated: bool) -> set[str]:
-    """Return the views that a rule reads or negates, also through views with a single rule."""
+def _negates(system: AnalysisGraph, unit: RuleNode, other: RuleNode) -> bool:
+    """Return whether a rule negates an atom that another rule needs.
+
+    Variables are compared by their names.  That may err, but it decides only a price.
+    """
+    negated = (use for use in _needed_atoms(system, unit) if use.atom.negated)
+    needed = (use for use in _needed_atoms(system, other) if not use.atom.negated)
+    return any(
+        absent.node == present.node
+        and all(
+            isinstance(argument, ir.Wild) or argument == given
+            for argument, given in zip(absent.atom.args, present.atom.args, strict=True)
+        )
+        for absent, present in product(negated, needed)
+    )
+
+
+def _needed_atoms(system: AnalysisGraph, unit: RuleNode) -> list[BodyAtom]:
+    """Return the atoms of a rule, and those behind each view that has a single rule."""
     units = [unit]
     for reader in units:  # the list grows while it is read
         for use in reader.positives:
             producers = system.producers[use.node]
-            is_view = system.nodes[use.node].kind == "scratch"
-            if is_view and len(producers) == 1 and producers[0] not in units:
+            if _is_view(system, use) and len(producers) == 1 and producers[0] not in units:
                 units += producers
-    uses = (use for reader in units for use in (reader.negatives if negated else reader.positives))
-    return {use.node for use in uses if system.nodes[use.node].kind == "scratch"}
+    return [use for reader in units for use in reader.uses]
+
+
+def _is_view(system: AnalysisGraph, use: BodyAtom) -> bool:
+    return system.nodes[use.node].kind == "scratch" and not use.atom.negated

@@ -188,15 +188,21 @@ def _summary(
         for label, text in _own_details(coordinated, insertion):
             if label in insertion.summary_labels:
                 yield label, text
-    messages: dict[str, float] = {}
-    for insertion in (*group, *auxiliary):
-        unit = insertion.priced_per
-        messages[unit] = messages.get(unit, 0) + insertion.price.messages
-    costs = " and ".join(_messages_text(count, unit) for unit, count in messages.items() if count)
-    if costs and len((*group, *auxiliary)) > 1:  # one operation need not use all of them
-        costs = f"at most {costs}"
-    yield "price", costs or NO_MESSAGE
+    yield "price", _total_price_text([*group, *auxiliary])
     yield "stops", first.price.stops
+
+
+def _total_price_text(insertions: Iterable[Insertion]) -> str:
+    """Add up some prices.  A sum is an upper bound, because an operation need not use all."""
+    by_unit: dict[str, list[float]] = {}
+    for insertion in insertions:
+        if messages := insertion.price.messages:
+            by_unit.setdefault(insertion.priced_per, []).append(messages)
+    totals = (
+        "at most " * (len(counts) > 1) + _messages_text(sum(counts), unit)
+        for unit, counts in by_unit.items()
+    )
+    return ", and ".join(totals) or NO_MESSAGE
 
 
 def _messages_text(count: float, unit: str) -> str:

@@ -19,6 +19,7 @@ class OutputDeduplication(Mechanism):
     """The replicas of `role` number what they send, and the receivers take each number once."""
 
     mechanism = "one voice"
+    priced_per = "row"
     carries_entries = True
     deduplicates_entries = True
 

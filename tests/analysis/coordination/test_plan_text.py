@@ -167,6 +167,19 @@ ROWS = {
             ANSWER.format(1, "a(_, k, _) & notin(view(k, _))"),
         ],
     ),
+    "a view whose rules exclude each other": (
+        1,
+        [
+            "value(k, v) <+- a(_, k, v)",
+            "view(k, 1) <= a(_, k, _) & notin(value(k, _))",
+            "view(k, 2) <= a(_, k, _) & value(k, 0)",
+            ANSWER.format("v", "view(k, v)"),
+        ],
+    ),
+    "a view with two rows": (
+        2,
+        ["view(k, 1) <= a(_, k, _); view(k, 2) <= a(_, k, _)", ANSWER.format("v", "view(k, v)")],
+    ),
     "two operations": (1, [ANSWER.format(0, "a(_, k, v)"), ANSWER.format(1, "ask(k, v)")]),
 }
 
