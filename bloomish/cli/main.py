@@ -61,6 +61,7 @@ TASKS = {
         "repair": "Give all replicas the rows of one, if no majority agrees.",
         "give-up": "Let a log go on without a command that never ends.",
         "idle": "Let a watermark go on without a partition that gets no records.",
+        "skip": "Let a window close without the groups on which its rule fails.",
         "rejected": "Print the latest rows that were late, unreadable, rejected or dropped.",
         "data": "Write the durable tables of a stopped node as text, or read them back.",
         "why": "Show how a row was derived, down to the stored rows.",

@@ -411,6 +411,9 @@ class Collection:
     - `fifo` asks that a channel keeps the order of each sender.  Such a channel is `durable`, too.
     - `final` asks that an output never takes back a row that it showed.
     - `sink` asks that a node numbers the rows of a final output, and keeps them for a sink.
+    - `upsert` has the columns by which a sink replaces rows.  If the column `delete_if` of a result
+      is true, the sink deletes the row instead.
+    - `skip_failing` lets a window close without the groups on which a rule for it fails.
     - `was` is the name of a table in an older version of the program.
     - `inserted_by` is set if `coordinate` has added the collection, as `Rule.origin` is.  It is no
       part of a version, so a program from a store does not have it.
@@ -425,6 +428,9 @@ class Collection:
     fifo: bool = field(default=False, repr=False, kw_only=True)
     final: bool = False
     sink: bool = field(default=False, repr=False, kw_only=True)
+    upsert: tuple[str, ...] = field(default=(), repr=False, kw_only=True)
+    delete_if: str = field(default="", repr=False, kw_only=True)
+    skip_failing: bool = field(default=False, repr=False, kw_only=True)
     wire: str = ""
     period: float = 0.0
     role: str = ""

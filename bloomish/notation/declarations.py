@@ -49,7 +49,21 @@ def _declare(
             options["sink"] = True
     if kind == "table" and isinstance(columns.get("renamed"), str):
         options["was"] = columns.pop("renamed")
+    if isinstance(columns.get("skip_failing"), bool):
+        if kind not in ("output", "table", "channel"):
+            fail(
+                "DEC13",
+                f"a {kind} cannot skip failing groups",
+                "give `skip_failing` to the output, table or channel that gets the results",
+            )
+        options["skip_failing"] = columns.pop("skip_failing")
+    if isinstance(columns.get("upsert"), str):
+        options["upsert"] = tuple(columns.pop("upsert").replace(",", " ").split())
+    if isinstance(columns.get("delete_if"), str):
+        options["delete_if"] = columns.pop("delete_if")
     declared = columns_.parse_columns(columns)
+    if "upsert" in options or "delete_if" in options:
+        _check_upsert(declared, options)
     if options.get("sink") and any(isinstance(column.type, ir.Lattice) for column in declared):
         fail(
             "DEC13",
@@ -61,6 +75,25 @@ def _declare(
     )
     data = ir.Collection("", kind, declared, doc=comment_at(frame), span=span_at(frame), **options)
     return Collection(data, lattices=lattices)
+
+
+def _check_upsert(columns: tuple[ir.Column, ...], options: dict[str, Any]) -> None:
+    types = {column.name: column.type for column in columns}
+    key = options.get("upsert", ())
+    example = 'write `output(item=str, count=int, sink=True, upsert="item")`'
+    if not (options.get("sink") and key):
+        fail("DEC13", "only an output for a sink, with a key in `upsert`, replaces rows", example)
+    if any(column.key for column in columns):
+        fail("DEC13", "`upsert` names the key, so no column may be a `Key`", example)
+    if not types.keys() >= {*key} or len({*key}) < len(key):
+        fail("DEC13", f"`upsert` must name columns, each once: {', '.join(types)}", example)
+    flag = options.get("delete_if")
+    if flag is not None and (types.get(flag) != ir.Plain("bool") or flag in key):
+        fail(
+            "DEC13",
+            "`delete_if` must name a column of type bool outside the key",
+            'write `output(item=str, gone=bool, sink=True, upsert="item", delete_if="gone")`',
+        )
 
 
 def table(*args: Any, **columns: Any) -> Collection:
@@ -108,6 +141,10 @@ def output(*args: Any, **columns: Any) -> Collection:
 
     With `final=True`, a view shows only rows that are never taken back.  With `sink=True`, the
     node also numbers these rows, and keeps each until `bloomish sink` has stored it.
+
+    With `upsert="item"`, a result replaces the stored row with the same `item`.  With
+    `delete_if="gone"`, a result whose `gone` is true deletes that row.  With `skip_failing=True`, a
+    window closes without the groups on which its rule fails.
     """
     return _declare("output", args, columns)
 

@@ -241,6 +241,12 @@ class _SourceFileWriter(NameAllocator):
             inside.append(f"renamed={value_text(collection.was)}")
         if collection.final:
             inside.append("sink=True" if collection.sink else "final=True")
+        if collection.upsert:
+            inside.append(f"upsert={value_text(' '.join(collection.upsert))}")
+        if collection.delete_if:
+            inside.append(f"delete_if={value_text(collection.delete_if)}")
+        if collection.skip_failing:
+            inside.append("skip_failing=True")
         target = self.collection(collection.name)
         start, end = f"{target} = {self.word(collection.kind)}(", ")"
         wire = f"{owner}.{collection.name}" if collection.kind == "channel" else ""

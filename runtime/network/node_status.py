@@ -325,6 +325,7 @@ class Status(TypedDict):
     rejected_log_rows: NotRequired[int]
     dropped_rows: NotRequired[Sequence[DroppedStatus]]
     suspended: NotRequired[Sequence[str]]
+    suspension_reasons: NotRequired[Mapping[str, str]]
     service: NotRequired[ServiceStatus | None]
 
     # Replication.

@@ -87,6 +87,8 @@ class AdminRequests:
             "why_not_ready": self._handle_why_not_ready,
             "rejected_rows": self._handle_rejected_rows,
             "dropped_rows": self._dropped_rows,
+            "skip_groups": self._handle_skip_groups,
+            "skipped_groups": self._handle_skipped_groups,
             "replay": self._handle_replay,
             "introduce": self._handle_introduce,
             "greet": self._handle_greet,
@@ -181,6 +183,8 @@ class AdminRequests:
             status["rejected_log_rows"] = of_logs
         if dropped := core.dropped_rows.status(core.rejected_rows.rows):
             status["dropped_rows"] = dropped
+        if views := core.suspended.views:
+            status["suspension_reasons"] = {view: str(core.windows.explain(view)) for view in views}
         if context.kept_plan:
             status["kept_plan"] = context.kept_plan
         status["release"] = __version__
@@ -268,6 +272,17 @@ class AdminRequests:
                 page.append(dropped.entry)
                 size += len(pack(page[-1]))
         send_reply(client, request, page)
+
+    def _handle_skip_groups(
+        self, client: ClientConnection, request: int, collection: str, is_for_all: bool
+    ) -> None:
+        """Let windows close without their failing groups.  Reply whether any window fails."""
+        has_begun = self._node.core.windows.begin_skipping(collection, is_for_all)
+        self._loop.wake()
+        send_reply(client, request, has_begun)
+
+    def _handle_skipped_groups(self, client: ClientConnection, request: int) -> None:
+        send_reply(client, request, self._node.core.windows.skipping_outcome())
 
     def _handle_replay(
         self, session: ClientSession, request: int, numbers: Sequence[int] | None

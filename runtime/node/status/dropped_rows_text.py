@@ -1,4 +1,4 @@
-"""Puts into words what a node's status says of the rows that it has dropped."""
+"""Puts into words what a node's status says of dropped rows and of suspended views."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from bloomish.ir.errors import pluralize
+from bloomish.ir.errors import Message, pluralize
 from bloomish.runtime.network.node_status import Status
 
 WHY = {
@@ -55,3 +55,13 @@ def drop_warnings(status: Status) -> Iterator[tuple[str, str]]:
                 f"has dropped {drop_text(key, rows)}",
                 "`bloomish rejected` prints the latest ones, with their reasons",
             )
+
+
+def suspension_reason(status: Status, view: str) -> Message:
+    """Return why a node has suspended a view, and the fix.  Release 0.8 does not say why."""
+    unknown = Message(
+        "a rule fails on the stored rows; see the node's log",
+        "correct the rule or the rows; the node tries again by itself",
+    )
+    why = Message.of(status.get("suspension_reasons", {}).get(view, unknown))
+    return Message(f"{view} is suspended, because {why.what}", why.cure)

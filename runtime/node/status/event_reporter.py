@@ -23,7 +23,7 @@ from bloomish.runtime.node.replica.log_state import SAME_VERSION, demanded_versi
 from bloomish.runtime.node.replica.repairs import RepairFiles, RepairResult
 from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
 from bloomish.runtime.node.step.core import Core, StepResult
-from bloomish.runtime.node.step.tick_recovery import RecoveredTick
+from bloomish.runtime.node.step.tick_recovery import RecoveredTick, is_too_large
 
 HIDDEN = " (`--log-rows` shows the values)"
 """The suffix of a log message that leaves out values."""
@@ -66,6 +66,8 @@ class EventReporter:
         """Return why a tick has failed, for the log."""
         if self._context.log_rows:
             return str(failure)
+        if is_too_large(failure):  # this message has no value of a row
+            return f"{failure.place}: {failure.message}"
         cause = f" with {failure.cause}" if failure.cause else ""
         return f"{failure.place} fails{cause}{HIDDEN}"
 
@@ -104,6 +106,8 @@ class EventReporter:
             departed.difference_update(self._core.members)
         if self._core.suspended.views or self._suspended:
             self._report_suspended()
+        if self._core.windows.unreported:
+            self._report_skipped_groups()
         if ready.repaired and ready.repaired.changes:
             self._report_repair(ready.repaired)
         for problem in ready.called_off:
@@ -167,6 +171,12 @@ class EventReporter:
         for view in self._suspended - views.keys():
             warn("resumed", f"{view} works again")
         self._suspended = set(views)
+
+    def _report_skipped_groups(self) -> None:
+        what = "skipped a group of a window, which `bloomish rejected` prints"
+        for failure in self._core.windows.unreported.values():
+            self._context.warn(f"skipped {failure.rule}", f"{what}: {self.failure_text(failure)}")
+        self._core.windows.unreported.clear()
 
     def _report_recovery(self, recovery: RecoveredTick) -> Sequence[RejectedRow]:
         context = self._context

@@ -51,7 +51,7 @@ from bloomish.runtime.node.status.clocks import (
     clock_skew_warnings,
     format_duration,
 )
-from bloomish.runtime.node.status.dropped_rows_text import drop_warnings
+from bloomish.runtime.node.status.dropped_rows_text import drop_warnings, suspension_reason
 from bloomish.runtime.node.status.group_status import hosted_nodes, member_reports
 from bloomish.runtime.node.status.pipe_status import pipe_warnings
 
@@ -573,10 +573,8 @@ def _node_problems(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
     if refusal := status.get("memory_refusal"):
         yield Message.of(refusal).what, memory_usage.CURE
     for view in status.get("suspended", ()):
-        yield (
-            f"{view} is suspended, because a rule fails on the stored rows; see the node's log",
-            "correct the rule or the rows; the node tries again by itself",
-        )
+        why = suspension_reason(status, view)
+        yield why.what, why.cure
     if (waited := status.get("undecided_seconds", 0)) > STUCK:
         yield (
             f"none of its commands has got through the log for {waited:.0f} s",

@@ -8,6 +8,8 @@ The decisions, without I/O.  The simulator runs these, too:
 - `tick_recovery.py`: finds the rows that make a tick fail, and takes the tick without them.
 - `dropped_rows.py`: counts each row that a node drops, and keeps it with its reason.
 - `suspended_views.py`: suspends a view that fails although no row has arrived.
+- `window_recovery.py`: closes fewer windows in a tick, or skips the groups that fail.
+- `window_rules.py`: the rules that it needs for that.
 
 The driver on a real machine:
 

@@ -40,6 +40,7 @@ from bloomish.checks.ephemeral_collections import (
 from bloomish.checks.recoverable_tables import regained_tables
 from bloomish.runtime.evaluate.evaluator import (
     FRAME_LIMIT,
+    Arrival,
     Evaluator,
     Refusal,
     Row,
@@ -78,6 +79,7 @@ from bloomish.runtime.node.step.tick_recovery import (
     recover_failed_tick,
     skip_inputs,
 )
+from bloomish.runtime.node.step.window_recovery import WindowRecovery
 
 if TYPE_CHECKING:
     from bloomish.runtime.node.step.native_delivery import NativeDelivery
@@ -210,6 +212,7 @@ class Core:
         self.rejected_rows = RejectedRows()
         self.dropped_rows = DroppedRows(program, evaluator, self.logs)
         self.suspended = suspended or SuspendedViews()
+        self.windows = WindowRecovery(evaluator, self.suspended, self.dropped_rows)
         self.tick_number = 0
         self.members: frozenset[str] = frozenset()
         """The members of the node's logs, as of the last check."""
@@ -314,6 +317,8 @@ class Core:
             self.dropped_rows.remember(self.dropped_rows.of_refusals(sender, refusals))
         self.tick_number = done.number
         again = done.again or bool(delivery.waiting)
+        if recovery or self.windows.is_active:
+            again |= self.windows.after_tick(now)
         ready = StepResult(
             done, _NO, again, recovery, refused, self._rows_early, changes=self._changes
         )
@@ -418,7 +423,7 @@ class Core:
     def needs_python(self) -> bool:
         """Whether the native core cannot take the next tick."""
         watch = self.stalls.watch
-        is_serving = self._was_asked or self._trial is not None
+        is_serving = self._was_asked or self._trial is not None or self.windows.is_active
         return bool(watch.faults or watch.has_called or self.suspended.views or is_serving)
 
     @property
@@ -488,6 +493,14 @@ class Core:
         if self._skips and not self.stalls:  # the watch then only detects local faults
             self.stalls.watch.stop_interrupting()
             WATCH.set(self.stalls.watch)
+
+        def suspend(failure: TickFailed, last_resort: bool) -> list[Arrival]:
+            return self.windows.remedy(failure, now) or self.suspended.suspend(failure, last_resort)
+
+        def spare_rows(failure: TickFailed) -> list[Arrival]:
+            sparing = self.windows.spare_arrivals(failure)
+            return sparing or self.suspended.stream_suspension_rows(failure)
+
         recovery = recover_failed_tick(
             self.evaluator,
             self.rejected_rows,
@@ -495,9 +508,9 @@ class Core:
             now,
             self.tick_number + 1,
             self._skips,
-            self.suspended.suspend,
+            suspend,
             self.stalls,
-            self.suspended.stream_suspension_rows,
+            spare_rows,
             self.dropped_rows.before_retry,
         )
         self.dropped_rows.after_retry(recovery.skipped_commands)

@@ -2,7 +2,8 @@
 
     kind           the row
     rejected       has made its tick fail: see `tick_recovery.py`
-    skipped        has failed when a queue or a log delivered it
+    skipped        has failed when a queue or a log delivered it; or it stands for a group that
+                   has failed when its window closed: see `window_recovery.py`
     missed         has arrived while a rule that reads it was suspended: see `suspended_views.py`
     refused        has come from a peer, and does not fit its channel
     undeliverable  is of a durable channel, but too large, or for a node that does not exist
@@ -36,6 +37,7 @@ from bloomish.ir.sink_collections import (
     POSTPONE,
     REPLAYED,
 )
+from bloomish.ir.text import value_text
 from bloomish.programs.log.interface import DELIVER, SKIP
 from bloomish.runtime.evaluate.evaluator import (
     Evaluator,
@@ -43,6 +45,7 @@ from bloomish.runtime.evaluate.evaluator import (
     RejectedRow,
     Row,
     RowRefused,
+    TickFailed,
     is_same_rejection,
 )
 from bloomish.runtime.network.framing import rows_in_frame
@@ -205,6 +208,11 @@ class DroppedRows:
             if commands.start <= rank < commands.end:
                 serial = next(self._serials)
                 yield DroppedRow(serial, scope + DELIVER, (command,), reason, "skipped", None, slot)
+
+    def of_group(self, collection: str, row: Row, window: Any, failure: TickFailed) -> DroppedRow:
+        """Return the entry for a group without which a window closes."""
+        reason = _printable(f"skipped: in the window {value_text(window)}: {failure}")
+        return DroppedRow(next(self._serials), collection, row, reason, "skipped", None, window)
 
     # -- rows between nodes
 

@@ -28,7 +28,7 @@ The rules of a protocol itself are never suspended, unless only views depend on 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Container, Iterable, Iterator, Mapping, Set
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from functools import partial, reduce
 from itertools import count
@@ -64,6 +64,11 @@ from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator, TickFailed
 from bloomish.runtime.node.replica.log_lookup import log_prefixes
 from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
 from bloomish.runtime.node.step.tick_recovery import NEEDS, is_too_large, skip_inputs
+from bloomish.runtime.node.step.window_rules import (
+    WaitingRule,
+    add_window_rules,
+    find_waiting_rules,
+)
 
 SCOPE = "-views"
 # Two inputs with the name of a view.
@@ -99,6 +104,8 @@ class SuspendedViews:
     """The views of a stream's rows, for which no row is rejected."""
     views: dict[str, TickFailed] = field(default_factory=dict)
     """The suspended views, with their failures."""
+    waiting_rules: Sequence[WaitingRule] = ()
+    """The rules for which `window_recovery.py` tries other remedies first."""
 
     def suspend(self, failure: TickFailed, last_resort: bool) -> list[Arrival]:
         """Return the rows that suspend the views to blame; none if that is not possible.
@@ -148,8 +155,12 @@ def add_suspension_rules(program: ir.Program) -> tuple[ir.Program, SuspendedView
     """Return the program with the conditions that suspend its views, and these views."""
     graph = _DependencyGraph(program)
     failing: dict[str, list[ir.Rule]] = defaultdict(list)
-    for rule in filter(graph.may_fail_later, program.rules):
-        failing[rule.head].append(rule)
+    waiting_rules = find_waiting_rules(program)
+    # Even a rule that computes nothing may reach the limit of a tick.
+    of_windows = {grouped.rule.name for waiting in waiting_rules for grouped in waiting.rules}
+    for rule in program.rules:
+        if rule.name in of_windows or graph.may_fail_later(rule):
+            failing[rule.head].append(rule)
     found: dict[str, _Suspension] = {}
     view_of: dict[str, str] = {}
     needed = set()
@@ -187,9 +198,9 @@ def add_suspension_rules(program: ir.Program) -> tuple[ir.Program, SuspendedView
         guards=(*program.guards, ir.Guard(SCOPE, ())),
     )
     readers = {view: frozenset(found_suspension.views) for view, found_suspension in found.items()}
-    return changed, SuspendedViews(
-        view_of, readers, needed, _stream_collections(program, graph) - needed
-    )
+    live = _stream_collections(program, graph) - needed
+    suspendable = SuspendedViews(view_of, readers, needed, live, waiting_rules=waiting_rules)
+    return add_window_rules(changed, waiting_rules), suspendable
 
 
 class _DependencyGraph:

@@ -1,0 +1,58 @@
+"""`bloomish skip`: lets a window close without the groups on which its rule fails."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+
+import click
+
+from bloomish.cli.options import CLUSTER_FILE
+from bloomish.ir.errors import BloomishError, pluralize
+from bloomish.runtime.client.store_download import request_if_supported
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.operate.cluster.status_polling import answering_statuses, as_operator
+
+
+@click.command()
+@click.argument("collection", default="")
+@CLUSTER_FILE
+@click.option(
+    "--all", "is_for_all", is_flag=True, help="Also in all later windows that are complete now."
+)
+def skip(collection: str, cluster_file: str, is_for_all: bool) -> int:
+    """Let a window close without the groups on which its rule fails.
+
+    \b
+    Examples:
+        bloomish skip --cluster cluster.toml
+        bloomish skip rate --all --cluster cluster.toml
+
+    `bloomish status` names the rule and the window. With COLLECTION, only the rules that derive it
+    go on. The skipped groups never get a result. `bloomish rejected` prints them.
+
+    Exit status: 0 if the rules go on, 1 if a rule still fails, in this window or in a later one.
+    """
+    return asyncio.run(_skip_failing_groups(ClusterFile.read(cluster_file), collection, is_for_all))
+
+
+async def _skip_failing_groups(file: ClusterFile, collection: str, is_for_all: bool) -> int:
+    statuses = await answering_statuses(file)
+    outcomes = Counter[str]()
+    for name in (name for name, status in statuses.items() if status.get("suspended")):
+        async with as_operator(name, cluster=file.path) as node:
+            if not await request_if_supported(node, "skip_groups", collection, is_for_all):
+                continue
+            while (progress := await request_if_supported(node, "skipped_groups")) is None:
+                await asyncio.sleep(0.1)
+        groups, failures = progress
+        click.echo(f"{name}: skipped {pluralize(groups, 'group')}")
+        for failure in failures:
+            click.echo(f"{name}: still suspended: {failure}")
+        outcomes.update(nodes=1, failures=len(failures))
+    if not outcomes["nodes"]:
+        raise BloomishError(
+            f"no node that is up has a window{f' of {collection}' * bool(collection)} that fails",
+            cure="`bloomish status` names each suspended rule",
+        )
+    return 1 if outcomes["failures"] else 0
