@@ -183,6 +183,8 @@ def _roles_needing_order(
     """Return the roles whose rules depend on order, if a flagged rule shows that this matters."""
 
     def matters(unit: RuleNode) -> bool:
+        if flow.declared[flow.head(unit)].upsert:
+            return True
         near = flow.downstream([flow.head(unit)]) | {*flow.reads(unit)}
         rules = (
             other for other in flow.rules if other.role == unit.role and flow.head(other) in near

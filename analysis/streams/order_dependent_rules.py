@@ -33,7 +33,8 @@ def order_dependent_rules(flow: StreamGraph, stream: Set[CollectionName]) -> lis
         ]
         is_prompted = any(is_event and name in stream for name, is_event in changing)
         looks_up = not all(is_event for _, is_event in changing)
-        return is_prompted and (looks_up or unit.rule.op in ("<-", "<+-"))
+        replaces = unit.rule.op in ("<-", "<+-") or bool(flow.declared[flow.head(unit)].upsert)
+        return is_prompted and (looks_up or replaces)
 
     return [*filter(depends_on_order, flow.rules)]
 

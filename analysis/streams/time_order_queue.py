@@ -217,6 +217,9 @@ def entry_key_columns(flow: StreamGraph, queue: TimeOrderQueue) -> Mapping[str, 
         return collection.kind == "table" and name not in read and only_adds and not has_key
 
     def simplified(collection: ir.Collection) -> ir.Collection:
+        if key := collection.upsert:  # its sink keeps a table with this key
+            columns = (replace(column, key=column.name in key) for column in collection.columns)
+            return replace(collection, kind="table", columns=tuple(columns))
         if (
             collection.kind == "scratch"
             and flow.name(role, collection.name) not in flow.changing_collections

@@ -41,11 +41,13 @@ def sink(pair: str, cluster_file: str, table: str, since: str, until_quiet: bool
     The program declares OUTPUT with `sink=True`. PLACE is a file that ends in .jsonl or .sqlite,
     postgresql://USER@HOST/DATABASE, kafka://HOST:PORT/TOPIC, or FILE.py:NAME for a sink of your
     own. The sink stores its cursors in the same transaction as the results. So after a kill, run
-    the same command again. The command waits for nodes that are down.
+    the same command again. The command waits for nodes that are down, and retries transient
+    errors. If OUTPUT has `upsert`, a result replaces the row with its key.
 
-    Exit status: 0 if it has stored all results, 1 if its cursors do not fit the cluster or its
-    table is gone. With --until-quiet also 1 if a rule fails on the stored rows, or if a node has
-    dropped rows meanwhile.
+    Exit status: 0 if it has stored all results. 1 if its cursors do not fit the cluster, its table
+    is gone, or two nodes have one key. With --until-quiet also 1 if a rule fails on the stored
+    rows, or if a node has dropped rows meanwhile. 2 after a permanent error, or if a newer sink has
+    replaced this one.
     """
     output, _, place = pair.partition("=")
     if not (output and place) or "/" in output:

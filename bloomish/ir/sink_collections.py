@@ -34,6 +34,11 @@ def outbox_path(output: str) -> str:
     return f"{PIPES}.sink_{flatten_name(output)}"
 
 
+def owned_keys_table(output: str) -> str:
+    """Return the table with the keys for which a node has had a result of an output."""
+    return f"{outbox_path(output)}.keys"
+
+
 def is_sink_counter(table: str) -> bool:
     """Return whether a table only counts results or dropped rows, so an upgrade may drop it."""
     is_of_sink = table.startswith(outbox_path("")) and not table.endswith(".waiting")

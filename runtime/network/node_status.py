@@ -211,6 +211,8 @@ class SinkStatus(TypedDict):
     stored: int
     lag: int
     silent_seconds: float | None
+    upsert: NotRequired[Sequence[str]]
+    delete_if: NotRequired[str]
 
 
 # -- the machine

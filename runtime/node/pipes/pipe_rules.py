@@ -29,6 +29,7 @@ from bloomish.ir.sink_collections import (
 )
 from bloomish.ir.walk import atoms_of
 from bloomish.programs.log.interface import DELIVER, SKIP
+from bloomish.runtime.node.pipes.upsert_rules import with_owned_keys, with_unique_keys
 from bloomish.runtime.node.replica.log_lookup import log_prefixes
 from bloomish.runtime.node.step.tick_recovery import skip_inputs
 from bloomish.targets.load import load
@@ -57,6 +58,9 @@ def add_pipe_rules(program: ir.Program, declared: Roles) -> ir.Program:
         program = _with_dropping(_add_source_rules(program))
     for output in sinks:
         program = _add_outbox(program, output, declared.spec.coordinate)
+        owners = (role for role in declared.roles if output in role.program.collections)
+        if output.upsert and any(len(role.nodes) > 1 for role in owners):
+            program = with_owned_keys(program, output)
     return program
 
 
@@ -167,6 +171,8 @@ def _add_outbox(program: ir.Program, output: ir.Collection, is_coordinated: bool
         if rule.head == output.name and not is_ephemeral(program, rule)
     ]
     keeping = [_backing_table(program, rule) for rule in lasting]
+    if output.upsert:
+        program = with_unique_keys(program, output, keeping)
     program = _embed_module(program, path, "Outbox", output.columns)
     if all(keeping):
         emptying = (ir.Rule("", table, row, "<-", (new, ir.Atom(table, row))) for table in keeping)

@@ -25,6 +25,7 @@ from bloomish.runtime.node.clients.incremental_reads import RequestError
 from bloomish.runtime.node.clients.replies import UPDATE_MAXIMUM, send_reply
 from bloomish.runtime.node.clients.requests import ClientRequests
 from bloomish.runtime.node.step.core import Core
+from bloomish.runtime.store.invariants import require_invariant
 
 MOST = 10_000
 """How many results one answer has at most."""
@@ -44,6 +45,7 @@ class SinkRequests:
             if collection.sink
         }
         self._paths = {name: path for name, path in paths.items() if f"{path}.started" in names}
+        self._declared = {collection.name: collection for collection in program.collections}
         self._has_queue = f"{ORDER}.ripe" in names
         self._heard: dict[str, float] = {}
         """For each output: when its sink has last asked."""
@@ -90,6 +92,11 @@ class SinkRequests:
             del rows[0]
         elif self._acknowledged_cursor(output) != (number, identity):
             return send_reply(client, request, None)
+        require_invariant(
+            not rows or (rows[0][0], rows[-1][0]) == (number + 1, number + len(rows)),
+            "the results follow the cursor without a gap",
+            output,
+        )
         self._heard[output] = time.monotonic()
         identity = rows[0][1] if rows else identity
         results = [row[2:] for row in takewhile(lambda row: row[1] == identity, rows)]
@@ -121,6 +128,8 @@ class SinkRequests:
                 "output": output,
                 "stored": self._acknowledged_cursor(output)[0],
                 "lag": self._waiting_count(output),
+                "upsert": self._declared[output].upsert,
+                "delete_if": self._declared[output].delete_if,
                 "silent_seconds": now - self._heard[output] if output in self._heard else None,
             }
             for output in self._paths

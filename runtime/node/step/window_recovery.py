@@ -198,7 +198,10 @@ class WindowRecovery:
             return
         rows = [row for row in failure.rows if row[0] != try_]
         rule = grouped.rule
-        yield groups[0], TickFailed(grouped.collection, rows, failure.message, rule.span, failure.cause)
+        yield (
+            groups[0],
+            TickFailed(grouped.collection, rows, failure.message, rule.span, failure.cause),
+        )
 
     def _resume(self, waiting: WaitingRule, view: str) -> None:
         """Resume a view in a tick that closes no window, so that no arrived row gets the blame."""
@@ -232,7 +235,9 @@ class WindowRecovery:
                 passed = self._column(f"{waiting.path}.passed")
                 if passed < self._column(waiting.name("bounds"))[-1:]:
                     return None
-        views = (view for view in self._suspended.views if outermost_path(view) in self._skips_up_to)
+        views = (
+            view for view in self._suspended.views if outermost_path(view) in self._skips_up_to
+        )
         return self._skipped, [str(self.explain(view)) for view in views]
 
     def explain(self, view: str) -> Message:

@@ -129,7 +129,9 @@ def _computing(rule: ir.Rule, names: set[str]) -> Iterator[ir.Literal]:
     for literal in rule.body:
         if isinstance(literal, ir.Each) and generated_variables(literal) & names:
             yield literal
-        elif isinstance(literal, ir.Condition) and computed & dict(assignments(literal.test)).keys():
+        elif (
+            isinstance(literal, ir.Condition) and computed & dict(assignments(literal.test)).keys()
+        ):
             yield literal
 
 
@@ -211,9 +213,9 @@ class _Builder:
             body = [literal for literal in others if variables_of(is_first) - variables_of(literal)]
             for literal in body:
                 match literal:
-                    case ir.Condition(ir.Binary("<", window, bound)) if (
-                        variables_of(bound) == variables_of(new)
-                    ):
+                    case ir.Condition(ir.Binary("<", window, bound)) if variables_of(
+                        bound
+                    ) == variables_of(new):
                         start = atom(listing, WILD), atom(waiting.name("goal"), new)
                         self._add(pending, [window], *start, *body, prefix=LENIENT)
 
@@ -251,7 +253,9 @@ def _group_binders(grouped: GroupedRule) -> list[ir.Literal]:
     They leave out each join that they can, because the join may be what is too large.
     """
     rule = grouped.rule
-    names = _with_their_inputs(rule, {name for cell in grouped.group for name in variables_of(cell)})
+    names = _with_their_inputs(
+        rule, {name for cell in grouped.group for name in variables_of(cell)}
+    )
     needed = {*map(ir.Var, names)}
     binders = [*_computing(rule, names)]
     missing = set(names)

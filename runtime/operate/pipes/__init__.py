@@ -10,6 +10,8 @@
 | `record_admission.py` | decides which records are late, implausible or unreadable |
 | `source_batch.py` | what one commit of a node gets from a source |
 | `sink_runner.py` | runs a sink: stores results together with their numbers |
+| `upserts.py` | what a sink needs to keep one row for each key |
+| `driver_errors.py` | which errors of SQLite, PostgreSQL and Kafka pass, and which stay |
 | `dropped_row_notices.py` | tells both of the rows that the nodes drop meanwhile |
 | `node_connections.py` | the connections of both, which outlive any node |
 | `endpoint_lookup.py` | from a path or a URL to a source or a sink |

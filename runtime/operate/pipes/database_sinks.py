@@ -4,6 +4,9 @@ The cursors are rows of the table `bloomish_cursors`.  Each transaction deletes 
 they are the ones that this sink has written, and writes the new ones.  So of two sinks with the
 same cursors, only one stores the next results.
 
+One more row there has the *epoch*: how many sinks have begun to write to the table.  A sink that
+finds a greater epoch than its own was replaced.
+
 Each transaction also checks that the table of the results is still there.  Its rows are counted
 only at a start, and after the table was replaced, because a count reads the whole table.
 """
@@ -13,17 +16,27 @@ from __future__ import annotations
 import json
 import logging
 import os
+import socket
 import sqlite3
+import threading
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.input.json_values import json_shape, json_value
+from bloomish.runtime.operate.pipes.driver_errors import POSTGRESQL, SQLITE, Transient, translate
 from bloomish.runtime.operate.pipes.file_sink import has_name
-from bloomish.runtime.operate.pipes.interface import Cursor, Incomplete, Results, Sink, Unreachable
+from bloomish.runtime.operate.pipes.interface import (
+    Cursor,
+    Incomplete,
+    Replaced,
+    Results,
+    Unreachable,
+)
+from bloomish.runtime.operate.pipes.upserts import Upsert, UpsertingSink
 
 CURSORS = (
     "CREATE TABLE IF NOT EXISTS bloomish_cursors (target text, node text, identity text NOT NULL, "
@@ -33,11 +46,26 @@ JSON = "json"
 """Stands for each type that has no counterpart in SQL."""
 COUNT_SECONDS = 10
 """For how long PostgreSQL may count the rows of a table."""
+STATEMENT_SECONDS = 20
+"""The timeout of a statement in PostgreSQL, unless the server has one for this user."""
+TRANSACTION_SECONDS = 40
+"""After this time, the sink gives up a transaction and its connection."""
+CONNECTION_DEFAULTS = {
+    ("connect_timeout", "PGCONNECT_TIMEOUT"): "10",
+    ("target_session_attrs", "PGTARGETSESSIONATTRS"): "read-write",
+    ("application_name", "PGAPPNAME"): "bloomish sink",
+}
+"""The settings that apply unless the URL or this environment variable has them."""
+KEPT = "The nodes keep the results: start the sink again"
 log = logging.getLogger("bloomish.sink")
 
 
 def _quote_identifier(name: str) -> str:
     return '"' + name.replace('"', '""') + '"'
+
+
+def _column_list(columns: Iterable[ir.Column]) -> str:
+    return ", ".join(_quote_identifier(column.name) for column in columns)
 
 
 def _column_kind(type_: ir.Type) -> str:
@@ -48,18 +76,21 @@ def _column_kind(type_: ir.Type) -> str:
     return type_.name if form == "plain" and isinstance(type_, ir.Plain) else JSON
 
 
-class _TableSink(Sink):
+class _TableSink(UpsertingSink):
     """What both databases have in common.  A table is created before its first result."""
 
     TYPES: Mapping[str, str]
     """The SQL type for the name of each type of the language, and for JSON."""
     MARK: str
     """The placeholder for a parameter."""
+    JSON_KEY: str
+    """The SQL type for JSON in a key."""
 
     def __init__(self, place: str, table: str) -> None:
         self._place = place
         self._table = table
         self._database: Any = None
+        self._epoch: int | None = None
 
     @abstractmethod
     def _connect(self) -> Any:
@@ -80,6 +111,10 @@ class _TableSink(Sink):
     def _commit(self) -> None:
         self._database.execute("COMMIT")
 
+    def _deadline(self) -> AbstractContextManager[object]:
+        """Return a context that limits the time of a transaction."""
+        return nullcontext()
+
     @abstractmethod
     def _translate_error(self, fault: Exception) -> Exception:
         """Return an error of the driver as `Unreachable` or as another `BloomishError`."""
@@ -96,36 +131,58 @@ class _TableSink(Sink):
     def _transaction(self) -> Iterator[Any]:
         try:
             self._database = self._database or self._connect()
-            self._begin()
-            yield self._database
-            self._commit()
+            with self._deadline():
+                self._begin()
+                yield self._database
+                self._commit()
         except Exception as fault:
             self.close()  # this rolls the transaction back
             raise self._translate_error(fault) from None
 
     def open(self, output: str, columns: Sequence[ir.Column]) -> Sequence[Cursor]:
-        self._columns = columns
+        self._columns = self.upsert.stored_columns if self.upsert else columns
         self._target = self._table or output
         self._name = ".".join(
             map(_quote_identifier, self._table.split(".") if self._table else [output])
         )
-        types = (self.TYPES.get(_column_kind(column.type), self.TYPES[JSON]) for column in columns)
-        listed = ", ".join(
-            f"{_quote_identifier(column.name)} {column_type}"
-            for column, column_type in zip(columns, types, strict=True)
-        )
-        self._creation = f"CREATE TABLE IF NOT EXISTS {self._name} ({listed})"
+        definitions = [*map(self._column_definition, self._columns)]
+        if self.upsert:
+            definitions.append(f"PRIMARY KEY ({_column_list(self.upsert.key_columns)})")
+        self._creation = f"CREATE TABLE IF NOT EXISTS {self._name} ({', '.join(definitions)})"
         with self._transaction() as database:
             self._create_table("bloomish_cursors", CURSORS)
+            epoch = self._claim_epoch()
             select = "SELECT node, identity, number, since FROM bloomish_cursors WHERE target = "
             found = database.execute(select + self.MARK, [self._target]).fetchall()
             self._cursors = {Cursor(*row) for row in found}
             if not any(cursor.number for cursor in self._cursors):
                 self._create_table(self._name, self._creation)
+        self._epoch = epoch
         self._checked_version: object = None
         with self._transaction():  # a long count must not hold the lock for creating tables
             self._check_table()
         return sorted(self._cursors)
+
+    def _column_definition(self, column: ir.Column) -> str:
+        name = _quote_identifier(column.name)
+        kind = _column_kind(column.type)
+        kind = kind if kind in self.TYPES else JSON
+        if self.upsert and column.key:
+            return f"{name} {self.JSON_KEY if kind == JSON else self.TYPES[kind]} NOT NULL"
+        return f"{name} {self.TYPES[kind]}"
+
+    def _claim_epoch(self) -> int:
+        """Store the epoch of this sink, and return it.  Raise Replaced if there is a newer one."""
+        mark = self.MARK
+        target = f"{self._target} (epoch)"
+        delete = f"DELETE FROM bloomish_cursors WHERE target = {mark} RETURNING number"
+        stored = sum(number for (number,) in self._database.execute(delete, [target]).fetchall())
+        epoch = self._epoch or stored + 1
+        if stored > epoch:
+            raise Replaced(f"the table {self._target}")
+        insert = f"INSERT INTO bloomish_cursors VALUES ({mark}, '', '', {mark}, '')"
+        self._database.execute(insert, [target, epoch])
+        return epoch
 
     def _check_table(self) -> None:
         """Raise Incomplete if the table is gone.  Warn if it has fewer rows than it has got."""
@@ -140,7 +197,8 @@ class _TableSink(Sink):
         is_new = version != self._checked_version
         self._checked_version = version
         # After `--from`, the numbers also count the results that were skipped.
-        if not (is_new and stored) or any(cursor.since for cursor in self._cursors):
+        # With `upsert`, many results share a row.
+        if self.upsert or not (is_new and stored) or any(cursor.since for cursor in self._cursors):
             return
         if (rows := self._count()) is None:
             log.warning(
@@ -161,25 +219,57 @@ class _TableSink(Sink):
 
     def write(self, results: Results, cursors: Sequence[Cursor]) -> None:
         mark = self.MARK
-        names = ", ".join(_quote_identifier(column.name) for column in self._columns)
         with self._transaction() as database:
+            self._claim_epoch()
             delete = f"DELETE FROM bloomish_cursors WHERE target = {mark} RETURNING "
             found = database.execute(delete + "node, identity, number, since", [self._target])
             if {*found.fetchall()} != self._cursors:
-                raise Unreachable(
-                    f"another sink has written to the table {self._target}",
-                    cure="run only one sink for an output",
-                )
+                raise Transient(f"the cursors of the table {self._target} have changed")
             self._check_table()
             insert = f"INSERT INTO bloomish_cursors VALUES ({', '.join([mark] * 5)})"
             database.cursor().executemany(insert, [(self._target, *cursor) for cursor in cursors])
-            if results.rows:
-                self._insert(f"{self._name} ({names})", self._prepare_rows(results.rows))
+            if self.upsert:
+                self._replace_rows(self.upsert, results.rows)
+            elif results.rows:
+                target = f"{self._name} ({_column_list(self._columns)})"
+                self._insert(target, self._prepare_rows(results.rows, self._columns))
         self._cursors = {*cursors}
 
-    def _prepare_rows(self, rows: Sequence[Sequence[Any]]) -> Iterable[Sequence[Any]]:
+    def _replace_rows(self, upsert: Upsert, results: Sequence[tuple[Any, ...]]) -> None:
+        """Store or delete the last result of each key.  Other columns of the table stay."""
+        last = {upsert.key_of(result): upsert.stored_row(result) for result in results}
+        key = [_quote_identifier(column.name) for column in upsert.key_columns]
+        names = [_quote_identifier(column.name) for column in self._columns]
+        if deleted := [values for values, row in last.items() if row is None]:
+            tests = " AND ".join(f"{name} = \0" for name in key)
+            self._execute_many(
+                f"DELETE FROM {self._name} WHERE {tests}", deleted, upsert.key_columns
+            )
+        if rows := [row for row in last.values() if row is not None]:
+            marks = ", ".join("\0" * len(names))
+            changes = ", ".join(f"{name} = excluded.{name}" for name in names if name not in key)
+            action = f"UPDATE SET {changes}" if changes else "NOTHING"
+            self._execute_many(
+                f"INSERT INTO {self._name} ({', '.join(names)}) VALUES ({marks}) "
+                f"ON CONFLICT ({', '.join(key)}) DO {action}",
+                rows,
+                self._columns,
+            )
+
+    def _execute_many(
+        self, statement: str, rows: Sequence[Sequence[Any]], columns: Sequence[ir.Column]
+    ) -> None:
+        """Run a statement for each row.  U+0000 marks its parameters, because no name has that."""
+        if "%" in self.MARK:
+            statement = statement.replace("%", "%%")
+        prepared = self._prepare_rows(rows, columns)
+        self._database.cursor().executemany(statement.replace("\0", self.MARK), prepared)
+
+    def _prepare_rows(
+        self, rows: Sequence[Sequence[Any]], declared: Sequence[ir.Column]
+    ) -> Iterable[Sequence[Any]]:
         columns: list[Any] = [*zip(*rows, strict=True)]
-        for place, column in enumerate(self._columns):
+        for place, column in enumerate(declared):
             kind = _column_kind(column.type)
             if kind == JSON or kind not in self.TYPES:
                 values = (json_value(value, column.type) for value in columns[place])
@@ -195,11 +285,15 @@ class _TableSink(Sink):
             self._database.close()
             self._database = None
 
-    def _rejection_error(self, fault: Exception) -> BloomishError:
-        return BloomishError(
-            f"the table {self._target} does not take the results: {fault}",
-            cure="change the table, and start the sink again. The nodes keep the results",
-        )
+    def _explain(self, driver: str, fault: Exception, where: str) -> BloomishError:
+        """Return an error of the driver in its own words."""
+        fix = f"check the destination, and that the table {self._target} takes the results"
+        if self.upsert:
+            fix += f". That table needs a unique index on ({_column_list(self.upsert.key_columns)})"
+        error = translate(driver, fault, where, fix)
+        if isinstance(error, Unreachable):
+            return error
+        return BloomishError(error.what, cure=f"{error.cure}. {KEPT}")
 
 
 class SqliteSink(_TableSink):
@@ -209,6 +303,7 @@ class SqliteSink(_TableSink):
     TYPES = {"int": "INTEGER", "bool": "INTEGER", "float": "REAL", "bytes": "BLOB"}
     TYPES |= dict.fromkeys(("str", "Address", JSON, *AS_TEXT), "TEXT")
     MARK = "?"
+    JSON_KEY = "TEXT"
 
     def _connect(self) -> Any:
         database = sqlite3.connect(self._place, timeout=30, isolation_level=None)
@@ -242,14 +337,8 @@ class SqliteSink(_TableSink):
         return int(self._database.execute(f"SELECT count(*) FROM {self._name}").fetchone()[0])
 
     def _translate_error(self, fault: Exception) -> Exception:
-        if not isinstance(fault, sqlite3.Error):
-            return fault
-        code = getattr(fault, "sqlite_errorcode", 0) & 0xFF
-        if code in (sqlite3.SQLITE_BUSY, sqlite3.SQLITE_FULL):
-            return Unreachable(f"{self._place}: {fault}")
-        if code in (sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_NOTADB):
-            return BloomishError(f"{self._place}: {fault}", cure="check the path")
-        return self._rejection_error(fault)
+        is_of_driver = isinstance(fault, sqlite3.Error)
+        return self._explain(SQLITE, fault, self._place) if is_of_driver else fault
 
     def _converter(self, kind: str) -> Callable[[Any], Any] | None:
         return json_value if kind in self.AS_TEXT else None
@@ -277,6 +366,7 @@ class PostgresqlSink(_TableSink):
         JSON: "json",
     }
     MARK = "%s"
+    JSON_KEY = "jsonb"
 
     def __init__(self, place: str, table: str) -> None:
         super().__init__(place, table)
@@ -290,16 +380,53 @@ class PostgresqlSink(_TableSink):
         self._driver = psycopg
 
     def _connect(self) -> Any:
-        database = self._driver.connect(self._place, autocommit=True)
-        # A commit that the server has confirmed must not be lost: the nodes drop its results.
-        database.execute(
-            "SELECT set_config('synchronous_commit', 'local', false) "
-            "WHERE current_setting('synchronous_commit') = 'off'"
+        given = self._driver.conninfo.conninfo_to_dict(self._place)
+        defaults: dict[str, Any] = {
+            name: value
+            for (name, variable), value in CONNECTION_DEFAULTS.items()
+            if name not in given and variable not in os.environ
+        }
+        # A pooler may give each transaction to another server process.  So the sink prepares no
+        # statement, and changes no setting for longer than a transaction.
+        return self._driver.connect(
+            self._place, autocommit=True, prepare_threshold=None, client_encoding="UTF8", **defaults
         )
-        return database
+
+    @contextmanager
+    def _deadline(self) -> Iterator[None]:
+        """Cut the connection of a transaction that hangs.  libpq itself would wait for ever."""
+        has_expired = threading.Event()
+
+        def cut() -> None:
+            has_expired.set()
+            with suppress(OSError):
+                connection.shutdown(socket.SHUT_RDWR)
+
+        with socket.socket(fileno=os.dup(self._database.fileno())) as connection:
+            timer = threading.Timer(TRANSACTION_SECONDS, cut)
+            timer.start()
+            try:
+                yield
+            except self._driver.Error:
+                if not has_expired.is_set():
+                    raise
+                raise Transient(
+                    f"PostgreSQL has not answered for {TRANSACTION_SECONDS} s"
+                ) from None
+            finally:
+                timer.cancel()
 
     def _begin(self) -> None:
         self._database.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+        # A commit that the server has confirmed must not be lost: the nodes drop its results.  And
+        # the lock of a sink that hangs must not keep its successor out.
+        self._database.execute(
+            "SELECT set_config(name, wanted, true) FROM (VALUES "
+            "('synchronous_commit', 'off', 'on'), ('statement_timeout', '0', %s), "
+            "('idle_in_transaction_session_timeout', '0', %s)) "
+            "AS settings (name, unset, wanted) WHERE current_setting(name) = unset",
+            [f"{STATEMENT_SECONDS}s", f"{TRANSACTION_SECONDS}s"],
+        )
         # Two sinks that begin together have no cursors yet, whose locks would make one wait.
         lock = "SELECT pg_advisory_xact_lock(hashtext('bloomish_cursors'), hashtext(%s))"
         self._database.execute(lock, [self._target])
@@ -327,12 +454,8 @@ class PostgresqlSink(_TableSink):
         return rows
 
     def _translate_error(self, fault: Exception) -> Exception:
-        text = " ".join(str(fault).split())
-        if isinstance(fault, self._driver.OperationalError):
-            return Unreachable(f"PostgreSQL: {text}")
-        if isinstance(fault, self._driver.Error) and fault.sqlstate is None:
-            return BloomishError(f"PostgreSQL: {text}", cure="check the URL and the table")
-        return self._rejection_error(fault) if isinstance(fault, self._driver.Error) else fault
+        is_of_driver = isinstance(fault, self._driver.Error)
+        return self._explain(POSTGRESQL, fault, POSTGRESQL) if is_of_driver else fault
 
     def _converter(self, kind: str) -> Callable[[Any], Any] | None:
         return _without_nul if kind == "str" else None

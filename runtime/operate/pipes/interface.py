@@ -32,6 +32,16 @@ class Record(NamedTuple):
     offset: Any
 
 
+class Replaced(BloomishError):
+    """A newer sink has taken over the destination."""
+
+    def __init__(self, destination: str) -> None:
+        super().__init__(
+            f"a newer sink writes to {destination}, so this one stops",
+            cure="run only one sink for an output",
+        )
+
+
 class Chunk(NamedTuple):
     """The next records of one partition."""
 

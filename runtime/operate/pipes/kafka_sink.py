@@ -2,14 +2,19 @@
 
 The sink writes the results, and its cursors to a second topic, in one transaction.  Its
 `transactional.id` is always the same, so a new sink fences the old one.
+
+A producer is also fenced when its own transaction times out.  So each record with cursors has the
+*epoch* of its sink, and a new sink first commits a greater one.  After an error, a sink reads that
+epoch before it takes the `transactional.id` again.
 """
 
 from __future__ import annotations
 
 import json
 import logging
-from collections.abc import Sequence
-from typing import Any
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import Any, NamedTuple
 
 from confluent_kafka import (
     OFFSET_BEGINNING,
@@ -23,89 +28,177 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
 )
 
 from bloomish import ir
-from bloomish.runtime.operate.pipes.file_sink import json_objects
-from bloomish.runtime.operate.pipes.interface import (
-    Cursor,
-    Results,
-    Sink,
-    Unreachable,
+from bloomish.runtime.operate.pipes.driver_errors import (
+    KAFKA,
+    ErrorClass,
+    Transient,
+    classify,
+    is_permanent,
 )
-from bloomish.runtime.operate.pipes.kafka_topic import PATIENCE, UNKNOWN_TOPIC, TopicConfig
+from bloomish.runtime.operate.pipes.file_sink import json_objects
+from bloomish.runtime.operate.pipes.interface import Cursor, Replaced, Results, Unreachable
+from bloomish.runtime.operate.pipes.kafka_topic import PATIENCE, TopicConfig, stops_a_consumer
+from bloomish.runtime.operate.pipes.upserts import UpsertingSink
 
 TOPIC_ID = "topic_id"
 """The header of a record with cursors that names the topic which has got the results."""
+EPOCH = "epoch"
+"""The header of such a record that tells a newer sink from an older one."""
+BATCH_BYTES = 1_000_000
+"""The default of `batch.size`.  A topic's limit applies to a whole batch of records."""
 log = logging.getLogger("bloomish.kafka")
 
 
-class KafkaSink(Sink):
+class _Stored(NamedTuple):
+    """The last record of the topic with the cursors."""
+
+    cursors: list[Cursor]
+    topic_id: bytes
+    epoch: int
+
+
+class KafkaSink(UpsertingSink):
     """Writes each result as a JSON object.  Its key columns, if any, are the record's key."""
 
     def __init__(self, url: str) -> None:
         self._topic = TopicConfig(url)
+        self._producer: Any = None
+        self._epoch: int | None = None
+        self._batch_bytes = BATCH_BYTES
+        self._delivery_errors: list[Any] = []
 
     def open(self, output: str, columns: Sequence[ir.Column]) -> Sequence[Cursor]:
         topic = self._topic
         self._columns = columns
         self._cursor_topic = f"{topic.name}.{output}.cursors"
+        self.close()
         with topic.translate_errors():
             admin = topic.admin()
             self._topic_id = str(topic.result(admin, topic.ask(admin)).topic_id).encode()
             self._create_cursor_topic(admin)
-            own = {
-                "transactional.id": self._cursor_topic,
-                "queue.buffering.max.messages": 0,
-                "allow.auto.create.topics": False,  # a deleted topic must not come back unnoticed
-            }
-            self._producer = Producer(topic.settings | own)
+            if self._epoch is not None:
+                self._read_stored()  # a replaced sink must not fence its successor
+            self._producer = self._new_producer()
             # This ends the open transaction of an older sink, so the cursors can no longer change.
             self._producer.init_transactions(PATIENCE)
-            return self._stored_cursors()
+            stored = self._read_stored()
+            epoch = self._epoch or stored.epoch + 1
+            if epoch != stored.epoch:
+                self._commit([], stored._replace(epoch=epoch))
+        self._epoch = epoch
+        if stored.topic_id != self._topic_id:
+            log.warning(
+                "warning: the topic %s was made anew, so it lacks the earlier results", topic.name
+            )
+        return stored.cursors
+
+    def _new_producer(self) -> Any:
+        errors = self._delivery_errors  # the producer must not keep the sink alive
+        own = {
+            "transactional.id": self._cursor_topic,
+            "queue.buffering.max.messages": 0,
+            "allow.auto.create.topics": False,  # a deleted topic must not come back unnoticed
+            "delivery.report.only.error": True,
+            "on_delivery": lambda error, record: errors.append(error),
+        }
+        if self._batch_bytes < BATCH_BYTES:
+            own["batch.size"] = self._batch_bytes
+        return Producer(self._topic.settings | own)
 
     def _create_cursor_topic(self, admin: Any) -> None:
         if self._cursor_topic not in admin.list_topics(timeout=PATIENCE).topics:
             settings = {"cleanup.policy": "compact", "segment.bytes": str(1 << 24)}
             new = NewTopic(self._cursor_topic, 1, config=settings)
             try:
-                admin.create_topics([new], request_timeout=PATIENCE)[self._cursor_topic].result()
+                asked = admin.create_topics([new], request_timeout=PATIENCE)
+                self._topic.result(admin, asked[self._cursor_topic])
             except KafkaException as fault:
                 if fault.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
                     raise
 
-    def _stored_cursors(self) -> list[Cursor]:
+    def _read_stored(self) -> _Stored:
+        """Return the last committed cursors.  Raise Replaced if a newer sink has written them."""
+        last = self._last_record()
+        if last is None:
+            return _Stored([], self._topic_id, 0)
+        headers = dict(last.headers() or ())
+        epoch = int(headers.get(EPOCH, 0))
+        if self._epoch is not None and epoch > self._epoch:
+            raise Replaced(f"the topic {self._topic.name}")
+        cursors = [Cursor(*fields) for fields in json.loads(last.value())]
+        return _Stored(cursors, headers.get(TOPIC_ID, self._topic_id), epoch)
+
+    def _last_record(self) -> Any:
         consumer = self._topic.consumer()
-        last = b"[]"
-        headers: dict[str, bytes] = {}
+        last = None
         try:
             consumer.assign([TopicPartition(self._cursor_topic, 0, OFFSET_BEGINNING)])
-            while (message := consumer.poll(PATIENCE)) is not None:
-                if (error := message.error()) is None:
-                    last = message.value()
-                    headers = dict(message.headers() or ())
+            while (record := consumer.poll(PATIENCE)) is not None:
+                if (error := record.error()) is None:
+                    last = record
                 elif error.code() == KafkaError._PARTITION_EOF:
-                    if headers.get(TOPIC_ID, self._topic_id) != self._topic_id:
-                        log.warning(
-                            "warning: the topic %s was made anew, so it lacks the earlier results",
-                            self._topic.name,
-                        )
-                    return [Cursor(*fields) for fields in json.loads(last)]
-                elif error.code() not in (*UNKNOWN_TOPIC, KafkaError._UNKNOWN_PARTITION):
-                    raise KafkaException(error)  # a topic that was just made may be unknown
+                    return last
+                elif stops_a_consumer(error):
+                    raise KafkaException(error)
             raise Unreachable(f"Kafka does not deliver the topic {self._cursor_topic}")
         finally:
             consumer.close()
 
     def write(self, results: Results, cursors: Sequence[Cursor]) -> None:
-        producer = self._producer
-        keys = [column.name for column in self._columns if column.key]
+        assert self._epoch is not None
+        records = [*self._records(results)]
         with self._topic.translate_errors():
+            try:
+                self._commit(records, _Stored([*cursors], self._topic_id, self._epoch))
+            except KafkaException as fault:
+                error = fault.args[0]
+                largest = max(
+                    (len(key or "") + len(value or "") for key, value in records), default=0
+                )
+                if (
+                    classify(KAFKA, error) is ErrorClass.TOO_LARGE
+                    and self._batch_bytes > largest > 0
+                ):
+                    self._batch_bytes = max(self._batch_bytes // 8, largest)
+                    raise Transient(f"{error.str()}. The sink tries smaller batches") from None
+                raise
+
+    def _records(self, results: Results) -> Iterator[tuple[str | None, str | None]]:
+        """Yield the key and the value for each result.  A result that deletes is a tombstone."""
+        upsert = self.upsert
+        keys = [column.name for column in self._columns if column.key]
+        stored = [column.name for column in (upsert.stored_columns if upsert else self._columns)]
+        for row, cells in zip(results.rows, json_objects(self._columns, results), strict=True):
+            key = json.dumps({name: cells[name] for name in keys}) if keys else None
+            if upsert is None:
+                yield key, json.dumps(cells)
+            elif upsert.stored_row(row) is None:
+                yield key, None
+            else:
+                yield key, json.dumps({name: cells[name] for name in stored})
+
+    def _commit(self, records: Sequence[tuple[str | None, str | None]], stored: _Stored) -> None:
+        producer = self._producer
+        headers = {TOPIC_ID: stored.topic_id, EPOCH: str(stored.epoch)}
+        self._delivery_errors.clear()
+        try:
             producer.begin_transaction()
-            for record in json_objects(self._columns, results):
-                key = json.dumps({name: record[name] for name in keys}) if keys else None
-                producer.produce(self._topic.name, json.dumps(record), key)
-            headers: dict[str, Any] = {TOPIC_ID: self._topic_id}
-            producer.produce(self._cursor_topic, json.dumps(cursors), "cursors", 0, headers=headers)
+            for key, value in records:
+                producer.produce(self._topic.name, value, key)
+            cursors = json.dumps(stored.cursors)
+            producer.produce(self._cursor_topic, cursors, "cursors", 0, headers=headers)
             producer.commit_transaction(PATIENCE)
+        except KafkaException as fault:
+            producer.poll(0)
+            # The error of the transaction may only say that some record has failed.
+            errors = [*self._delivery_errors, fault.args[0]]
+            refusal = next((error for error in errors if is_permanent(KAFKA, error)), errors[-1])
+            if is_permanent(KAFKA, refusal):
+                with suppress(KafkaException):  # an open transaction holds the readers back
+                    producer.abort_transaction(PATIENCE)
+            raise KafkaException(refusal) from None
 
     def close(self) -> None:
-        self._producer.purge()
-        del self._producer
+        if self._producer is not None:
+            self._producer.purge()
+            self._producer = None

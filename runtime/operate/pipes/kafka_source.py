@@ -43,7 +43,7 @@ from bloomish.runtime.operate.pipes.interface import (
     Source,
     Unreachable,
 )
-from bloomish.runtime.operate.pipes.kafka_topic import PATIENCE, REFUSED, TopicConfig
+from bloomish.runtime.operate.pipes.kafka_topic import PATIENCE, TopicConfig, stops_a_consumer
 
 WAIT = 0.2
 """Seconds that a read waits for records."""
@@ -254,7 +254,7 @@ class KafkaSource(Source):
             self._at_end.add(partition)
         elif error.code() in (KafkaError._AUTO_OFFSET_RESET, KafkaError._LOG_TRUNCATION):
             raise self._lost_offset(partition, error)
-        elif error.fatal() or error.code() in REFUSED:
+        elif stops_a_consumer(error):
             raise KafkaException(error)
         else:  # the client repairs this by itself
             log.info("%s", error.str())

@@ -18,6 +18,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, TopicCollectio
 from confluent_kafka.admin import AdminClient
 
 from bloomish.ir.errors import BloomishError
+from bloomish.runtime.operate.pipes.driver_errors import KAFKA, is_permanent, translate
 from bloomish.runtime.operate.pipes.interface import Unreachable
 
 PATIENCE = 30.0
@@ -25,18 +26,7 @@ PATIENCE = 30.0
 HANDSHAKE_GRACE = 3.0
 """A broker that goes down may fail a handshake, too.  It then refuses connections this soon."""
 UNKNOWN_TOPIC = (KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_TOPIC)
-FENCED = (KafkaError._FENCED, KafkaError.PRODUCER_FENCED)
 HANDSHAKE = (KafkaError._AUTHENTICATION, KafkaError._SSL)
-REFUSED = (
-    *HANDSHAKE,
-    KafkaError._INVALID_ARG,
-    KafkaError.MSG_SIZE_TOO_LARGE,
-    KafkaError.INVALID_RECORD,
-    KafkaError.TOPIC_EXCEPTION,
-    KafkaError.TOPIC_AUTHORIZATION_FAILED,
-    KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-)
-"""The errors that another attempt would only repeat."""
 CONSUMER_SETTINGS = {
     "enable.auto.commit": "false",
     "enable.partition.eof": "true",
@@ -115,22 +105,21 @@ class TopicConfig:
         except KafkaException as fault:
             error = fault.args[0]
             where = f"Kafka at {self.settings['bootstrap.servers']}"
-            if error.code() in FENCED:
-                raise BloomishError(
-                    f"a newer sink writes to the topic {self.name}, so this one stops"
-                ) from None
-            if error.code() in REFUSED:
-                raise BloomishError(
-                    f"{where} refuses: {error.str()}", cure="change the topic or the settings"
-                ) from None
             if error.code() in UNKNOWN_TOPIC:
                 raise Unreachable(f"{where} has no topic {self.name}", cure="create it") from None
-            raise Unreachable(f"{where}: {error.str()}") from None
+            raise translate(KAFKA, error, where, "change the topic or the settings") from None
 
     def ask(self, admin: Any) -> Any:
         """Return a future for the id and the partitions of the topic."""
         asked = admin.describe_topics(TopicCollection([self.name]), request_timeout=PATIENCE)
         return asked[self.name]
+
+
+def stops_a_consumer(error: Any) -> bool:
+    """Return whether an error event ends the reading.  The client repairs the others by itself."""
+    if error.code() == KafkaError.GROUP_AUTHORIZATION_FAILED:  # no consumer here uses its group
+        return False
+    return bool(error.fatal()) or is_permanent(KAFKA, error)
 
 
 def _read_settings(file: str) -> Iterator[tuple[str, str]]:

@@ -3,11 +3,15 @@
 The sink asks each node for what follows its cursor.  That request also acknowledges all results up
 to the cursor.  So a result leaves the node only after the sink has stored it, and a result that the
 sink has stored is never asked for again.
+
+After an error that may pass, nobody knows whether the last write was stored.  So the sink is opened
+again, and goes on from the cursors that it then has.
 """
 
 from __future__ import annotations
 
 import asyncio
+import re
 import time
 from collections import Counter
 from collections.abc import Callable, Sequence
@@ -16,15 +20,24 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.ir.sink_collections import outbox_path
+from bloomish.ir.sink_collections import outbox_path, owned_keys_table
 from bloomish.runtime.client.client import NodeUnavailable, RemoteNode
 from bloomish.runtime.input.cell_parsing import NumberParser, cell_parser
 from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.status.dropped_rows_text import suspension_reason
 from bloomish.runtime.operate.cluster.quiescence import QuiescenceDetector
+from bloomish.runtime.operate.pipes.driver_errors import Transient
 from bloomish.runtime.operate.pipes.dropped_row_notices import DROPPED, DropWatch
 from bloomish.runtime.operate.pipes.file_pipes import FileSink
-from bloomish.runtime.operate.pipes.interface import Cursor, Incomplete, Results, Sink, Unreachable
+from bloomish.runtime.operate.pipes.interface import (
+    Cursor,
+    Incomplete,
+    Replaced,
+    Results,
+    Sink,
+    Unreachable,
+)
 from bloomish.runtime.operate.pipes.node_connections import (
     RETRY,
     NodeConnections,
@@ -32,6 +45,7 @@ from bloomish.runtime.operate.pipes.node_connections import (
     WaitReporter,
     WorkerThread,
 )
+from bloomish.runtime.operate.pipes.upserts import KeyOwners, Upsert, UpsertingSink
 
 NAP = 0.25
 """Seconds for which a sink sleeps, so that more results share a commit."""
@@ -39,6 +53,8 @@ FEW = 1_000
 """A sink sleeps only if no node has had this many results."""
 QUIET = 0.5
 """Seconds without news after which a cluster is at rest."""
+BATCH = 10_000
+"""How many results one write has at most."""
 LISTED = "`bloomish rejected` prints the latest ones"
 
 
@@ -92,6 +108,13 @@ class _SinkRunner:
         self._is_open = False
         self._cursors: dict[str, Cursor] = {}
         self._counts = counts
+        self._was_open = False
+        self._furthest = Counter[str]()
+        """For each node: the greatest number that this sink has found, or has tried to write."""
+        self._batch = BATCH
+        self._last_wait = ""
+        self._upsert: Upsert | None = None
+        self._owners: KeyOwners | None = None
 
     async def prepare(self, who: str, since: str) -> None:
         """Find the nodes, and compare them with the cursors.  Raise BloomishError."""
@@ -110,6 +133,37 @@ class _SinkRunner:
         first = await nodes.retry_until_up(lambda: nodes.get(self._names[0]))
         self._columns = first.collections[output].columns
         _parse_start_filter(since, self._columns)
+        await nodes.retry_until_up(self._prepare_upserts)
+        has_answered = False
+        while True:
+            try:
+                return await self._begin(since)
+            except Unreachable as fault:
+                has_answered |= isinstance(fault, Transient) or self._was_open
+                if not has_answered:  # the URL may be wrong
+                    raise
+                await self._wait(fault)
+
+    async def _prepare_upserts(self) -> None:
+        """Learn whether the results replace each other, and which node has which keys."""
+        status = await self._nodes.ask(self._names[0], "status")
+        (declared,) = (sink for sink in status["sinks"] if sink["output"] == self._output)
+        if not declared.get("upsert"):
+            return
+        self._upsert = Upsert(self._columns, declared["upsert"], declared["delete_if"])
+        self._columns = tuple(self._upsert.columns)
+        if isinstance(self._sink, UpsertingSink):
+            self._sink.upsert = self._upsert
+        if len(self._names) > 1:
+            self._owners = KeyOwners(self._output)
+            for name in self._names:
+                node = await self._nodes.get(name)
+                keys = await node._session.rows("contents", owned_keys_table(self._output))
+                self._owners.claim(name, keys)
+
+    async def _begin(self, since: str) -> None:
+        """Open the sink, and give it its first cursors if it needs them."""
+        nodes = self._nodes
         await self._open()
         why = await nodes.retry_until_up(self._cursor_mismatch)
         if why and isinstance(self._sink, FileSink) and self._sink.was_missing:
@@ -131,6 +185,20 @@ class _SinkRunner:
         cursors = await self._in_thread(self._sink.open, self._output, self._columns)
         self._cursors = {cursor[0]: Cursor(*cursor) for cursor in cursors}
         self._is_open = True
+        numbers = _numbers(self._cursors)
+        if self._was_open and numbers - self._furthest:
+            raise Replaced(f"the destination of {self._output}")
+        self._furthest |= numbers
+        self._was_open = True
+
+    async def _wait(self, fault: Unreachable) -> None:
+        """Say why the sink waits, unless only a number in the reason has changed."""
+        reason = re.sub(r"\d+", "", fault.what)
+        if reason != self._last_wait:
+            self._last_wait = reason
+            self._notes.clear_waiting("sink")
+        self._notes.waits("sink", fault)
+        await asyncio.sleep(RETRY)
 
     def close(self) -> None:
         self._in_thread.end(self._sink.close if self._is_open else tuple)
@@ -170,7 +238,13 @@ class _SinkRunner:
         return await self._nodes.ask(cursor.node, "results", *asked)
 
     async def _write(self, results: Results, cursors: dict[str, Cursor]) -> None:
-        await self._in_thread(self._sink.write, results, [*cursors.values()])
+        self._furthest |= _numbers(cursors)
+        try:
+            await self._in_thread(self._sink.write, results, [*cursors.values()])
+        except Unreachable:  # a smaller write may end within the timeout
+            self._batch = max(1, min(self._batch, len(results.rows) or BATCH) // 2)
+            raise
+        self._batch = min(BATCH, 2 * self._batch)
         self._cursors = cursors
 
     async def run(self, until_quiet: bool) -> None:
@@ -183,9 +257,8 @@ class _SinkRunner:
                     is_in_doubt = False
                 moved = [await self._move_next_results(name) for name in self._names]
             except Unreachable as fault:
-                self._notes.waits("sink", fault)
                 is_in_doubt = True
-                await asyncio.sleep(RETRY)
+                await self._wait(fault)
                 continue
             self._notes.clear_waiting("sink")
             if until_quiet and not any(moved) and await self._is_done(rest):
@@ -203,10 +276,14 @@ class _SinkRunner:
             return 0
         self._notes.clear_waiting(name)
         if found is None:
+            await self._open()  # this finds out whether a newer sink has taken the results
             raise self._mismatch_error(_history_mismatch_text(cursor))
-        identity, rows = found
+        identity, offered = found
+        rows = offered[: self._batch]
         if not rows:
             return 0
+        if self._upsert and self._owners:
+            self._owners.claim(name, map(self._upsert.key_of, rows))
         numbers: Sequence[int] = range(cursor.number + 1, cursor.number + len(rows) + 1)
         moved = cursor._replace(identity=identity, number=numbers[-1])
         if is_wanted := _parse_start_filter(cursor.since, self._columns):
@@ -214,7 +291,7 @@ class _SinkRunner:
             rows = [*filter(is_wanted, rows)]
         await self._write(Results(name, identity, numbers, rows), self._cursors | {name: moved})
         self._counts.update(stored=len(rows), skipped=moved.number - cursor.number - len(rows))
-        return moved.number - cursor.number
+        return len(offered)
 
     async def _is_done(self, rest: QuiescenceDetector) -> bool:
         """Return whether the cluster is at rest, and has no result left for this sink."""
@@ -225,15 +302,18 @@ class _SinkRunner:
             is_empty = not any(sink["lag"] for sink in own if sink["output"] == self._output)
             if not (rest.is_reached(statuses, asked, time.monotonic()) and is_empty):
                 return False
-            for name in statuses:
-                if statuses[name].get("suspended"):
+            for name, status in statuses.items():
+                for view in status.get("suspended", ()):
+                    why = suspension_reason(status, view)
                     raise Incomplete(
-                        f"results may be missing: a rule of {name} fails on the stored rows, so "
-                        f"{statuses[name]['suspended'][0]} is suspended",
-                        cure="that node's log names the rule. Change it, and start the node again",
+                        f"results may be missing: at {name}, {why.what}", cure=why.cure
                     )
             return True
         return False
+
+
+def _numbers(cursors: dict[str, Cursor]) -> Counter[str]:
+    return Counter({name: cursor.number for name, cursor in cursors.items()})
 
 
 def _history_mismatch_text(cursor: Cursor) -> str:
@@ -241,7 +321,8 @@ def _history_mismatch_text(cursor: Cursor) -> str:
         return f"it has no result of {cursor.node}, but another sink has taken some"
     return (
         f"{cursor.node} does not know its result number {cursor.number:,} with the identity "
-        f"{cursor.identity}. The node was restored or replaced, or another sink has gone further"
+        f"{cursor.identity}. The node was restored or replaced, or another sink has gone further. "
+        "Or the destination has lost its last commits, in a restore or a failover"
     )
 
 

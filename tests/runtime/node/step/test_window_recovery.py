@@ -95,7 +95,9 @@ def pairs_of(rows):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("evaluator", ["auto", "reference"])
-def test_many_windows_do_not_reach_a_limit_that_none_reaches_alone(evaluator, tmp_path, monkeypatch):
+def test_many_windows_do_not_reach_a_limit_that_none_reaches_alone(
+    evaluator, tmp_path, monkeypatch
+):
     monkeypatch.setenv("BLOOMISH_TICK_VALUES", "20000")
     rows = [(number, number // 30, number // 3) for number in range(300)]
     twice = PAIRS.format("") + "; " + PAIRS.format("").replace("pairs", "others")
@@ -150,7 +152,9 @@ IN_TIME_ORDER = """last = table(ad=Key(str), time=int); gaps = output(ad=str, ga
 @pytest.mark.slow
 @pytest.mark.parametrize("more", ["", IN_TIME_ORDER], ids=["alone", "behind a queue"])
 def test_the_operator_skips_a_group_and_it_is_kept_through_a_kill(more, tmp_path):
-    rows = [(ad, 1, 4 * (ad == "a" or minute == 0), 60 * minute) for minute in range(4) for ad in "ab"]
+    rows = [
+        (ad, 1, 4 * (ad == "a" or minute == 0), 60 * minute) for minute in range(4) for ad in "ab"
+    ]
     with Pipeline(tmp_path, RATE.format(more=more), ["job-0"]) as pipeline:
         pipeline.append("seen.jsonl", map(json.dumps, rows))
         pipeline.run("source", "seen=seen.jsonl", "--lateness", 0, "--end")

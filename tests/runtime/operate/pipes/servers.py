@@ -24,8 +24,13 @@ BROKER = """
 process.roles=broker,controller
 node.id=1
 controller.quorum.voters=1@127.0.0.1:{controller}
-listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}
-advertised.listeners=PLAINTEXT://127.0.0.1:{port}
+listeners=PLAINTEXT://127.0.0.1:{port},SASL://{sasl},CONTROLLER://127.0.0.1:{controller}
+advertised.listeners=PLAINTEXT://127.0.0.1:{port},SASL://{sasl}
+listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT
+sasl.enabled.mechanisms=PLAIN
+listener.name.sasl.plain.sasl.jaas.config={login} required user_app="right";
+transaction.abort.timed.out.transaction.cleanup.interval.ms=500
+log.cleaner.dedupe.buffer.size=4194304
 controller.listener.names=CONTROLLER
 log.dirs={folder}/log
 auto.create.topics.enable=false
@@ -36,6 +41,17 @@ transaction.state.log.min.isr=1
 transaction.state.log.num.partitions=1
 broker.heartbeat.interval.ms=500
 broker.session.timeout.ms=6000
+"""
+POOLER = """
+[databases]
+postgres = host=127.0.0.1 port={server} user=postgres
+[pgbouncer]
+listen_addr = 127.0.0.1
+listen_port = {port}
+unix_socket_dir =
+auth_type = any
+pool_mode = transaction
+server_round_robin = 1
 """
 
 
@@ -67,7 +83,10 @@ class Broker(Server):
         self.logs = Path(folder, "log")
         self.settings = {"bootstrap.servers": self.address, "enable.metrics.push": False}
         self.settings["log_level"] = 0
-        settings.write_text(BROKER.format(port=self._port, controller=free_port(), folder=folder))
+        self.sasl_address = f"127.0.0.1:{free_port()}"
+        ports = {"port": self._port, "controller": free_port(), "sasl": self.sasl_address}
+        login = "org.apache.kafka.common.security.plain.PlainLoginModule"
+        settings.write_text(BROKER.format(folder=folder, login=login, **ports))
         quick = ["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
         java = ["java", *quick, "-cp", f"{JARS}/*"]
         formatting = ["kafka.tools.StorageTool", "format", "-t", "A" * 21 + "Q", "-c", settings]
@@ -80,9 +99,11 @@ class Broker(Server):
             return bool(self.admin.list_topics(timeout=5).brokers)
         return False
 
-    def topic(self, name, partitions=1):
+    def topic(self, name, partitions=1, config=None):
         """Create a topic, and return its URL."""
-        self.admin.create_topics([NewTopic(name, partitions, 1)])[name].result()
+        self.admin.create_topics([NewTopic(name, partitions, 1, config=config or {})])[
+            name
+        ].result()
         self.wait_for(name, partitions)
         return f"kafka://{self.address}/{name}"
 
@@ -104,6 +125,7 @@ class Broker(Server):
 class Postgresql(Server):
     def __init__(self, folder):
         port, tools = free_port(), programs()
+        self.port, self.folder = port, Path(folder)
         self.url = f"postgresql://postgres@127.0.0.1:{port}/postgres"
         user = (
             {"user": "nobody", "extra_groups": []} if os.geteuid() == 0 else {}
@@ -124,7 +146,8 @@ class Postgresql(Server):
         return False
 
     def run(self, statements):
-        with psycopg.connect(self.url) as database:
+        writable = "-c default_transaction_read_only=off"
+        with psycopg.connect(self.url, autocommit=True, options=writable) as database:
             database.execute(statements)
 
     def rows(self, query):
@@ -133,7 +156,25 @@ class Postgresql(Server):
         return []
 
 
+class Pooler(Server):
+    """PgBouncer in transaction mode.  It takes its connections to the server in turn."""
+
+    def __init__(self, folder, server):
+        port, settings = free_port(), Path(folder, "pgbouncer.ini")
+        self.url = server.url.replace(str(server.port), str(port))
+        Path(folder).chmod(0o755)
+        settings.write_text(POOLER.format(server=server.port, port=port))
+        user = ["--user", "nobody"] if os.geteuid() == 0 else []
+        program = shutil.which("pgbouncer") or "/usr/sbin/pgbouncer"
+        super().__init__([program, *user, settings], signal.SIGKILL)
+
+    def _answers(self):
+        with suppress(psycopg.OperationalError), psycopg.connect(self.url):
+            return True
+        return False
+
+
 @contextmanager
-def running(kind):
-    with TemporaryDirectory() as folder, closing(kind(folder)) as server:
+def running(kind, *more):
+    with TemporaryDirectory() as folder, closing(kind(folder, *more)) as server:
         yield server

@@ -12,7 +12,7 @@ from bloomish import BloomishError, ir
 from bloomish.pipes import Cursor, Results, Unreachable
 from bloomish.runtime.operate.pipes.database_sinks import SqliteSink
 from bloomish.runtime.operate.pipes.file_pipes import FileSink, FileSource
-from bloomish.runtime.operate.pipes.interface import Incomplete
+from bloomish.runtime.operate.pipes.interface import Incomplete, Replaced
 
 TYPES = {"n": "int", 'a "b"; --': "str", "price": "Decimal", "time": "datetime"}
 COLUMNS = [ir.Column(name, ir.Plain(type_)) for name, type_ in TYPES.items()]
@@ -193,13 +193,15 @@ def test_results_and_cursors_share_a_transaction(tmp_path):
     path = str(tmp_path / "out.sqlite")
     with closing(SqliteSink(path, "")) as one, closing(SqliteSink(path, "")) as other:
         assert one.open("out", COLUMNS) == other.open("out", COLUMNS) == []
-        one.write(*results(1, 2))
-        with pytest.raises(Unreachable, match="another sink has written"):
-            other.write(*results(1, 3))
+        other.write(*results(1, 2))
+        with pytest.raises(Replaced):
+            one.write(*results(1, 3))
+        with pytest.raises(Replaced):
+            one.open("out", COLUMNS)
         with closing(sqlite3.connect(path)) as database:
             database.execute("CREATE UNIQUE INDEX once ON out (n)")
-            with pytest.raises(BloomishError, match="does not take the results"):
-                one.write(*results(2, 4))
+            with pytest.raises(BloomishError, match="UNIQUE constraint failed"):
+                other.write(*results(2, 4))
             rows = database.execute("SELECT * FROM out").fetchall()
         assert other.open("out", COLUMNS) == [Cursor("node-0", "life", 2)]
     assert rows == [(n, "it's\n\0é", "0.10", "2030-01-31T00:00:00+00:00") for n in (1, 2)]

@@ -3,18 +3,12 @@
 import json
 import os
 import re
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from datetime import UTC, date, datetime, timedelta
-from decimal import Decimal
-from uuid import UUID
 
 import pytest
 
-from bloomish import BloomishError, ir
-from bloomish.pipes import Cursor, Results, Unreachable
-from bloomish.runtime.operate.pipes.database_sinks import PostgresqlSink
-from bloomish.runtime.operate.pipes.interface import Incomplete
+from bloomish import BloomishError
+from bloomish.pipes import Unreachable
 from tests.runtime.operate.pipes.pipeline import (
     GUIDE,
     NODES,
@@ -26,26 +20,6 @@ from tests.runtime.operate.pipes.pipeline import (
 )
 
 pytestmark = pytest.mark.hosted
-COLUMNS = [ir.Column("n", ir.Plain("int"), key=True), ir.Column("text", ir.Plain("str"))]
-
-
-# The drivers are imported late, because the other tiers collect this file, too.
-@pytest.fixture(scope="module")
-def broker():
-    from tests.runtime.operate.pipes.servers import JARS, Broker, running
-
-    if not JARS.exists():
-        pytest.skip("no broker: run `make build/kafka`")
-    with running(Broker) as server:
-        yield server
-
-
-@pytest.fixture(scope="module")
-def postgresql():
-    from tests.runtime.operate.pipes.servers import Postgresql, running
-
-    with running(Postgresql) as server:
-        yield server
 
 
 def read_all(url, positions, count):
@@ -177,47 +151,6 @@ def test_a_lost_tail_stops_a_source_and_a_mere_restart_does_not(broker, caplog):
     assert read_all(urls["whole"], positions["whole"], 1) == ["e"]
 
 
-def test_a_sink_warns_of_a_topic_that_was_made_anew(broker, caplog):
-    from bloomish.runtime.operate.pipes.kafka import KafkaSink
-
-    url, cursors = broker.topic("anew"), [Cursor("node-0", "life", 1)]
-    with closing(KafkaSink(url)) as sink:
-        sink.open("out", COLUMNS)
-        sink.write(Results("node-0", "life", [1], [(1, "a")]), cursors)
-        assert sink.open("out", COLUMNS) == cursors and "made anew" not in caplog.text
-        broker.admin.delete_topics(["anew"])["anew"].result()
-        broker.wait_for("anew", 0)
-        broker.topic("anew")
-        assert sink.open("out", COLUMNS) == cursors and "made anew" in caplog.text
-
-
-def test_postgresql_is_checked_for_its_table_and_its_rows(postgresql, caplog):
-    def write(number):
-        sink.write(Results("n", "life", [number], [(number, "a")]), [Cursor("n", "life", number)])
-
-    with closing(PostgresqlSink(postgresql.url, "checked")) as sink:
-        sink.open("out", COLUMNS)
-        write(1)
-        assert not caplog.text
-        postgresql.run("TRUNCATE checked")
-        write(2)
-        assert "has 0 rows, but the sink has stored 1 result" in caplog.text
-    postgresql.run(
-        "CREATE USER writer; GRANT INSERT ON checked TO writer; "
-        "GRANT ALL ON bloomish_cursors TO writer"
-    )
-    with closing(PostgresqlSink(postgresql.url.replace("postgres@", "writer@"), "checked")) as sink:
-        sink.open("out", COLUMNS)
-        assert "cannot count the rows" in caplog.text
-        write(3)
-        postgresql.run("DROP TABLE checked")
-        with pytest.raises(Incomplete, match="the table checked is gone"):
-            write(4)
-        with pytest.raises(Incomplete, match="the table checked is gone"):
-            sink.open("out", COLUMNS)
-    assert postgresql.rows("SELECT number FROM bloomish_cursors WHERE target = 'checked'") == [(3,)]
-
-
 def test_lost_records_and_another_topic_are_refused(broker):
     from confluent_kafka import TopicPartition
 
@@ -237,75 +170,6 @@ def test_lost_records_and_another_topic_are_refused(broker):
     broker.topic("retention")
     with pytest.raises(BloomishError, match="was made anew"):
         read_all(url, positions, 0)
-
-
-def test_a_new_sink_fences_the_old_one_and_aborts_its_results(broker):
-    from bloomish.runtime.operate.pipes.kafka import KafkaSink
-
-    def batch(number, text):
-        return Results("node-0", "life", [number], [(number, text)]), [
-            Cursor("node-0", "life", number)
-        ]
-
-    url = broker.topic("results")
-    with closing(KafkaSink(url)) as old, closing(KafkaSink(url)) as new:
-        assert old.open("out", COLUMNS) == []
-        old.write(*batch(1, "old"))
-        old._producer.begin_transaction()  # it stops in the middle of its next write
-        old._producer.produce("results", '{"n": 2, "text": "aborted"}')
-        old._producer.flush(PATIENCE)
-        assert new.open("out", COLUMNS) == [Cursor("node-0", "life", 1)]
-        new.write(*batch(2, "new"))
-        with pytest.raises(BloomishError, match="a newer sink"), old._topic.translate_errors():
-            old._producer.commit_transaction(PATIENCE)
-        assert old.open("out", COLUMNS) == [Cursor("node-0", "life", 2)]
-        with pytest.raises(BloomishError, match="a newer sink"):  # it was idle when it was fenced
-            new.write(*batch(3, "fenced"))
-    assert [json.loads(one)["text"] for one in read_all(url, {}, 2)] == ["old", "new"]
-
-
-def test_postgresql_gets_each_type_and_one_of_two_sinks(postgresql):
-    values = {
-        "int": -(1 << 63),
-        "float": float("inf"),
-        "bool": True,
-        "str": "tab\t'é'\\N\n",
-        "bytes": b"\0\xff",
-        "Decimal": Decimal("0.10"),
-        "date": date(2030, 1, 31),
-        "datetime": datetime(2030, 1, 31, 10, tzinfo=UTC),
-        "timedelta": timedelta(days=1, microseconds=1),
-        "UUID": UUID(int=7),
-    }
-    columns = [ir.Column(name, ir.Plain(name)) for name in values]
-    columns += [
-        ir.Column('a "b"', ir.TupleOf((ir.Plain("int"),))),
-        ir.Column("nul", ir.Plain("str")),
-    ]
-    batch = Results("node-0", "life", [1], [(*values.values(), (1,), "\0")]), [Cursor("n", "l", 1)]
-    sinks = [PostgresqlSink(postgresql.url, "public.All Types") for _ in range(2)]
-    with closing(sinks[0]) as one, closing(sinks[1]) as other:
-        assert one.open("out", columns) == other.open("out", columns) == []
-        one.write(*batch)
-        with pytest.raises(Unreachable, match="another sink has written"):
-            other.write(*batch)
-        assert other.open("out", columns) == batch[1]
-    assert postgresql.rows('SELECT * FROM "All Types"') == [(*values.values(), [1], "\ufffd")]
-
-
-def test_of_two_sinks_that_begin_together_one_is_told_of_the_other(postgresql):
-    def meet(target, rows):
-        second.append(pool.submit(other.write, *batch))
-        wait_until(lambda: postgresql.rows("SELECT 1 FROM pg_locks WHERE NOT granted"))
-
-    batch, second = (Results("node-0", "life", [1], [(1, "a")]), [Cursor("n", "l", 1)]), []
-    sinks = [PostgresqlSink(postgresql.url, "together") for _ in range(2)]
-    with closing(sinks[0]) as one, closing(sinks[1]) as other, ThreadPoolExecutor(1) as pool:
-        assert one.open("out", COLUMNS) == other.open("out", COLUMNS) == []
-        one._insert = meet
-        one.write(*batch)
-        with pytest.raises(Unreachable, match="run only one sink"):
-            second[0].result()
 
 
 def test_the_guide_gives_the_rows_of_a_batch_while_each_process_is_killed(

@@ -222,7 +222,7 @@ def test_a_failing_rule_is_named_and_a_stopped_source_prints_its_counts(tmp_path
         pipeline.append("given.jsonl", ["[0, 5, 0]", f"[1, {2**63 - 1}, 1]", *rows([2, 25]), "{"])
         pipeline.start("source", *GIVEN[:-1])
         wait_until(lambda: "fails with an overflow" in pipeline.log("node-0"))
-        assert "results may be missing: a rule of node-0 fails" in pipeline.run(*OUT, status=1)
+        assert "results may be missing: at node-0, " in pipeline.run(*OUT, status=1)
         # The source has counted a batch before it reads the next one.
         pipeline.append("given.jsonl", ["", ""])
         wait_until(lambda: node_status(pipeline)["sources"][0]["records"] == 7)

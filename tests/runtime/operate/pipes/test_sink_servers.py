@@ -1,0 +1,311 @@
+"""Sinks with a real broker, a real PostgreSQL and a pooler.  `make test-hosted` runs these."""
+
+import json
+import os
+import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
+from random import Random
+from uuid import UUID
+
+import pytest
+
+from bloomish import BloomishError, ir
+from bloomish.pipes import Cursor, Results, Unreachable
+from bloomish.runtime.operate.pipes import database_sinks
+from bloomish.runtime.operate.pipes.database_sinks import PostgresqlSink
+from bloomish.runtime.operate.pipes.driver_errors import Transient
+from bloomish.runtime.operate.pipes.interface import Incomplete, Replaced
+from bloomish.runtime.operate.pipes.upserts import Upsert
+from tests.runtime.operate.pipes.pipeline import PATIENCE, Pipeline, wait_until
+from tests.runtime.operate.pipes.test_kafka import read_all
+from tests.runtime.operate.pipes.test_upserts import (
+    CHANGES,
+    CHANGING,
+    STOCK,
+    stock_after,
+    stock_moves,
+)
+
+pytestmark = pytest.mark.hosted
+COLUMNS = [ir.Column("n", ir.Plain("int"), key=True), ir.Column("text", ir.Plain("str"))]
+
+
+def kafka_sink(url):
+    from bloomish.runtime.operate.pipes.kafka_sink import KafkaSink  # it needs the driver
+
+    return KafkaSink(url)
+
+
+def batch(number, *texts):
+    """Return the arguments of a write whose last result has this number."""
+    numbers = range(number - len(texts) + 1, number + 1)
+    results = Results("node-0", "life", numbers, [*zip(numbers, texts, strict=True)])
+    return results, [Cursor("node-0", "life", number)]
+
+
+def write_with_retries(sink, *arguments):
+    """Write as the runner does.  Return how many attempts have failed."""
+    for failures in range(10):
+        try:
+            sink.write(*arguments)
+        except Transient:
+            sink.open("out", COLUMNS)
+        else:
+            return failures
+    raise AssertionError("the sink would try for ever")
+
+
+def assert_permanent(attempt, words):
+    with pytest.raises(BloomishError, match=words) as raised:
+        attempt()
+    assert not isinstance(raised.value, Unreachable)
+
+
+def test_a_sink_warns_of_a_topic_that_was_made_anew(broker, caplog):
+    url, cursors = broker.topic("anew"), [Cursor("node-0", "life", 1)]
+    with closing(kafka_sink(url)) as sink:
+        sink.open("out", COLUMNS)
+        sink.write(Results("node-0", "life", [1], [(1, "a")]), cursors)
+        assert sink.open("out", COLUMNS) == cursors and "made anew" not in caplog.text
+        broker.admin.delete_topics(["anew"])["anew"].result()
+        broker.wait_for("anew", 0)
+        broker.topic("anew")
+        assert sink.open("out", COLUMNS) == cursors and "made anew" in caplog.text
+
+
+def test_postgresql_is_checked_for_its_table_and_its_rows(postgresql, caplog):
+    def write(number):
+        sink.write(Results("n", "life", [number], [(number, "a")]), [Cursor("n", "life", number)])
+
+    with closing(PostgresqlSink(postgresql.url, "checked")) as sink:
+        sink.open("out", COLUMNS)
+        write(1)
+        assert not caplog.text
+        postgresql.run("TRUNCATE checked")
+        write(2)
+        assert "has 0 rows, but the sink has stored 1 result" in caplog.text
+    postgresql.run(
+        "CREATE USER writer; GRANT INSERT ON checked TO writer; "
+        "GRANT ALL ON bloomish_cursors TO writer"
+    )
+    with closing(PostgresqlSink(postgresql.url.replace("postgres@", "writer@"), "checked")) as sink:
+        sink.open("out", COLUMNS)
+        assert "cannot count the rows" in caplog.text
+        write(3)
+        postgresql.run("DROP TABLE checked")
+        with pytest.raises(Incomplete, match="the table checked is gone"):
+            write(4)
+        with pytest.raises(Incomplete, match="the table checked is gone"):
+            sink.open("out", COLUMNS)
+    assert postgresql.rows("SELECT number FROM bloomish_cursors WHERE target = 'checked'") == [(3,)]
+
+
+def test_a_new_sink_fences_the_old_one_and_aborts_its_results(broker):
+    url = broker.topic("results")
+    with closing(kafka_sink(url)) as old, closing(kafka_sink(url)) as new:
+        assert old.open("out", COLUMNS) == []
+        old.write(*batch(1, "old"))
+        old._producer.begin_transaction()  # it stops in the middle of its next write
+        old._producer.produce("results", '{"n": 2, "text": "aborted"}')
+        old._producer.flush(PATIENCE)
+        assert new.open("out", COLUMNS) == [Cursor("node-0", "life", 1)]
+        with pytest.raises(Unreachable), old._topic.translate_errors():
+            old._producer.commit_transaction(PATIENCE)
+        with pytest.raises(Replaced):
+            old.open("out", COLUMNS)
+        new.write(*batch(2, "new"))  # the old sink has not fenced it
+    assert [json.loads(one)["text"] for one in read_all(url, {}, 2)] == ["old", "new"]
+
+
+def test_postgresql_gets_each_type_and_one_of_two_sinks(postgresql):
+    values = {
+        "int": -(1 << 63),
+        "float": float("inf"),
+        "bool": True,
+        "str": "tab\t'é'\\N\n",
+        "bytes": b"\0\xff",
+        "Decimal": Decimal("0.10"),
+        "date": date(2030, 1, 31),
+        "datetime": datetime(2030, 1, 31, 10, tzinfo=UTC),
+        "timedelta": timedelta(days=1, microseconds=1),
+        "UUID": UUID(int=7),
+    }
+    columns = [ir.Column(name, ir.Plain(name)) for name in values]
+    columns += [
+        ir.Column('a "b"', ir.TupleOf((ir.Plain("int"),))),
+        ir.Column("nul", ir.Plain("str")),
+    ]
+    batch = Results("node-0", "life", [1], [(*values.values(), (1,), "\0")]), [Cursor("n", "l", 1)]
+    sinks = [PostgresqlSink(postgresql.url, "public.All Types") for _ in range(2)]
+    with closing(sinks[0]) as one, closing(sinks[1]) as other:
+        assert one.open("out", columns) == other.open("out", columns) == []
+        other.write(*batch)
+        with pytest.raises(Replaced):
+            one.write(*batch)
+        assert other.open("out", columns) == batch[1]
+    assert postgresql.rows('SELECT * FROM "All Types"') == [(*values.values(), [1], "\ufffd")]
+
+
+def test_a_new_sink_waits_for_the_transaction_of_the_old_one(postgresql):
+    def meet(target, rows):
+        opening.append(pool.submit(new.open, "out", COLUMNS))
+        wait_until(lambda: postgresql.rows("SELECT 1 FROM pg_locks WHERE NOT granted"))
+
+    opening = []
+    sinks = [PostgresqlSink(postgresql.url, "together") for _ in range(2)]
+    with closing(sinks[0]) as old, closing(sinks[1]) as new, ThreadPoolExecutor(1) as pool:
+        assert old.open("out", COLUMNS) == []
+        old._insert = meet
+        old.write(*batch(1, "a"))
+        assert opening[0].result() == [Cursor("node-0", "life", 1)]
+
+
+def test_a_sink_goes_on_after_its_own_transaction_has_timed_out(broker):
+    url = broker.topic("slow")
+    with closing(kafka_sink(f"{url}?transaction.timeout.ms=2000")) as sink:
+        sink.open("out", COLUMNS)
+        producer = sink._producer
+
+        class Pausing:
+            def __getattr__(self, name):
+                if name == "commit_transaction":
+                    producer.flush(PATIENCE)
+                    time.sleep(5)
+                return getattr(producer, name)
+
+        sink._producer = Pausing()
+        assert write_with_retries(sink, *batch(1, "once")) >= 1
+    assert read_all(url, {}, 1) == ['{"n": 1, "text": "once"}']
+
+
+def test_a_small_message_limit_stops_only_a_record_that_exceeds_it(broker):
+    url = broker.topic("small", config={"max.message.bytes": "4000"})
+    with closing(kafka_sink(url)) as sink:
+        sink.open("out", COLUMNS)
+        assert write_with_retries(sink, *batch(500, *["x" * 100] * 500)) >= 1
+        assert_permanent(lambda: write_with_retries(sink, *batch(501, "x" * 5000)), "too large")
+    assert [json.loads(value)["n"] for value in read_all(url, {}, 500)] == [*range(1, 501)]
+
+
+def test_a_wrong_password_of_a_broker_is_named(broker):
+    broker.topic("guarded")
+    login = "security.protocol=SASL_PLAINTEXT&sasl.mechanism=PLAIN&sasl.username=app"
+    url = f"kafka://{broker.sasl_address}/guarded?{login}&sasl.password="
+    with closing(kafka_sink(f"{url}wrong")) as sink:
+        assert_permanent(lambda: sink.open("out", COLUMNS), "Invalid username or password")
+    with closing(kafka_sink(f"{url}right")) as sink:
+        assert sink.open("out", COLUMNS) == []
+
+
+def test_a_result_that_deletes_is_a_tombstone(broker):
+    from confluent_kafka import Consumer, TopicPartition
+
+    url = broker.topic("compacted", config={"cleanup.policy": "compact"})
+    with closing(kafka_sink(url)) as sink:
+        sink.upsert = Upsert(CHANGING, ["key"], "gone")
+        sink.open("out", sink.upsert.columns)
+        sink.write(Results("n", "life", [1, 2], CHANGES[:2]), [Cursor("n", "life", 2)])
+    with closing(Consumer(broker.settings | {"group.id": "reader"})) as reader:
+        reader.assign([TopicPartition("compacted", 0, 0)])
+        records = [(record.key(), record.value()) for record in reader.consume(2, PATIENCE)]
+    assert records == [(b'{"key": [1]}', b'{"key": [1], "50%s": "a"}'), (b'{"key": [1]}', None)]
+
+
+def test_a_keyed_table_behind_a_pooler(postgresql):
+    import psycopg
+
+    from tests.runtime.operate.pipes.servers import Pooler, running
+
+    with (
+        running(Pooler, postgresql) as pooler,
+        closing(PostgresqlSink(pooler.url, "pooled")) as sink,
+    ):
+        with psycopg.connect(pooler.url) as first, psycopg.connect(pooler.url) as second:
+            first.execute("SELECT 1")  # now the pool has two connections
+            second.execute("SELECT 1")
+        sink.upsert = Upsert(CHANGING, ["key"], "gone")
+        sink.open("out", sink.upsert.columns)
+        for number, change in enumerate(CHANGES * 3, 1):
+            sink.write(Results("n", "life", [number], [change]), [Cursor("n", "life", number)])
+        with psycopg.connect(pooler.url) as other:
+            assert other.execute("SHOW statement_timeout").fetchone() == ("0",)
+    assert postgresql.rows("SELECT * FROM pooled ORDER BY 1") == [([1], "c"), ([2], "e")]
+
+
+@pytest.mark.parametrize("encoding", ["LATIN1", "SQL_ASCII"])
+def test_a_database_in_another_encoding(encoding, postgresql):
+    name = encoding.lower()
+    postgresql.run(f"CREATE DATABASE {name} ENCODING {encoding} TEMPLATE template0")
+    with closing(PostgresqlSink(postgresql.url.rpartition("/")[0] + f"/{name}", "")) as sink:
+        sink.open("out", COLUMNS)
+        sink.write(*batch(1, "é"))
+        assert sink.open("out", COLUMNS) == [Cursor("node-0", "life", 1)]
+        assert sink._database.execute("SELECT text FROM out").fetchall() == [("é",)]
+        if encoding == "LATIN1":
+            assert_permanent(lambda: sink.write(*batch(2, "€")), "has no equivalent in encoding")
+
+
+def test_permanent_errors_of_postgresql_have_its_own_words(postgresql):
+    postgresql.run("CREATE TABLE indexed (n bigint, text text); CREATE INDEX ON indexed (text)")
+    with closing(PostgresqlSink(postgresql.url, "indexed")) as sink:
+        sink.open("out", COLUMNS)
+        long = Random(0).randbytes(2000).hex()
+        assert_permanent(lambda: sink.write(*batch(1, long)), "index row size")
+    postgresql.run("CREATE USER guarded PASSWORD 'right'")
+    rules = postgresql.folder / "data" / "pg_hba.conf"
+    rules.write_text(f"host all guarded 127.0.0.1/32 scram-sha-256\n{rules.read_text()}")
+    postgresql.restart()
+    sink = PostgresqlSink(postgresql.url.replace("postgres@", "guarded:wrong@"), "")
+    assert_permanent(lambda: sink.open("out", COLUMNS), "password authentication failed")
+
+
+def test_a_server_that_hangs_is_given_up(postgresql, monkeypatch):
+    with closing(PostgresqlSink(postgresql.url, "hanging")) as sink:
+        sink.open("out", COLUMNS)
+        backend = sink._database.info.backend_pid
+        os.kill(backend, signal.SIGSTOP)
+        monkeypatch.setattr(database_sinks, "TRANSACTION_SECONDS", 1)
+        try:
+            with pytest.raises(Unreachable, match="has not answered for 1 s"):
+                sink.write(*batch(1, "a"))
+        finally:
+            os.kill(backend, signal.SIGCONT)
+        monkeypatch.undo()
+        assert sink.open("out", COLUMNS) == []
+
+
+def test_a_keyed_table_is_right_after_a_failover_and_a_second_sink(postgresql, tmp_path):
+    def set_read_only(value):
+        postgresql.run(f"ALTER SYSTEM SET default_transaction_read_only = {value}")
+        postgresql.run("SELECT pg_reload_conf()")
+
+    def feed(part, *more):
+        pipeline.append("moves.jsonl", map(json.dumps, part))
+        pipeline.run("source", "move=moves.jsonl", "--id", "id", "--lateness", 5, *more)
+
+    moves = stock_moves(300)
+    sink = "sink", f"level={postgresql.url}"
+    with Pipeline(tmp_path, STOCK.format(rules="InTimeOrder", count=1), ["shop-0"]) as pipeline:
+        pipeline.callback(set_read_only, "off")
+        set_read_only("on")
+        pipeline.start("old", *sink)
+        feed(moves[:100], "--until-quiet")
+        wait_until(lambda: "read-only" in pipeline.log("old"))
+        set_read_only("off")
+        wait_until(lambda: postgresql.rows("SELECT 1 FROM level"))
+        set_read_only("on")
+        feed(moves[100:200], "--until-quiet")
+        wait_until(lambda: "in a read-only transaction" in pipeline.log("old"))
+        postgresql.restart()
+        set_read_only("off")
+        wait_until(lambda: "lag 0" in pipeline.run("status", status=None).partition(": sink")[2])
+        pipeline.run(*sink, "--until-quiet")
+        feed(moves[200:], "--end")
+        assert pipeline.processes["old"].wait(PATIENCE) == 2
+        assert "a newer sink writes to the table level" in pipeline.log("old")
+        pipeline.run(*sink, "--until-quiet")
+    assert dict(postgresql.rows("SELECT item, count FROM level")) == stock_after(moves)
