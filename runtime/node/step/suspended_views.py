@@ -87,6 +87,8 @@ BARRIER = f"{PREFIX}rounds.failing"
 `programs/protocols/streams.py`.  It is suspended with each rule that stores or sends rows."""
 RETRY = 1.0
 """Seconds between two tries of a suspended view."""
+LARGE_RETRY = 60
+"""A window that exceeds the limit of a tick is tried only every so many times.  That takes long."""
 
 
 @dataclass
@@ -106,6 +108,7 @@ class SuspendedViews:
     """The suspended views, with their failures."""
     waiting_rules: Sequence[WaitingRule] = ()
     """The rules for which `window_recovery.py` tries other remedies first."""
+    retries: int = 0
 
     def suspend(self, failure: TickFailed, last_resort: bool) -> list[Arrival]:
         """Return the rows that suspend the views to blame; none if that is not possible.
@@ -125,7 +128,12 @@ class SuspendedViews:
 
     def retry_suspended(self, evaluator: Evaluator, now: float) -> None:
         """Let the next tick resume the views that work again."""
-        for view in tuple(self.views):
+        self.retries += 1
+        paths = {waiting.path for waiting in self.waiting_rules}
+        for view, failure in tuple(self.views.items()):
+            is_costly = is_too_large(failure) and outermost_path(view) in paths
+            if is_costly and self.retries % LARGE_RETRY:
+                continue
             if evaluator.probe(now, [(RESUME, (view,))]) is None:
                 evaluator.insert(RESUME, [(view,)])
                 del self.views[view]

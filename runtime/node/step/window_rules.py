@@ -205,10 +205,9 @@ class _Builder:
         self._declare({listing: "input"}, BOOL)
         self._declare({pending: "scratch"}, ANY)
         for rule in self._program.rules:
-            if not rule.head.startswith(f"{waiting.path}.due_"):
+            span, *others = rule.body or (None,)
+            if not (isinstance(span, ir.Atom) and span.collection == f"{waiting.path}.span"):
                 continue
-            span, *others = rule.body
-            assert isinstance(span, ir.Atom)
             is_first, _, new = span.args
             body = [literal for literal in others if variables_of(is_first) - variables_of(literal)]
             for literal in body:

@@ -6,7 +6,9 @@ from collections import Counter
 import pytest
 
 from bloomish import simulate
-from tests.analysis.streams.test_windows import COUNT, written
+from bloomish.runtime.node.step.core import Core
+from tests.analysis.streams.test_window_guards import ONE_BOUND
+from tests.analysis.streams.test_windows import ACCEPTED, COUNT, written
 from tests.runtime.operate.pipes.pipeline import Pipeline, wait_until
 
 SUMS = "sums = scratch(key=int, window=int, n=int); sums(k, t // 10, sum_(i)) <= rows(i, k, t); "
@@ -22,7 +24,7 @@ def closed(folder, rules, rows, evaluator="auto"):
     """Insert all rows, and close all windows at once.  Return the simulated node."""
     found = []
 
-    path = written(folder, f"{rules}; {COUNT}")
+    path = written(folder, rules if "result" in rules else f"{rules}; {COUNT}")
 
     @simulate(path, coordinate=True, seeds=1, faults="none", evaluator=evaluator)
     def attempt(run):
@@ -67,6 +69,7 @@ SHAPES = {
 }
 
 
+@pytest.mark.sample(4)
 @pytest.mark.slow(quick=["in the head-auto"])
 @pytest.mark.parametrize("evaluator", ["auto", "reference"])
 @pytest.mark.parametrize("shape", SHAPES)
@@ -84,6 +87,38 @@ def test_a_group_is_skipped_only_in_its_own_window(tmp_path):
     assert node.evaluator.contents("keys") == [(1,), (2,), (3,)]
 
 
+WINDOWS = {batch.__name__: rules for batch, (rules, _) in ONE_BOUND.items()} | {
+    name: ACCEPTED[name] for name in ("listed hops", "hops from a const", "an interval")
+}
+
+
+@pytest.mark.sample(3)
+@pytest.mark.slow
+@pytest.mark.parametrize("shape", WINDOWS)
+def test_each_kind_of_window_can_close_alone_with_the_same_results(shape, tmp_path, monkeypatch):
+    def tick_as_after_a_failure(core, *arguments):
+        """Hold each rule in the tick in which its bound first rises.  Count the results."""
+        windows = core.windows
+        for waiting in windows._closing():
+            if waiting not in split:
+                core.evaluator.set_arrivals([*core.evaluator.arrivals(), *windows._hold([waiting])])
+                windows.is_active = True
+        ready = tick(core, *arguments)
+        for waiting in core.suspended.waiting_rules:
+            if core.evaluator.count(waiting.name("pending")):
+                split.append(waiting)
+            if waiting.head.name == "result":
+                sizes.append(core.evaluator.count(waiting.result))
+        return ready
+
+    rows = [(number, number % 7, 3 * number - number % 4) for number in range(1, 20)]
+    at_once = closed(tmp_path, WINDOWS[shape], rows).evaluator.contents("result")
+    tick, split, sizes = Core.tick, [], []
+    monkeypatch.setattr(Core, "tick", tick_as_after_a_failure)
+    in_parts = closed(tmp_path, WINDOWS[shape], rows).evaluator.contents("result")
+    assert in_parts == at_once and len(at_once) > 1 and max(sizes) == 1
+
+
 def pairs_of(rows):
     return sorted(
         (time // 10, first, second)
@@ -94,6 +129,7 @@ def pairs_of(rows):
 
 
 @pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("evaluator", ["auto", "reference"])
 def test_many_windows_do_not_reach_a_limit_that_none_reaches_alone(
     evaluator, tmp_path, monkeypatch
@@ -163,7 +199,13 @@ def test_the_operator_skips_a_group_and_it_is_kept_through_a_kill(more, tmp_path
         assert "skipped 1 group" in said and "waits at the window 2" in said
         pipeline.restart("job-0")
         wait_until(lambda: "waits at the window 2" in pipeline.run("status", status=None))
-        assert "skipped 2 groups" in pipeline.run("skip", "rate", "--all")
+        if more:
+            assert "skipped 2 groups" in pipeline.run("skip", "rate", "--all")
+        else:
+            program = tmp_path / "program.py"
+            program.write_text(program.read_text().replace("sink=", "skip_failing=True, sink="))
+            pipeline.restart("job-0")
+            wait_until(lambda: "3 rows of rate" in pipeline.run("status", status=None))
         pipeline.run("sink", "rate=out.jsonl", "--until-quiet")
         lines = pipeline.run("rejected", "--format", "json").splitlines()
     assert pipeline.stored("out.jsonl") == [*(("a", n, 25) for n in range(4)), ("b", 0, 25)]
