@@ -23,8 +23,8 @@ from bloomish.analysis.report.text_formatting import (
     wrap_after_label,
 )
 from bloomish.analysis.result import Evidence, Fix, Flag, Point, Report, Verdict
-from bloomish.analysis.services.explanation import Explained, OperationExplanation
 from bloomish.analysis.services.footprints import Footprints
+from bloomish.analysis.services.report_data import Explained, OperationExplanation
 from bloomish.ir.errors import location_text, pluralize
 from bloomish.ir.service import Written
 from bloomish.ir.text import collection_text, rule_text

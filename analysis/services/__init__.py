@@ -18,10 +18,10 @@ The plan and its report:
 
 - `plan.py`, `partitioned_plan.py`: the class of each operation.
 - `lock_file.py`: the plan in a file, so that all replicas agree on it.
-- `explanation.py`: the report as plain data.
+- `report_data.py`: the report as plain data.
 - `counterexamples.py`: a small state and two calls that conflict.
 - `conflict_causes.py`: the rules and invariants behind a conflict.
-- `fixes.py`: the changes that would make an ordered operation free.
+- `operation_fixes.py`: the changes that would make an ordered operation free.
 - `task_keys.py`: warns of tasks whose keys would change after a restore.
 - `compiler/`: compiles a service to a program for its replicas.
 

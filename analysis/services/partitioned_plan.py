@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from bloomish import ir
-from bloomish.analysis.services.explanation import Explained, OperationExplanation
 from bloomish.analysis.services.lock_file import Decision
+from bloomish.analysis.services.report_data import Explained, OperationExplanation
 from bloomish.checks.call_footprints import ARGUMENTS, CALL, CallValue, table_accesses
 from bloomish.checks.partitioning import UNSPLIT, Partitioning
 from bloomish.ir.service import Written

@@ -14,12 +14,12 @@ from bloomish.analysis.inference_rules.rule_context import ProvedProperties, Rul
 from bloomish.analysis.mode_inference import apply_inference_rules, infer_modes
 from bloomish.analysis.mode_read_tracking import ReadTrackingModes
 from bloomish.analysis.modes import CONST, GROW, Mode
-from bloomish.analysis.sql.project import JudgedStatement, SqlProject
+from bloomish.analysis.sql.combined_program import JudgedStatement, SqlProject
 from bloomish.analysis.sql.write_statements import WriteAnalysis
 from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence
 from bloomish.ir.walk import variables_of
 from bloomish.readers.sql.clause_effects import BlamedClause
-from bloomish.readers.sql.scalar import sql_value
+from bloomish.readers.sql.scalar_evaluation import sql_value
 
 _ORDER = "the order in which rows arrive"
 TAKES_BACK = {

@@ -19,11 +19,11 @@ from bloomish.analysis.sql.write_statements import (
     judge_key_conflicts,
     without_not_exists_test,
 )
-from bloomish.readers.sql.builder import RuleBuilder
 from bloomish.readers.sql.clause_effects import BlamedClause, determination_test
-from bloomish.readers.sql.dbt.model import DbtModel
-from bloomish.readers.sql.model import OTHERS, SqlRelation
-from bloomish.readers.sql.script import SqlStatement
+from bloomish.readers.sql.dbt.rendered_model import DbtModel
+from bloomish.readers.sql.query_model import OTHERS, SqlRelation
+from bloomish.readers.sql.rule_builder import RuleBuilder
+from bloomish.readers.sql.script_statements import SqlStatement
 
 _AS_TABLE = "materialize it as a table"
 _FIXED = {

@@ -14,8 +14,8 @@ from dataclasses import replace
 
 from sqlglot import exp
 
-from bloomish.readers.names import unique_name
-from bloomish.readers.sql.script import SqlStatement, normalized_table_name
+from bloomish.readers.generated_names import unique_name
+from bloomish.readers.sql.script_statements import SqlStatement, normalized_table_name
 from bloomish.readers.sql.table_definitions import (
     IF,
     Table,

@@ -15,11 +15,11 @@ from sqlglot import exp
 
 from bloomish import ir
 from bloomish.ir.walk import variables_of
-from bloomish.readers.sql.builder import RuleBuilder
 from bloomish.readers.sql.clause_effects import BlamedClause, determination_test
 from bloomish.readers.sql.expressions import PARAMETERS
-from bloomish.readers.sql.model import NULL, OTHERS, QueryBranch, SqlRelation, SqlValue
-from bloomish.readers.sql.script import SqlStatement, column_name, normalized_table_name
+from bloomish.readers.sql.query_model import NULL, OTHERS, QueryBranch, SqlRelation, SqlValue
+from bloomish.readers.sql.rule_builder import RuleBuilder
+from bloomish.readers.sql.script_statements import SqlStatement, column_name, normalized_table_name
 from bloomish.readers.sql.table_definitions import SqlColumn, Table
 
 WriteKind = OneOf["append", "replace", "refresh", "once"]

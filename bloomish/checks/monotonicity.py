@@ -32,7 +32,7 @@ from bloomish.ir.variable_binding import (
 )
 from bloomish.ir.walk import conjuncts, variables_of, walk
 from bloomish.lattices.composed_types import expand, has_any, is_chain
-from bloomish.lattices.direction import (
+from bloomish.lattices.expression_trends import (
     DOWN,
     FIXED,
     UNKNOWN,

@@ -8,7 +8,7 @@ from bloomish.analysis.fixes.fix_verification import with_verified_fixes
 from bloomish.analysis.report import full_report, json, sarif, service_report, text
 from bloomish.analysis.report.next_step_hints import CommandHints
 from bloomish.analysis.result import Report
-from bloomish.analysis.services.explanation import Explained
+from bloomish.analysis.services.report_data import Explained
 from bloomish.analysis.target_loading import Checkable, load_for_analysis
 from bloomish.cli.check_options import CheckOptions
 from bloomish.cli.printing import json_text

@@ -26,9 +26,13 @@ from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup_files import copy_store, is_backup, suppress_marker_warning
 from bloomish.runtime.operate.import_checks import SpooledLines, add_replica_name, require_own_rows
 from bloomish.runtime.operate.overwrite_guard import require_replaceable
-from bloomish.runtime.store.completeness import accept_gap, incompleteness_reason, missing_endings
 from bloomish.runtime.store.errors import StoreError, StoreInUse
 from bloomish.runtime.store.export_import import export_rows, import_rows
+from bloomish.runtime.store.missing_commits import (
+    accept_gap,
+    incompleteness_reason,
+    missing_endings,
+)
 from bloomish.runtime.store.upgrade import is_format_2
 
 

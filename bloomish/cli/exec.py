@@ -18,7 +18,7 @@ from bloomish.runtime.client.errors import OutcomeUnknown, RequestFailed
 from bloomish.runtime.client.service.answers import Refused
 from bloomish.runtime.inspect.query.prepared_query import SECONDS, SQL, QueryResult
 from bloomish.runtime.operate.edits.edit_draft import EditDraft, Pair, change_summary
-from bloomish.runtime.operate.edits.editor import Editor, audit_note
+from bloomish.runtime.operate.edits.edit_sender import Editor, audit_note
 
 
 @click.command("exec")

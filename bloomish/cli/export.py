@@ -26,7 +26,7 @@ from bloomish.runtime.operate.export.kubernetes import (
     kubernetes_files,
     merge_dockerfile,
 )
-from bloomish.runtime.operate.export.placement import assign_addresses, colocation_warnings
+from bloomish.runtime.operate.export.machine_placement import assign_addresses, colocation_warnings
 from bloomish.runtime.operate.export.systemd import systemd_units
 from bloomish.runtime.operate.overwrite_guard import file_prefix_test, require_replaceable
 from bloomish.targets.roles import roles

@@ -31,6 +31,7 @@ from bloomish.runtime.simulation.ldfi.exhaustive import try_all_fault_sets
 from bloomish.runtime.simulation.ldfi.fault_sweep import sweep_faults
 from bloomish.runtime.simulation.ldfi.faults import CrashMode, FaultBounds
 from bloomish.runtime.simulation.ldfi.global_program import LineageUnsupported, global_program
+from bloomish.runtime.simulation.ldfi.pre_post_conditions import specification_collections
 from bloomish.runtime.simulation.ldfi.report import (
     CERTIFIED,
     COUNTEREXAMPLE,
@@ -40,7 +41,6 @@ from bloomish.runtime.simulation.ldfi.report import (
     verdict_word,
 )
 from bloomish.runtime.simulation.ldfi.search import FaultSearch, FaultSearchResult
-from bloomish.runtime.simulation.ldfi.specification import specification_collections
 from bloomish.runtime.simulation.ldfi.trace_records import trace_records
 from bloomish.runtime.simulation.world.dedalus_node import check_nodes, mentioned_nodes
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster

@@ -22,7 +22,7 @@ from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.evaluate.garbage_collection import collector_paused
 from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.operate.edits.bulk_load import BulkLoad, LoadRefused, ReadOptions, read_files
-from bloomish.runtime.operate.edits.editor import Editor
+from bloomish.runtime.operate.edits.edit_sender import Editor
 
 REPORT = 5.0
 """Seconds between two lines of progress, if there is no terminal."""

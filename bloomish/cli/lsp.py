@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from bloomish.cli.options import IntegerType
-from bloomish.editor.trust import distrust_folder, trust_file, trust_folder
+from bloomish.editor.trusted_folders import distrust_folder, trust_file, trust_folder
 from bloomish.ir.errors import BloomishError
 
 

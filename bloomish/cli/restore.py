@@ -29,13 +29,13 @@ from bloomish.runtime.operate.backup_restore import restore_backup
 from bloomish.runtime.operate.bootstrap import require_waiting, running_replicas, send_stores
 from bloomish.runtime.operate.cluster_backup import restore_cluster, send_cluster_backup
 from bloomish.runtime.operate.continuous.backup_folder import INDEX, BackupFolder
+from bloomish.runtime.operate.continuous.damaged_backups import intact_index, intact_restore_point
 from bloomish.runtime.operate.continuous.restore_points import (
     RestorePoint,
     restorable_events,
     restorable_spans,
     time_text,
 )
-from bloomish.runtime.operate.continuous.salvage import intact_index, intact_restore_point
 from bloomish.runtime.store.errors import StoreError
 from bloomish.targets.roles import roles
 

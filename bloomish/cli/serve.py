@@ -53,7 +53,7 @@ def serve(
     file = ClusterFile.read(cluster_file)
     options = api_cert, api_cert_key, api_authorize, api_caller
     server = web_server("--api", api, *options, origins=origins, error_details=api_error_details)
-    from bloomish.runtime.web.api.standalone import serve_apis
+    from bloomish.runtime.web.api.standalone_server import serve_apis
 
     async def run_server() -> int:
         async with serve_apis(server, file, roles) as urls:

@@ -3,8 +3,8 @@
 | file | what it does |
 |---|---|
 | `server.py` | speaks with the editor; it never runs the user's code |
-| `trust.py` | decides which files may run |
-| `worker.py` | starts a process for each saved file, and ends it |
+| `trusted_folders.py` | decides which files may run |
+| `check_subprocess.py` | starts a process for each saved file, and ends it |
 | `file_check.py` | runs in that process: loads the file, and then checks it |
 | `findings.py` | what that process sends back |
 | `completion.py` | finds the columns for the call at the cursor, in text that need not be valid |

@@ -20,7 +20,7 @@ from bloomish.analysis.report.causes import ranked_causes
 from bloomish.analysis.result import Report
 from bloomish.analysis.target_loading import load_for_analysis
 from bloomish.editor.findings import Columns, Explanation, Findings, Problem, Schema
-from bloomish.editor.trust import is_trusted
+from bloomish.editor.trusted_folders import is_trusted
 from bloomish.ir.diagnostics import Diagnostic, ProgramWarning
 from bloomish.ir.errors import BloomishError, Message, ProgramError, location_text
 from bloomish.ir.text import type_text

@@ -17,10 +17,10 @@ from pygls.lsp.server import LanguageServer
 from pygls.uris import to_fs_path
 from pygls.workspace import TextDocument
 
+from bloomish.editor.check_subprocess import check_in_worker, start_fork_server
 from bloomish.editor.completion import missing_columns
 from bloomish.editor.findings import Explanation, Findings, Problem, Schema
-from bloomish.editor.trust import imports_bloomish, is_trusted
-from bloomish.editor.worker import check_in_worker, start_fork_server
+from bloomish.editor.trusted_folders import imports_bloomish, is_trusted
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.readers.text_decoding import read_text
 from bloomish.version import __version__

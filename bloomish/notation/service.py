@@ -41,7 +41,7 @@ from bloomish.notation.collections import Collection
 from bloomish.notation.elaborate import Compiled, compiled, scope_of
 from bloomish.notation.embedding import Embedding
 from bloomish.notation.foreign_keys import ForeignKey
-from bloomish.notation.refusals import Refusals
+from bloomish.notation.refusal_statuses import Refusals
 from bloomish.notation.source_locations import comment_at, fail, span_at, user_frame
 
 RESERVED = ("late", "ordered", "idempotency_key", "session", "latest", "timeout", "request")

@@ -29,8 +29,12 @@ from bloomish.runtime.operate.continuous.restore_points import RestorePoint
 from bloomish.runtime.operate.lost_calls import pending_calls
 from bloomish.runtime.operate.repartitioning import group_count, repartition
 from bloomish.runtime.operate.restored_state import restored_replica_tables
-from bloomish.runtime.store.completeness import accept_gap, incompleteness_reason, missing_endings
 from bloomish.runtime.store.disk_files import create_private_file
+from bloomish.runtime.store.missing_commits import (
+    accept_gap,
+    incompleteness_reason,
+    missing_endings,
+)
 from bloomish.runtime.store.online_copy import install_store, require_self_contained, sync_file
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import saved_program

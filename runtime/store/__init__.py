@@ -6,7 +6,7 @@ Commits and files:
 - `journal.py`: the write-ahead file with the latest commits.
 - `background_sync.py`: syncs a file in another thread.
 - `commit_marker.py`: remembers the last commit in a file of its own.
-- `completeness.py`: says whether the files of a stopped store have all its commits.
+- `missing_commits.py`: says whether the files of a stopped store have all its commits.
 - `journal_checkpoint.py`: moves the changes of a full journal to SQLite.
 - `net_changes.py`: the net effect of the changes of many commits.
 - `change_translation.py`: turns packed changes into SQL rows and changes of digests.

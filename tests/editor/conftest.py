@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from bloomish.editor.trust import trust_folder
+from bloomish.editor.trusted_folders import trust_folder
 from tests.pages import ROOT
 
 

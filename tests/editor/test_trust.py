@@ -6,7 +6,7 @@ import os
 import pytest
 
 from bloomish.cli.main import run
-from bloomish.editor.trust import imports_bloomish, is_trusted, trust_file
+from bloomish.editor.trusted_folders import imports_bloomish, is_trusted, trust_file
 
 
 @pytest.fixture(autouse=True)

@@ -32,7 +32,7 @@ from bloomish.runtime.operate.continuous.backup_folder import (
     FullCopy,
     file_checksum,
 )
-from bloomish.runtime.operate.continuous.follower import BackupFollower
+from bloomish.runtime.operate.continuous.backup_follower import BackupFollower
 from bloomish.runtime.operate.continuous.restore_points import RestorePoint, restorable_events
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
 from bloomish.runtime.store.store import Store

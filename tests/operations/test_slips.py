@@ -22,7 +22,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import BackupReplicas
-from bloomish.runtime.operate.edits import bulk_load, editor
+from bloomish.runtime.operate.edits import bulk_load, edit_sender
 from bloomish.runtime.operate.export import kubernetes
 from bloomish.runtime.operate.import_checks import require_complete_export
 from bloomish.runtime.operate.pipes.file_pipes import FileSink
@@ -329,7 +329,7 @@ AUTHORS = [(number, f"author {number}", None) for number in range(24)]
 def library(tmp_path, monkeypatch):
     """Yield a service with one author.  Its file `authors.csv` takes several steps."""
     monkeypatch.setattr(bulk_load, "STEP", 100)
-    monkeypatch.setattr(editor, "LARGEST", 300)
+    monkeypatch.setattr(edit_sender, "LARGEST", 300)
     lines = (f"{number},{name}\n" for number, name, _ in AUTHORS[1:])
     (tmp_path / "authors.csv").write_text("".join(["author,name\n", *lines]))
     with site_of(tmp_path, "library.py:library", "replica-0") as site:

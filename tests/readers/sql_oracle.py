@@ -8,8 +8,8 @@ from typing import Any
 
 import duckdb
 
-from bloomish.readers.sql.builder import ROWID
 from bloomish.readers.sql.reader import read_sql
+from bloomish.readers.sql.rule_builder import ROWID
 from bloomish.runtime.evaluate.evaluators import Which, is_engine_built, make_evaluator
 
 Bag = Counter[tuple[Any, ...]]

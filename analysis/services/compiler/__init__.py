@@ -4,7 +4,7 @@ The result embeds `programs/serving`, and keeps the names of the service's table
 
 - `service.py`: `compile_service`, which calls all others.
 - `partition_groups.py`: `compile_groups`, the same for a partitioned service.
-- `builder.py`: collects the new collections and rules.
+- `program_builder.py`: collects the new collections and rules.
 - `protocol_binding.py`: the inputs, what the protocol must know of the service, and snapshots.
 - `call_rules.py`: the rules that run an operation.
 - `base_and_pending_state.py`: the two states that these rules read.
@@ -23,5 +23,5 @@ The result embeds `programs/serving`, and keeps the names of the service's table
 - `escrow.py`: which escrow rights a call needs.
 - `untyped_sets.py`: how sets in columns of `Any` survive a message.
 - `slow_operations.py`: which calls a replica tries before it logs them.
-- `batching.py`: which calls share a round of the log.
+- `call_keys.py`: which calls share a round of the log.
 """

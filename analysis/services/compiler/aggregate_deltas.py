@@ -20,7 +20,12 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.base_and_pending_state import ChangeScratches
-from bloomish.analysis.services.compiler.builder import CALL, WILD, fresh_variables, negated_atom
+from bloomish.analysis.services.compiler.program_builder import (
+    CALL,
+    WILD,
+    fresh_variables,
+    negated_atom,
+)
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregate_names
 from bloomish.ir.service import Written
 from bloomish.ir.variable_binding import generated_variables, is_positive

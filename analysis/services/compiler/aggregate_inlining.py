@@ -18,7 +18,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.aggregate_deltas import is_incremental_aggregate
-from bloomish.analysis.services.compiler.builder import WILD, make_comparison
+from bloomish.analysis.services.compiler.program_builder import WILD, make_comparison
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
     aggregate_names,

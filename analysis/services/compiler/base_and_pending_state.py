@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from bloomish import ir
-from bloomish.analysis.services.compiler.builder import (
+from bloomish.analysis.services.compiler.program_builder import (
     ANY,
     INT,
     STR,

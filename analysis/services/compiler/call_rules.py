@@ -8,7 +8,14 @@ from __future__ import annotations
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.base_and_pending_state import add_apply_rules
-from bloomish.analysis.services.compiler.builder import (
+from bloomish.analysis.services.compiler.invariant_deltas import new_violations
+from bloomish.analysis.services.compiler.magic_sets import (
+    BodyRewriter,
+    current_call_atom,
+    per_call_head,
+)
+from bloomish.analysis.services.compiler.pagination import has_pages
+from bloomish.analysis.services.compiler.program_builder import (
     ANY,
     CALL,
     INT,
@@ -22,13 +29,6 @@ from bloomish.analysis.services.compiler.builder import (
     tuple_fields,
     without_keys,
 )
-from bloomish.analysis.services.compiler.invariant_deltas import new_violations
-from bloomish.analysis.services.compiler.magic_sets import (
-    BodyRewriter,
-    current_call_atom,
-    per_call_head,
-)
-from bloomish.analysis.services.compiler.pagination import has_pages
 from bloomish.analysis.services.compiler.untyped_sets import may_store_untyped_sets
 from bloomish.analysis.services.compiler.write_rules import Body, WriteCompiler
 from bloomish.checks.call_footprints import ARGUMENTS

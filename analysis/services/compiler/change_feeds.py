@@ -12,7 +12,7 @@ from hashlib import blake2b
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.base_and_pending_state import ALL, feed_scratch_name
-from bloomish.analysis.services.compiler.builder import (
+from bloomish.analysis.services.compiler.program_builder import (
     ANY,
     INT,
     WILD,

@@ -7,7 +7,7 @@ from collections.abc import Set as AbstractSet
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.services.compiler.builder import (
+from bloomish.analysis.services.compiler.program_builder import (
     CALL,
     ProgramBuilder,
     make_atom,

@@ -7,7 +7,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from bloomish import ir
-from bloomish.analysis.services.compiler.builder import CALL, NOW, make_comparison
+from bloomish.analysis.services.compiler.program_builder import CALL, NOW, make_comparison
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
     aggregate_names,

@@ -14,7 +14,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.services.compiler.builder import (
+from bloomish.analysis.services.compiler.magic_sets import BodyRewriter
+from bloomish.analysis.services.compiler.program_builder import (
     CALL,
     WILD,
     Scratch,
@@ -22,7 +23,6 @@ from bloomish.analysis.services.compiler.builder import (
     negated_atom,
     without_keys,
 )
-from bloomish.analysis.services.compiler.magic_sets import BodyRewriter
 from bloomish.analysis.services.compiler.view_materialization import aggregate_names
 from bloomish.ir.service import BEFORE, part_name
 from bloomish.ir.walk import atoms_of

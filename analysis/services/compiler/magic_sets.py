@@ -25,7 +25,14 @@ from bloomish.analysis.services.compiler.base_and_pending_state import (
     ChangeScratches,
     StateCollections,
 )
-from bloomish.analysis.services.compiler.builder import (
+from bloomish.analysis.services.compiler.index_selection import (
+    inline_view,
+    with_deadline_scan,
+    with_index_scan,
+)
+from bloomish.analysis.services.compiler.multi_column_sort import VALUES
+from bloomish.analysis.services.compiler.predicate_pushdown import pushdown_conditions
+from bloomish.analysis.services.compiler.program_builder import (
     CALL,
     INT,
     NOW,
@@ -38,13 +45,6 @@ from bloomish.analysis.services.compiler.builder import (
     tuple_fields,
     without_keys,
 )
-from bloomish.analysis.services.compiler.index_selection import (
-    inline_view,
-    with_deadline_scan,
-    with_index_scan,
-)
-from bloomish.analysis.services.compiler.multi_column_sort import VALUES
-from bloomish.analysis.services.compiler.predicate_pushdown import pushdown_conditions
 from bloomish.analysis.services.compiler.view_materialization import (
     ViewProperties,
     aggregate_names,

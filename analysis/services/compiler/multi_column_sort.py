@@ -22,18 +22,18 @@ from dataclasses import replace
 from itertools import takewhile
 
 from bloomish import ir
-from bloomish.analysis.services.compiler.builder import (
+from bloomish.analysis.services.compiler.index_selection import (
+    SORTABLE,
+    bounding_variables,
+    call_variables,
+)
+from bloomish.analysis.services.compiler.program_builder import (
     WILD,
     fresh_variables,
     make_atom,
     make_comparison,
     serving_name,
     without_keys,
-)
-from bloomish.analysis.services.compiler.index_selection import (
-    SORTABLE,
-    bounding_variables,
-    call_variables,
 )
 from bloomish.ir.service import Written
 from bloomish.ir.variable_binding import binding_patterns, is_positive

@@ -9,7 +9,9 @@ from bloomish.analysis.services.compiler.base_and_pending_state import (
     ChangeScratches,
     add_apply_rules,
 )
-from bloomish.analysis.services.compiler.builder import (
+from bloomish.analysis.services.compiler.invariant_deltas import new_violations
+from bloomish.analysis.services.compiler.magic_sets import BodyRewriter
+from bloomish.analysis.services.compiler.program_builder import (
     ANY,
     CALL,
     INT,
@@ -25,8 +27,6 @@ from bloomish.analysis.services.compiler.builder import (
     tuple_fields,
     without_keys,
 )
-from bloomish.analysis.services.compiler.invariant_deltas import new_violations
-from bloomish.analysis.services.compiler.magic_sets import BodyRewriter
 from bloomish.analysis.services.compiler.write_rules import LARGEST, exceeds_limit_test
 from bloomish.checks.partitioning import UNSPLIT
 from bloomish.ir.rollback_hidden_data import ANEW

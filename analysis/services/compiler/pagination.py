@@ -13,13 +13,6 @@ from itertools import takewhile
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.aggregate_inlining import inline_into_aggregate
-from bloomish.analysis.services.compiler.builder import (
-    ANY,
-    WILD,
-    fresh_variables,
-    make_atom,
-    without_keys,
-)
 from bloomish.analysis.services.compiler.index_selection import (
     count_needed_rows,
     has_ordered_scan,
@@ -30,6 +23,13 @@ from bloomish.analysis.services.compiler.multi_column_sort import (
     VALUES,
     distinct_values_scratch,
     multi_column_top_k_rules,
+)
+from bloomish.analysis.services.compiler.program_builder import (
+    ANY,
+    WILD,
+    fresh_variables,
+    make_atom,
+    without_keys,
 )
 from bloomish.analysis.services.compiler.untyped_sets import may_have_sets, with_sets_as_tuples
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregate_names

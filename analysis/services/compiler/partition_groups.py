@@ -19,8 +19,13 @@ from bloomish.analysis.services.compiler.base_and_pending_state import (
     add_apply_rules,
     net_changes,
 )
-from bloomish.analysis.services.compiler.batching import declare_touched_keys
-from bloomish.analysis.services.compiler.builder import (
+from bloomish.analysis.services.compiler.call_keys import declare_touched_keys
+from bloomish.analysis.services.compiler.call_rules import CallCompiler
+from bloomish.analysis.services.compiler.change_feeds import add_feed
+from bloomish.analysis.services.compiler.magic_sets import BodyRewriter
+from bloomish.analysis.services.compiler.operator_edits import add_edit_keys, add_edits
+from bloomish.analysis.services.compiler.pagination import with_indexes
+from bloomish.analysis.services.compiler.program_builder import (
     ANY,
     CALL,
     STR,
@@ -33,11 +38,6 @@ from bloomish.analysis.services.compiler.builder import (
     tuple_fields,
     without_keys,
 )
-from bloomish.analysis.services.compiler.call_rules import CallCompiler
-from bloomish.analysis.services.compiler.change_feeds import add_feed
-from bloomish.analysis.services.compiler.magic_sets import BodyRewriter
-from bloomish.analysis.services.compiler.operator_edits import add_edit_keys, add_edits
-from bloomish.analysis.services.compiler.pagination import with_indexes
 from bloomish.analysis.services.compiler.service import LOCAL, LOGGED, view_scan_body
 from bloomish.analysis.services.compiler.slow_operations import may_take_long
 from bloomish.analysis.services.compiler.untyped_sets import (

@@ -8,7 +8,16 @@ from dataclasses import replace
 from hashlib import blake2b
 
 from bloomish import ir
-from bloomish.analysis.services.compiler.builder import (
+from bloomish.analysis.services.compiler.change_feeds import references_in_cycles
+from bloomish.analysis.services.compiler.pagination import (
+    LAST,
+    PAGE,
+    PAGING,
+    SORTING,
+    START,
+    has_pages,
+)
+from bloomish.analysis.services.compiler.program_builder import (
     INT,
     STR,
     WILD,
@@ -18,15 +27,6 @@ from bloomish.analysis.services.compiler.builder import (
     make_comparison,
     serving_name,
     tuple_fields,
-)
-from bloomish.analysis.services.compiler.change_feeds import references_in_cycles
-from bloomish.analysis.services.compiler.pagination import (
-    LAST,
-    PAGE,
-    PAGING,
-    SORTING,
-    START,
-    has_pages,
 )
 from bloomish.analysis.services.compiler.slow_operations import may_take_long
 from bloomish.analysis.services.compiler.untyped_sets import may_store_untyped_sets

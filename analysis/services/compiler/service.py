@@ -13,18 +13,7 @@ from bloomish.analysis.services.compiler.base_and_pending_state import (
     add_apply_rules,
     net_changes,
 )
-from bloomish.analysis.services.compiler.batching import add_conflict_key_rules
-from bloomish.analysis.services.compiler.builder import (
-    ANY,
-    CALL,
-    INT,
-    STR,
-    WILD,
-    ProgramBuilder,
-    fresh_variables,
-    make_atom,
-    serving_name,
-)
+from bloomish.analysis.services.compiler.call_keys import add_conflict_key_rules
 from bloomish.analysis.services.compiler.call_rules import CallCompiler
 from bloomish.analysis.services.compiler.change_feeds import add_feed
 from bloomish.analysis.services.compiler.escrow import (
@@ -35,6 +24,17 @@ from bloomish.analysis.services.compiler.escrow import (
 from bloomish.analysis.services.compiler.magic_sets import BodyRewriter
 from bloomish.analysis.services.compiler.operator_edits import add_edits, tables_used_by
 from bloomish.analysis.services.compiler.pagination import with_indexes
+from bloomish.analysis.services.compiler.program_builder import (
+    ANY,
+    CALL,
+    INT,
+    STR,
+    WILD,
+    ProgramBuilder,
+    fresh_variables,
+    make_atom,
+    serving_name,
+)
 from bloomish.analysis.services.compiler.slow_operations import may_take_long
 from bloomish.analysis.services.compiler.untyped_sets import AS_SENT
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bloomish import ir
-from bloomish.analysis.services.compiler.builder import ANY, tuple_fields
+from bloomish.analysis.services.compiler.program_builder import ANY, tuple_fields
 from bloomish.analysis.services.compiler.view_materialization import aggregate_names
 from bloomish.ir.memoization import once_per_program
 from bloomish.ir.walk import mentions

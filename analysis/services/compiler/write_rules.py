@@ -12,7 +12,8 @@ from bloomish.analysis.services.compiler.base_and_pending_state import (
     replaces_rows,
     with_updated_columns,
 )
-from bloomish.analysis.services.compiler.builder import (
+from bloomish.analysis.services.compiler.magic_sets import BodyRewriter, per_call_head
+from bloomish.analysis.services.compiler.program_builder import (
     ANY,
     CALL,
     INT,
@@ -25,7 +26,6 @@ from bloomish.analysis.services.compiler.builder import (
     negated_atom,
     without_keys,
 )
-from bloomish.analysis.services.compiler.magic_sets import BodyRewriter, per_call_head
 from bloomish.analysis.services.compiler.untyped_sets import with_set_marks
 from bloomish.analysis.services.compiler.view_materialization import aggregate_names
 from bloomish.checks.blind_deletes import blind_delete_body

@@ -1,6 +1,6 @@
 """`bloomish demo`: a shop that pays only where it must, and carts whose replicas disagree.
 
-`shop.py` and `programs.py` have the other stories.  This file has the story of the carts:
+`shop.py` and `program_demos.py` have the other stories.  This file has the story of the carts:
 
 A cart that changes quantities in place runs on six processes, and its replicas disagree. `check`
 names the rule to blame, and two schedules of the same two messages show it. With coordination
@@ -36,7 +36,7 @@ from bloomish.cli.demo.carts import (
     recorded_actions,
     run_cart,
 )
-from bloomish.cli.demo.programs import play_programs
+from bloomish.cli.demo.program_demos import play_programs
 from bloomish.cli.demo.results import CartsDemoResult
 from bloomish.cli.options import EVALUATOR, FORMAT, IntegerType
 from bloomish.cli.terminal_escaping import unfiltered_stream
@@ -123,7 +123,7 @@ def _run_shop_demo(evaluator: str, form: str, web: str | None) -> int:
         if not web.isdecimal() and web != CONSOLE:
             raise click.UsageError(f"--web {web}: this is no port\n  help: write `--web 8080`")
         server = web_server("--web", web)
-        from bloomish.cli.demo.customers import serve_until_signalled
+        from bloomish.cli.demo.web_demo import serve_until_signalled
 
         then = partial(serve_until_signalled, server, say)
     say(f"1. The shop is written for one machine. `bloomish check {shop.TARGET}` says:\n")

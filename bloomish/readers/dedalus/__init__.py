@@ -8,9 +8,9 @@ from pathlib import Path
 
 from bloomish import ir
 from bloomish.readers.dedalus.includes import SourceWarning, StatementCollector
-from bloomish.readers.dedalus.locality import locality_warnings
+from bloomish.readers.dedalus.remote_read_warnings import locality_warnings
 from bloomish.readers.dedalus.translate import translate
-from bloomish.readers.names import program_name
+from bloomish.readers.generated_names import program_name
 
 __all__ = ["DedalusProgram", "SourceWarning", "read_dedalus", "read_dedalus_text"]
 

@@ -28,7 +28,7 @@ from bloomish.lattices.values import Values
 from bloomish.readers.column_inference import Place, infer_collections, infer_columns
 from bloomish.readers.dedalus.includes import SourceWarning, StatementCollector
 from bloomish.readers.distinct_aggregates import split_for_distinct
-from bloomish.readers.names import name_rules_by_head
+from bloomish.readers.generated_names import name_rules_by_head
 
 ARRIVAL = "arrival"
 PROVIDED = "provided"

@@ -18,7 +18,7 @@ from bloomish.ir import rename
 from bloomish.ir.externals import Externals
 from bloomish.ir.walk import walk
 from bloomish.readers.column_inference import infer_collections
-from bloomish.readers.names import name_rules_by_head, program_name, unique_name
+from bloomish.readers.generated_names import name_rules_by_head, program_name, unique_name
 from bloomish.readers.pydatalog.exact_integers import with_column_types
 from bloomish.readers.pydatalog.functions import LIBRARY
 from bloomish.readers.pydatalog.literals import ORIGIN, is_function

@@ -5,9 +5,10 @@
 From a text to statements:
 
 - `reader.py`, `embedded_views.py`: read a SQL text as a program, or as views inside a program.
-- `script.py`, `parsing.py`: split a text into statements, and parse each.
+- `script_statements.py`, `parsing.py`: split a text into statements, and parse each.
 - `dump_scripts.py`, `streaming_extensions.py`: remove what clients and databases add to SQL.
-- `lexical.py`, `token_tree.py`: tell code from literals, and read a statement as nested words.
+- `code_scanning.py`, `token_tree.py`: tell code from literals, and read a statement as nested
+  words.
 - `table_definitions.py`: the tables and keys that statements declare.
 - `clause_positions.py`: where a clause is in the text.
 - `limits.py`: how large SQL may be.
@@ -15,11 +16,12 @@ From a text to statements:
 
 From statements to rules:
 
-- `model.py`, `builder.py`: queries as data, and the collections and rules that they become.
-- `tables.py`: CREATE TABLE.
+- `query_model.py`, `rule_builder.py`: queries as data, and the collections and rules that they
+  become.
+- `create_table.py`: CREATE TABLE.
 - `queries.py`: WITH, SELECT and set operations.
 - `from_clause.py`, `conditions.py`, `group_by.py`: FROM, WHERE and GROUP BY.
-- `expressions.py`, `scalar.py`: translate expressions, and compute them as SQL does.
+- `expressions.py`, `scalar_evaluation.py`: translate expressions, and compute them as SQL does.
 - `windows_and_limits.py`: window functions and LIMIT, which no rule translates exactly.
 - `clause_effects.py`: how a clause affects the result, for the reports.
 - `rule_simplification.py`: shortens the generated rules.

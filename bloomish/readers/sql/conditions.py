@@ -10,10 +10,10 @@ from collections.abc import Iterable
 from sqlglot import exp
 
 from bloomish import ir
-from bloomish.readers.sql.builder import RuleBuilder
 from bloomish.readers.sql.clause_effects import BlamedClause, truncated_sql
 from bloomish.readers.sql.expressions import reads_only_outer_row, translate_expression
-from bloomish.readers.sql.model import NULL, FromScope, SqlValue
+from bloomish.readers.sql.query_model import NULL, FromScope, SqlValue
+from bloomish.readers.sql.rule_builder import RuleBuilder
 
 MOST_FRAMES = 8
 """A query with more alternatives than this becomes a collection, so that outer queries do not

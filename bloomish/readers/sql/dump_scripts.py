@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from bloomish.readers.sql.lexical import non_code_pattern, replace_with_blanks
+from bloomish.readers.sql.code_scanning import non_code_pattern, replace_with_blanks
 
 _SIGNS = {
     "mysql": r"^-- (?:MySQL|MariaDB) dump|^/\*M?!\d{5}|^DELIMITER\s"

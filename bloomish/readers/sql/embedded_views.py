@@ -27,7 +27,7 @@ def sql(text: Any, outputs: str | Iterable[str] = (), dialect: str = "") -> None
     if not isinstance(text, str):
         fail("TYP14", "`sql` takes a text", 'write `sql("CREATE VIEW ...")`')
     from bloomish.readers.sql.reader import translate_embedded_views
-    from bloomish.readers.sql.scalar import sql_value
+    from bloomish.readers.sql.scalar_evaluation import sql_value
 
     known = _readable_collections(here)
     wanted = frozenset(outputs.replace(",", " ").split() if isinstance(outputs, str) else outputs)

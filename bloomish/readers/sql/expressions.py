@@ -15,7 +15,6 @@ from typing import Any
 from sqlglot import Dialect, exp
 
 from bloomish import ir
-from bloomish.readers.sql.builder import RuleBuilder
 from bloomish.readers.sql.clause_effects import (
     PICKING,
     BlamedClause,
@@ -24,9 +23,17 @@ from bloomish.readers.sql.clause_effects import (
     volatility_reason,
 )
 from bloomish.readers.sql.limits import EXPRESSION
-from bloomish.readers.sql.model import NULL, OTHERS, FromScope, SqlRelation, SqlValue, exceeds_size
-from bloomish.readers.sql.scalar import Unsupported, compile_expression, literal_value
-from bloomish.readers.sql.script import OTHER_DIALECTS, normalized_identifier
+from bloomish.readers.sql.query_model import (
+    NULL,
+    OTHERS,
+    FromScope,
+    SqlRelation,
+    SqlValue,
+    exceeds_size,
+)
+from bloomish.readers.sql.rule_builder import RuleBuilder
+from bloomish.readers.sql.scalar_evaluation import Unsupported, compile_expression, literal_value
+from bloomish.readers.sql.script_statements import OTHER_DIALECTS, normalized_identifier
 from bloomish.readers.sql.streaming_extensions import WINDOWS
 
 _OPERATORS: dict[type[exp.Expr], str] = {

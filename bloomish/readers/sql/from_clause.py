@@ -7,11 +7,10 @@ from dataclasses import replace
 from sqlglot import exp
 
 from bloomish import ir
-from bloomish.readers.sql.builder import RuleBuilder
 from bloomish.readers.sql.clause_effects import BlamedClause
 from bloomish.readers.sql.conditions import MOST_FRAMES, frames_where, sql_equality
 from bloomish.readers.sql.expressions import translate_expression
-from bloomish.readers.sql.model import (
+from bloomish.readers.sql.query_model import (
     NULL,
     OTHERS,
     FromScope,
@@ -21,7 +20,8 @@ from bloomish.readers.sql.model import (
     SqlValue,
     exceeds_size,
 )
-from bloomish.readers.sql.script import normalized_identifier, normalized_table_name
+from bloomish.readers.sql.rule_builder import RuleBuilder
+from bloomish.readers.sql.script_statements import normalized_identifier, normalized_table_name
 from bloomish.readers.sql.streaming_extensions import WINDOWS
 from bloomish.readers.sql.windows_and_limits import with_pick_condition
 

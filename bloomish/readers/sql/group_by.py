@@ -14,7 +14,6 @@ from dataclasses import dataclass, replace
 from sqlglot import exp
 
 from bloomish import ir
-from bloomish.readers.sql.builder import Columns, RuleBuilder
 from bloomish.readers.sql.clause_effects import (
     PICKING,
     BlamedClause,
@@ -30,8 +29,9 @@ from bloomish.readers.sql.expressions import (
     struct_field,
     translate_expression,
 )
-from bloomish.readers.sql.model import NULL, FromScope, Items, SqlValue
-from bloomish.readers.sql.script import normalized_identifier
+from bloomish.readers.sql.query_model import NULL, FromScope, Items, SqlValue
+from bloomish.readers.sql.rule_builder import Columns, RuleBuilder
+from bloomish.readers.sql.script_statements import normalized_identifier
 from bloomish.readers.sql.streaming_extensions import (
     emits_on_window_close,
     window_bound_expressions,

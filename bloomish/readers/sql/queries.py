@@ -7,15 +7,22 @@ from dataclasses import replace
 from sqlglot import exp
 
 from bloomish import ir
-from bloomish.readers.names import unique_name
-from bloomish.readers.sql.builder import Columns, RuleBuilder
+from bloomish.readers.generated_names import unique_name
 from bloomish.readers.sql.clause_effects import BlamedClause
 from bloomish.readers.sql.conditions import apply_filter
 from bloomish.readers.sql.expressions import alias_matches, translate_expression
 from bloomish.readers.sql.from_clause import report_unknown_clauses, translate_from
 from bloomish.readers.sql.group_by import is_grouped, resolve_select_reference, translate_group_by
-from bloomish.readers.sql.model import OTHERS, FromScope, Items, QueryBranch, SqlRelation, SqlValue
-from bloomish.readers.sql.script import column_name, normalized_identifier
+from bloomish.readers.sql.query_model import (
+    OTHERS,
+    FromScope,
+    Items,
+    QueryBranch,
+    SqlRelation,
+    SqlValue,
+)
+from bloomish.readers.sql.rule_builder import Columns, RuleBuilder
+from bloomish.readers.sql.script_statements import column_name, normalized_identifier
 from bloomish.readers.sql.windows_and_limits import with_pick_condition, with_window_values
 
 

@@ -10,17 +10,18 @@ from sqlglot import exp
 
 from bloomish import ir
 from bloomish.ir.externals import Externals
-from bloomish.readers.names import program_name
+from bloomish.readers.generated_names import program_name
 from bloomish.readers.source_positions import sql_refusal as refusal
-from bloomish.readers.sql.builder import RuleBuilder
+from bloomish.readers.sql.code_scanning import is_template
+from bloomish.readers.sql.create_table import declare_table
 from bloomish.readers.sql.expressions import translate_expression
 from bloomish.readers.sql.from_clause import translate_values
-from bloomish.readers.sql.lexical import is_template
 from bloomish.readers.sql.limits import deep_recursion
-from bloomish.readers.sql.model import FromScope, QueryBranch, SqlRelation, SqlValue
 from bloomish.readers.sql.queries import translate_definition, translate_query
-from bloomish.readers.sql.scalar import sql_value
-from bloomish.readers.sql.script import (
+from bloomish.readers.sql.query_model import FromScope, QueryBranch, SqlRelation, SqlValue
+from bloomish.readers.sql.rule_builder import RuleBuilder
+from bloomish.readers.sql.scalar_evaluation import sql_value
+from bloomish.readers.sql.script_statements import (
     SqlScript,
     SqlStatement,
     insert_columns,
@@ -29,7 +30,6 @@ from bloomish.readers.sql.script import (
     read_script,
 )
 from bloomish.readers.sql.table_definitions import Table, split_alter_table, with_added_definitions
-from bloomish.readers.sql.tables import declare_table
 
 if TYPE_CHECKING:
     from bloomish.notation.elaborate import Compiled

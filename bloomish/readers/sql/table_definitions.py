@@ -9,7 +9,7 @@ from sqlglot import exp
 
 from bloomish.ir import Span
 from bloomish.readers.sql.clause_positions import TokenizedSql
-from bloomish.readers.sql.model import OTHERS
+from bloomish.readers.sql.query_model import OTHERS
 from bloomish.readers.sql.token_tree import (
     Words,
     keyword_index,

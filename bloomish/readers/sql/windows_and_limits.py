@@ -13,10 +13,10 @@ from typing import Literal as OneOf
 from sqlglot import exp
 
 from bloomish import ir
-from bloomish.readers.sql.builder import Columns, RuleBuilder
 from bloomish.readers.sql.clause_effects import PICKING, BlamedClause, OrderedChoice, truncated_sql
 from bloomish.readers.sql.expressions import translate_expression
-from bloomish.readers.sql.model import FromScope, SqlValue, variables_in
+from bloomish.readers.sql.query_model import FromScope, SqlValue, variables_in
+from bloomish.readers.sql.rule_builder import Columns, RuleBuilder
 
 Chance = OneOf["row", "arguments", ""]
 """What is nondeterministic if rows tie in an order: the whole row, the arguments, or nothing."""

@@ -14,7 +14,7 @@
 - `aggregates.py`: the columns of the groups and results of an aggregate.
 - `expressions.py`: compiles expressions for the engine.
 - `type_encoding.py`: encodes types for the engine.
-- `callbacks.py`: the Python functions that the engine calls.
+- `python_callbacks.py`: the Python functions that the engine calls.
 - `join_splitting.py`: splits a long recursive join, so that equal partial results count once.
 - `top_k.py`: finds rankings of which only the first ranks are read.
 - `maintained_totals.py`: lets an aggregate over an event read totals that are kept up to date.

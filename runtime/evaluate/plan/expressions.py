@@ -1,7 +1,7 @@
 """Expressions as the nested tuples that the engine reads.
 
 The engine has no code for users' functions and lattices, most methods and `random()`.  It calls a
-Python function for them: see `callbacks.py`.
+Python function for them: see `python_callbacks.py`.
 """
 
 from __future__ import annotations
@@ -13,8 +13,8 @@ from bloomish import ir
 from bloomish.ir.variable_binding import Names
 from bloomish.ir.walk import mentions, variables_of
 from bloomish.lattices.composed_types import expand_fully
-from bloomish.runtime.evaluate.plan.callbacks import CallbackTable, Function
 from bloomish.runtime.evaluate.plan.plan_types import Data
+from bloomish.runtime.evaluate.plan.python_callbacks import CallbackTable, Function
 from bloomish.runtime.evaluate.plan.type_encoding import type_data
 
 ANY = ir.Plain("Any")

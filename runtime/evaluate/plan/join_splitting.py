@@ -17,8 +17,8 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import LEAVES, variables_of
-from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
 from bloomish.runtime.evaluate.plan.plan_types import RelationPlan, RelationRule
+from bloomish.runtime.evaluate.plan.python_callbacks import CallbackTable
 
 PART_OF = "part of "
 """The prefix of the name of the rule, and of the view, for a part of a rule."""

@@ -11,10 +11,10 @@ from bloomish.checks.empty_ticks import events_forcing_tick
 from bloomish.ir.externals import Externals
 from bloomish.ir.memoization import once_per_key
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluate.plan.callbacks import CallbackRecipes, CallbackTable, Function
 from bloomish.runtime.evaluate.plan.expressions import qualified_name
 from bloomish.runtime.evaluate.plan.plan_types import Plan
 from bloomish.runtime.evaluate.plan.planner import plan_program
+from bloomish.runtime.evaluate.plan.python_callbacks import CallbackRecipes, CallbackTable, Function
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
 
 if TYPE_CHECKING:

@@ -11,9 +11,9 @@ from bloomish.ir.early_termination import stopping_atom_index
 from bloomish.ir.variable_binding import as_assignment, generated_variables, is_positive
 from bloomish.ir.walk import mentions, variables_of
 from bloomish.lattices.values import Values, ValueTypeError
-from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
 from bloomish.runtime.evaluate.plan.expressions import ANY, EngineExpressionCompiler
 from bloomish.runtime.evaluate.plan.plan_types import Data, RelationPlan, RelationRule
+from bloomish.runtime.evaluate.plan.python_callbacks import CallbackTable
 from bloomish.runtime.evaluate.plan.range_predicates import (
     ComputedArgument,
     PredicateFinder,

@@ -41,7 +41,6 @@ from bloomish.runtime.evaluate.plan.aggregates import (
     aggregate_plan,
     plan_grouping,
 )
-from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
 from bloomish.runtime.evaluate.plan.head_values import head_values
 from bloomish.runtime.evaluate.plan.join_splitting import split_chain
 from bloomish.runtime.evaluate.plan.joins import (
@@ -72,6 +71,7 @@ from bloomish.runtime.evaluate.plan.plan_types import (
     TotalsPlan,
 )
 from bloomish.runtime.evaluate.plan.planned_rule import PlannedRule
+from bloomish.runtime.evaluate.plan.python_callbacks import CallbackTable
 from bloomish.runtime.evaluate.plan.top_k import top_k_limits
 from bloomish.runtime.evaluate.plan.type_encoding import type_data
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema

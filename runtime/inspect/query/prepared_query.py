@@ -20,7 +20,7 @@ from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
-from bloomish.readers.names import unique_name
+from bloomish.readers.generated_names import unique_name
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.selection import Comparison, Selection
 from bloomish.runtime.input.cell_parsing import NumberParser, cell_parser

@@ -31,7 +31,7 @@ from bloomish.notation.field_access import needs_types, resolve_field_names
 from bloomish.notation.literals import Atom, Operand, as_body
 from bloomish.notation.scope import Scope
 from bloomish.notation.tuple_patterns import without_patterns
-from bloomish.readers.names import unique_name
+from bloomish.readers.generated_names import unique_name
 from bloomish.runtime.input.cell_parsing import json_to_typed_value
 from bloomish.runtime.input.json_values import json_shape
 

@@ -4,9 +4,9 @@
 |---|---|
 | `backup_folder.py` | keeps the files of a backup and their index, and prunes them |
 | `log_events.py` | finds the edits and upgrades among the entries |
-| `follower.py` | decides, without I/O, what to ask the replicas and when to take a full copy |
+| `backup_follower.py` | decides, without I/O, what to ask the replicas and when to copy all rows |
 | `follow_loop.py` | connects the follower to a running cluster |
 | `restore_points.py` | chooses the full copy and the entries that lead to a moment |
-| `salvage.py` | finds what a folder with missing, short or damaged files can restore |
+| `damaged_backups.py` | finds what a folder with missing, short or damaged files can restore |
 | `log_replay.py` | applies these entries to the copy, with the rules of the replicas |
 """

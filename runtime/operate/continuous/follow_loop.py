@@ -28,7 +28,7 @@ from bloomish.runtime.operate.continuous.backup_folder import (
     FullCopy,
     file_checksum,
 )
-from bloomish.runtime.operate.continuous.follower import BackupFollower
+from bloomish.runtime.operate.continuous.backup_follower import BackupFollower
 from bloomish.runtime.operate.continuous.restore_points import time_text
 from bloomish.runtime.store.errors import StoreError
 

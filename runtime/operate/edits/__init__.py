@@ -2,7 +2,7 @@
 
 | file | what it does |
 |---|---|
-| `editor.py` | sends an edit to the log of a service, in parts if it is large |
+| `edit_sender.py` | sends an edit to the log of a service, in parts if it is large |
 | `bulk_load.py` | reads files, and loads their rows step by step |
 | `refusal_blame.py` | finds the lines of a file for which an edit was refused |
 | `edit_draft.py` | the rows that `exec` is about to change |

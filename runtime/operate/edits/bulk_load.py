@@ -34,7 +34,7 @@ from bloomish.runtime.input.postgresql_reader import read_dump_batches
 from bloomish.runtime.input.row_reader import RowBatch, RowReader, format_of
 from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.framing import pack, unpack, unpack_value
-from bloomish.runtime.operate.edits.editor import (
+from bloomish.runtime.operate.edits.edit_sender import (
     SHOWN,
     Editor,
     PackedChange,

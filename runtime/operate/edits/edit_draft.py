@@ -14,7 +14,7 @@ from bloomish.programs.serving.records import TableChange
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.selection import Comparison, Selection
 from bloomish.runtime.network.framing import pack
-from bloomish.runtime.operate.edits.editor import Editor
+from bloomish.runtime.operate.edits.edit_sender import Editor
 
 BY_KEY = 200
 """Up to this many stored rows are read by their keys.  For more, the whole table is read."""

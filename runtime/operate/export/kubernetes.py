@@ -37,7 +37,7 @@ from bloomish.runtime.operate.export.deployment_files import (
     program_files,
     web_secrets,
 )
-from bloomish.runtime.operate.export.template import fill_template
+from bloomish.runtime.operate.export.template_filling import fill_template
 from bloomish.runtime.operate.export.wheel import build_wheel
 from bloomish.targets.roles import Roles, TargetRole, roles, service_roles
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.operate.export.template import fill_template
+from bloomish.runtime.operate.export.template_filling import fill_template
 
 HTTP_PORT = 7080
 

@@ -16,11 +16,11 @@ from bloomish.analysis.services.compiler.pagination_warnings import skipped_tie_
 from bloomish.analysis.services.conflict_causes import find_conflict_cause
 from bloomish.analysis.services.counterexamples import ConflictExample
 from bloomish.analysis.services.escrow_bounds import escrow_counters
-from bloomish.analysis.services.explanation import ConflictWitness, Explained, OperationExplanation
-from bloomish.analysis.services.fixes import COST, OperationFixes
+from bloomish.analysis.services.operation_fixes import COST, OperationFixes
 from bloomish.analysis.services.partitioned_plan import explain_operations
 from bloomish.analysis.services.plan import BREAKS, ServicePlan, classify_operation, plan_of
 from bloomish.analysis.services.prover import PairQuestion, Prover
+from bloomish.analysis.services.report_data import ConflictWitness, Explained, OperationExplanation
 from bloomish.analysis.services.solver_budget import OutOfSteps, SolverBudget
 from bloomish.analysis.services.stale_reads import revocation_warnings, stale_writes
 from bloomish.analysis.services.task_keys import unstable_key_warnings

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from bloomish import ir
 from bloomish.analysis.checking import Checkable, load_for_analysis
 from bloomish.analysis.result import Report
-from bloomish.analysis.services.explanation import Explained
+from bloomish.analysis.services.report_data import Explained
 from bloomish.checks.impure_functions import impure_warnings
 from bloomish.checks.lattice_laws import law_violations
 from bloomish.ir.diagnostics import Diagnostic

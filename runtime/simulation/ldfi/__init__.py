@@ -6,7 +6,7 @@
 - `rule_compiler.py` and `compiled_program.py` compile the rules, and `execution.py` runs them.
 - `symbolic_execution.py` runs them under all faults at once.  Each row gets a formula over the
   faults, which `boolean_circuit.py` builds.  `search.py` solves these formulas.
-- `specification.py` judges a run.  `lineage.py` says why a row exists.
+- `pre_post_conditions.py` judges a run.  `lineage.py` says why a row exists.
   `report.py`, `explanation.py` and `formatting.py` describe the run.
 - `fault_sweep.py` tries all faults, for programs without a lineage that can be followed.
 """

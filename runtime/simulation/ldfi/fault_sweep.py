@@ -60,7 +60,7 @@ from bloomish.runtime.simulation.ldfi.faults import (
     loss_triples,
     no_progress,
 )
-from bloomish.runtime.simulation.ldfi.specification import vacuity_reason
+from bloomish.runtime.simulation.ldfi.pre_post_conditions import vacuity_reason
 from bloomish.runtime.simulation.world.property_collections import POST, PRE
 from bloomish.runtime.simulation.world.simulated_cluster import EPOCH, SimulatedCluster
 from bloomish.runtime.simulation.world.workload import Insert

@@ -43,12 +43,12 @@ from bloomish.runtime.simulation.ldfi.faults import (
     no_progress,
     sort_faults,
 )
-from bloomish.runtime.simulation.ldfi.rule_compiler import Row
-from bloomish.runtime.simulation.ldfi.specification import (
+from bloomish.runtime.simulation.ldfi.pre_post_conditions import (
     check_specification,
     missing_goals,
     vacuity_reason,
 )
+from bloomish.runtime.simulation.ldfi.rule_compiler import Row
 from bloomish.runtime.simulation.ldfi.symbolic_execution import SymbolicRun
 from bloomish.runtime.simulation.world.property_collections import POST, PRE
 

@@ -26,7 +26,7 @@ from bloomish.runtime.client.service.call_encoding import (
     callable_inputs,
 )
 from bloomish.runtime.client.service.tokens import NEW, Token
-from bloomish.runtime.operate.edits.editor import PackedChange
+from bloomish.runtime.operate.edits.edit_sender import PackedChange
 from bloomish.runtime.simulation.services.call_generator import CallGenerator
 from bloomish.runtime.simulation.services.call_history import (
     ClientCall,

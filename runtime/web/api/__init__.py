@@ -14,5 +14,5 @@
 - `error_redaction.py`: keeps stored values out of the errors that end users get.
 - `openapi.py`: describes the routes in OpenAPI.
 - `server.py`: the web server of the command line.
-- `standalone.py`: serves the APIs of a cluster that runs already.
+- `standalone_server.py`: serves the APIs of a cluster that runs already.
 """

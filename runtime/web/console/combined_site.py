@@ -20,7 +20,7 @@ from bloomish.runtime.web.api.authorization import Authorizer
 from bloomish.runtime.web.api.routes import Api
 from bloomish.runtime.web.api.server import WebServer
 from bloomish.runtime.web.api.service_connection import ServiceConnection
-from bloomish.runtime.web.api.standalone import with_readiness_route
+from bloomish.runtime.web.api.standalone_server import with_readiness_route
 from bloomish.runtime.web.console.authorization import ConsoleAuthorizer, FormAuthorizer
 from bloomish.runtime.web.console.routes import Console
 from bloomish.targets.roles import TargetRole, service_roles

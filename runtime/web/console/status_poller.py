@@ -10,7 +10,7 @@ from typing import Any
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_status import Statuses
 from bloomish.runtime.operate.cluster.status_polling import Notice, fetch_statuses
-from bloomish.runtime.web.console.overview import build_overview
+from bloomish.runtime.web.console.cluster_overview import build_overview
 from bloomish.runtime.web.console.traffic_history import TrafficHistory
 
 PAUSE = 1.5

@@ -18,7 +18,7 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.progress import reporting_progress_to
-from bloomish.analysis.services.fixes import OperationFixes
+from bloomish.analysis.services.operation_fixes import OperationFixes
 from bloomish.analysis.services.plan import plan_of
 from bloomish.cli.check_options import CheckOptions
 from bloomish.cli.check_reports import render_check_report

@@ -5,12 +5,12 @@ from __future__ import annotations
 
 import pytest
 
-from bloomish.analysis.sql.project import SqlProject
+from bloomish.analysis.sql.combined_program import SqlProject
 from bloomish.analysis.sql.text_report import sql_text
 from bloomish.analysis.sql.verdicts import check_sql
 from bloomish.ir.walk import walk
 from bloomish.readers.sql import read_sql
-from bloomish.readers.sql.script import read_script
+from bloomish.readers.sql.script_statements import read_script
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from tests.analysis.sql.projects import worst
 

@@ -20,8 +20,12 @@ from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
 from bloomish.runtime.store import database, journal, journal_checkpoint, net_changes, sql_tables
-from bloomish.runtime.store.completeness import accept_gap, incompleteness_reason, missing_endings
 from bloomish.runtime.store.export_import import export_rows
+from bloomish.runtime.store.missing_commits import (
+    accept_gap,
+    incompleteness_reason,
+    missing_endings,
+)
 from bloomish.runtime.store.store import Store
 
 pytestmark = pytest.mark.usefixtures("quiet_log")

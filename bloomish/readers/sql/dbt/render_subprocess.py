@@ -16,9 +16,9 @@ from dataclasses import asdict
 from pathlib import PurePath
 
 from bloomish.ir.errors import BloomishError
-from bloomish.readers.sql.dbt.model import DbtModel, Materialization
+from bloomish.readers.sql.code_scanning import is_template
 from bloomish.readers.sql.dbt.project_layout import ProjectLayoutCache, absolute_path
-from bloomish.readers.sql.lexical import is_template
+from bloomish.readers.sql.dbt.rendered_model import DbtModel, Materialization
 from bloomish.readers.sql.limits import TEMPLATE_MEMORY, TEMPLATE_SECONDS
 
 Texts = dict[str, str | None]

@@ -21,7 +21,7 @@ from jinja2.runtime import Context, Macro
 from jinja2.sandbox import SandboxedEnvironment
 from jinja2.utils import missing
 
-from bloomish.readers.sql.dbt.model import UnreadableTemplate
+from bloomish.readers.sql.dbt.rendered_model import UnreadableTemplate
 
 _FIRST = 0xF0000
 MARK = re.compile(f"[{chr(_FIRST)}-{chr(_FIRST + 0xFFFD)}]")

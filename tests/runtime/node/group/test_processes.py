@@ -15,7 +15,7 @@ from bloomish.cli.main import run
 from bloomish.runtime.operate import bootstrap
 from bloomish.runtime.operate.cluster.errors import StartFailed
 from bloomish.runtime.operate.cluster.status_polling import fetch_statuses
-from bloomish.runtime.web.console.overview import build_overview
+from bloomish.runtime.web.console.cluster_overview import build_overview
 from bloomish.runtime.web.console.traffic_history import TrafficHistory
 from tests.runtime.node.group.bank import (
     ACCOUNTS,

@@ -18,7 +18,7 @@ from bloomish.programs.serving.records import CALL, SET_BACK
 from bloomish.runtime.evaluate.changes import added_rows, join_changes, pack_changes
 from bloomish.runtime.node.replica import log_tail
 from bloomish.runtime.node.replica.log_tail import LogChunk
-from bloomish.runtime.operate.continuous import follow_loop, follower
+from bloomish.runtime.operate.continuous import backup_follower, follow_loop
 from bloomish.runtime.operate.continuous.backup_folder import (
     INDEX,
     BackupEvent,
@@ -40,7 +40,7 @@ def brisk(monkeypatch, caplog):
     caplog.set_level("CRITICAL", "bloomish")
     monkeypatch.setattr(follow_loop, "PERIOD", 0.1)
     monkeypatch.setattr(follow_loop, "RETRY", 0.1)
-    monkeypatch.setattr(follower, "MISSING_ENTRY_TIMEOUT", 0.5)
+    monkeypatch.setattr(backup_follower, "MISSING_ENTRY_TIMEOUT", 0.5)
     monkeypatch.setattr(cashbook, "TROUBLES", set())
 
 
@@ -327,7 +327,7 @@ def test_old_files_are_pruned_and_the_moments_since_then_stay(tmp_path):
 
 @slow
 def test_status_and_a_metric_tell_the_age(tmp_path, monkeypatch):
-    monkeypatch.setattr(follower, "LATE", 2.0)
+    monkeypatch.setattr(backup_follower, "LATE", 2.0)
     port = free_port()
 
     def metrics():

@@ -24,9 +24,9 @@ from bloomish.runtime.operate.continuous.backup_folder import (
     FullCopy,
     file_checksum,
 )
-from bloomish.runtime.operate.continuous.follower import BackupFollower
+from bloomish.runtime.operate.continuous.backup_follower import BackupFollower
+from bloomish.runtime.operate.continuous.damaged_backups import intact_index, intact_restore_point
 from bloomish.runtime.operate.continuous.restore_points import restorable_spans
-from bloomish.runtime.operate.continuous.salvage import intact_index, intact_restore_point
 from tests.operations.cashbook import Following, restored, version, words
 from tests.runtime.operate.continuous.test_continuous import brisk, entry, listing, pay
 from tests.runtime.operate.edits.sites import site_of

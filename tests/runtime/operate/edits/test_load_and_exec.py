@@ -12,7 +12,7 @@ from decimal import Decimal
 
 import pytest
 
-from bloomish.runtime.operate.edits import bulk_load, editor
+from bloomish.runtime.operate.edits import bulk_load, edit_sender
 from tests.runtime.operate.edits.sites import site_of
 
 pytestmark = pytest.mark.slow
@@ -35,7 +35,7 @@ def site(running):
 @pytest.fixture
 def small_steps(monkeypatch):
     monkeypatch.setattr(bulk_load, "STEP", 100)
-    monkeypatch.setattr(editor, "LARGEST", 200)
+    monkeypatch.setattr(edit_sender, "LARGEST", 200)
 
 
 def lines(header, rows):
@@ -125,7 +125,7 @@ def test_a_refused_load_goes_on_after_the_repair_and_may_keep_changed_rows(site,
 @pytest.mark.parametrize("rows", [b"\xc1", b"\x91\x91\x01", b"\x91\x80", b"\x01", ()])
 def test_an_edit_with_malformed_rows_fails_alone(site, monkeypatch, rows):
     with monkeypatch.context() as patch:
-        patch.setattr(editor.PackedChange, "wire_form", lambda one: (one.table, b"\x90", rows))
+        patch.setattr(edit_sender.PackedChange, "wire_form", lambda one: (one.table, b"\x90", rows))
         status, said = site.load(authors=lines("author,name", AUTHORS))
     assert status == 1 and said.endswith("loaded 0 of 40 rows\n") and not site.rows("authors")
     assert site.load(authors=lines("author,name", AUTHORS))[0] == 0
@@ -162,22 +162,24 @@ def test_exec_changes_more_rows_than_one_command_takes(site, count):
 
 def test_no_row_changes_if_one_has_changed_since_it_was_shown(site, monkeypatch):
     site.load(authors="1,ann,1970\n2,bob,1980")
-    write = editor.Editor.write
+    write = edit_sender.Editor.write
 
     async def late(self, changes, note):
         await self.node.ask("rename", 2, "robert")
         await write(self, changes, note)
 
-    monkeypatch.setattr(editor.Editor, "write", late)
+    monkeypatch.setattr(edit_sender.Editor, "write", late)
     status, said = site.run("exec", "UPDATE authors SET born = 0", "--yes")
     assert status == 1 and "have changed since they were read: authors(2)" in said
     assert site.rows("authors") == [(1, "ann", 1970), (2, "robert", 1980)]
 
 
 def test_rows_that_were_read_before_an_upgrade_are_refused(site, monkeypatch):
-    write = editor.Editor.write_packed
+    write = edit_sender.Editor.write_packed
     monkeypatch.setattr(
-        editor.Editor, "write_packed", lambda one, *rest: write(replace(one, version="old"), *rest)
+        edit_sender.Editor,
+        "write_packed",
+        lambda one, *rest: write(replace(one, version="old"), *rest),
     )
     status, said = site.load(authors="1,ann,1970")
     assert status == 1 and "has been upgraded meanwhile" in said and not site.rows("authors")

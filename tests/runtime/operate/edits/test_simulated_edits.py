@@ -12,7 +12,7 @@ from bloomish.programs.serving.records import EDIT, WRITE, Edit, Note, TableChan
 from bloomish.runtime.client.service.tokens import NEW
 from bloomish.runtime.node.status.health import assess_health
 from bloomish.runtime.node.status.service_status import service_status
-from bloomish.runtime.operate.edits.editor import PackedChange
+from bloomish.runtime.operate.edits.edit_sender import PackedChange
 from bloomish.runtime.simulation.random.seeded_run import run_seed
 from tests.operations.mistakes import Careless
 from tests.operations.runs import software

@@ -21,7 +21,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.operate.export.auxiliary_pods import TOKEN
 from bloomish.runtime.operate.export.deployment_files import program_files
-from bloomish.runtime.web.api.standalone import READY
+from bloomish.runtime.web.api.standalone_server import READY
 from tests.pages import ROOT
 from tests.runtime.node.replica.test_log_bootstrap import GUESTS
 

@@ -18,9 +18,9 @@ from bloomish.runtime.simulation.ldfi.exhaustive import (
     try_all_fault_sets,
 )
 from bloomish.runtime.simulation.ldfi.faults import Crash, FaultBounds
+from bloomish.runtime.simulation.ldfi.pre_post_conditions import missing_goals
 from bloomish.runtime.simulation.ldfi.report import as_text
 from bloomish.runtime.simulation.ldfi.search import FaultSearch, FaultSearchResult
-from bloomish.runtime.simulation.ldfi.specification import missing_goals
 from bloomish.runtime.simulation.ldfi.symbolic_execution import SymbolicRun
 from tests.runtime.simulation.ldfi.plain_dedalus import PlainProgram
 from tests.runtime.simulation.ldfi.random_dedalus import random_program

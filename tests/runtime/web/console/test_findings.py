@@ -14,7 +14,7 @@ from bloomish.runtime.node.status import clocks
 from bloomish.runtime.node.status.health import NoAnswer, assess_health
 from bloomish.runtime.node.status.latencies import BOUNDS, Histogram
 from bloomish.runtime.operate.cluster import status_polling
-from bloomish.runtime.web.console.overview import _failed_call_warnings, _finding_json
+from bloomish.runtime.web.console.cluster_overview import _failed_call_warnings, _finding_json
 from bloomish.runtime.web.console.traffic_history import TrafficHistory, latency_quantile
 from tests.operations.test_commands import Site
 from tests.programs.serving.partitions.simulated import keys_in

@@ -11,9 +11,9 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.readers.source_positions import sql_refusal as refusal
-from bloomish.readers.sql.builder import ROWID, RuleBuilder
 from bloomish.readers.sql.clause_effects import BlamedClause
-from bloomish.readers.sql.model import QueryBranch, SqlRelation, SqlValue
+from bloomish.readers.sql.query_model import QueryBranch, SqlRelation, SqlValue
+from bloomish.readers.sql.rule_builder import ROWID, RuleBuilder
 from bloomish.readers.sql.table_definitions import SqlColumn, Table
 
 _TYPES: dict[str, ir.PlainName] = {

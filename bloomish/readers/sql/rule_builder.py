@@ -15,7 +15,7 @@ from bloomish.ir import transform
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import child_expressions, variables_of, walk
-from bloomish.readers.names import unique_name
+from bloomish.readers.generated_names import unique_name
 from bloomish.readers.source_positions import sql_refusal as refusal
 from bloomish.readers.sql.clause_effects import (
     BlamedClause,
@@ -24,7 +24,7 @@ from bloomish.readers.sql.clause_effects import (
     truncated_sql,
 )
 from bloomish.readers.sql.clause_positions import TokenizedSql
-from bloomish.readers.sql.model import (
+from bloomish.readers.sql.query_model import (
     NULL,
     OTHERS,
     Body,
@@ -35,7 +35,7 @@ from bloomish.readers.sql.model import (
     variables_in,
 )
 from bloomish.readers.sql.rule_simplification import simplify_rule
-from bloomish.readers.sql.script import SqlStatement
+from bloomish.readers.sql.script_statements import SqlStatement
 
 ROWID = "rowid"
 """An extra last column for a collection that would otherwise lose duplicate rows."""

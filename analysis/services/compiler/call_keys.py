@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.services.compiler.builder import (
+from bloomish.analysis.services.compiler.program_builder import (
     CALL,
     STR,
     ProgramBuilder,

@@ -8,9 +8,9 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.services.escrow_bounds import escrow_counters, lower_bound_invariants
-from bloomish.analysis.services.explanation import OperationExplanation
 from bloomish.analysis.services.plan import classify_operation
 from bloomish.analysis.services.prover import Prover
+from bloomish.analysis.services.report_data import OperationExplanation
 from bloomish.analysis.services.stale_reads import (
     stale_reads,
     stale_writes,

@@ -20,9 +20,9 @@ from bloomish.ir import Span
 from bloomish.ir.errors import BloomishError, ProgramError
 from bloomish.readers.source_positions import sql_refusal as refusal
 from bloomish.readers.sql.clause_positions import TokenizedSql
-from bloomish.readers.sql.dbt.model import DbtModel
+from bloomish.readers.sql.code_scanning import without_variables
+from bloomish.readers.sql.dbt.rendered_model import DbtModel
 from bloomish.readers.sql.dump_scripts import guess_dialect, keep_only_statements
-from bloomish.readers.sql.lexical import without_variables
 from bloomish.readers.sql.parsing import defining_query_index, object_kind_index, parse_statement
 from bloomish.readers.sql.streaming_extensions import is_continuous
 from bloomish.readers.sql.table_definitions import Table, split_create_table, with_added_definitions

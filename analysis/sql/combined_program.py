@@ -28,13 +28,14 @@ from bloomish.analysis.sql.write_statements import (
     parse_upsert,
 )
 from bloomish.ir.errors import ProgramError
-from bloomish.readers.sql.builder import RuleBuilder
 from bloomish.readers.sql.clause_effects import BlamedClause
 from bloomish.readers.sql.clause_positions import TokenizedSql
-from bloomish.readers.sql.dbt.model import DbtModel
-from bloomish.readers.sql.model import OTHERS, SqlRelation
+from bloomish.readers.sql.create_table import declare_table
+from bloomish.readers.sql.dbt.rendered_model import DbtModel
 from bloomish.readers.sql.queries import translate_definition, translate_query
-from bloomish.readers.sql.script import (
+from bloomish.readers.sql.query_model import OTHERS, SqlRelation
+from bloomish.readers.sql.rule_builder import RuleBuilder
+from bloomish.readers.sql.script_statements import (
     SqlScript,
     SqlStatement,
     insert_columns,
@@ -42,7 +43,6 @@ from bloomish.readers.sql.script import (
     normalized_table_name,
 )
 from bloomish.readers.sql.table_definitions import SqlColumn, Table
-from bloomish.readers.sql.tables import declare_table
 
 _CHANGES = (exp.Delete, exp.Update, exp.TruncateTable)
 StatementKind = OneOf["view", "query", "table", "insert", "merge", "delete", "update", "statement"]

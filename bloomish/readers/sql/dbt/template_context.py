@@ -15,7 +15,6 @@ import yaml
 from jinja2.utils import missing
 
 from bloomish.readers.sql.dbt import builtin_macros
-from bloomish.readers.sql.dbt.model import DbtModel, UnreadableTemplate
 from bloomish.readers.sql.dbt.project import (
     DbtProject,
     Package,
@@ -24,6 +23,7 @@ from bloomish.readers.sql.dbt.project import (
     version_name,
 )
 from bloomish.readers.sql.dbt.project_layout import as_list, as_mapping
+from bloomish.readers.sql.dbt.rendered_model import DbtModel, UnreadableTemplate
 from bloomish.readers.sql.dbt.sandbox import MacroReturn, Sandbox, UnknownKind
 
 COMPILE = "run `dbt compile`; the check then takes this from target/manifest.json"
