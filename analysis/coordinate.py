@@ -5,11 +5,12 @@
     coordinated = coordinate("programs/cart.py:destructive")
     coordinated.plan.insertions     # what was inserted, where, at what price
     coordinated.deployed            # an ordinary deployment
-    coordinated.after.status        # 0: no rule is flagged any more
+    coordinated.open_needs          # the guarantees that the plan does not keep
+    coordinated.status              # 0: all is proved, and no need is open
 
 `check` flags the rules behind each verdict that has no proof.  For these, a mechanism is inserted:
 a durable channel, a wait for windows or rounds, a seal, a log or atomic commit.  The cheapest
-one that leads to a proof is taken.
+one that leads to a proof is taken.  `audit/` then checks the plan against the guarantees.
 
 Source: Hellerstein and Alvaro, "Keeping CALM" (CACM 2020).
 """
@@ -18,6 +19,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from bloomish import ir
+from bloomish.analysis.audit.mechanisms import Claim, PlanData
+from bloomish.analysis.audit.needs import Need
+from bloomish.analysis.audit.plan_audit import audit
 from bloomish.analysis.checking import Checkable, as_deployment
 from bloomish.analysis.compiled_services import target_for_cluster, with_compiled_services
 from bloomish.analysis.coordination.intent_guesses import (
@@ -57,6 +62,13 @@ class Coordinated(Displayed):
     deployed: CompiledCluster
     before: Report
     after: Report
+    needs: tuple[Need, ...] = ()
+    """What the rules need under the guarantees, by the audit.  A refused plan is not audited."""
+
+    @property
+    def open_needs(self) -> tuple[Need, ...]:
+        """The needs that no mechanism, line or proof meets."""
+        return tuple(need for need in self.needs if not need.met_by)
 
     @property
     def runs(self) -> bool:
@@ -72,7 +84,8 @@ class Coordinated(Displayed):
     @property
     def status(self) -> int:
         """The exit status of `coordinate`: 0 if all is proved and guaranteed, else 1."""
-        return self.after.status or int(not self.runs or self.plan.breaks_a_guarantee)
+        is_guaranteed = not (self.plan.breaks_a_guarantee or self.open_needs)
+        return self.after.status or int(not (self.runs and is_guaranteed))
 
     @property
     def not_proved(self) -> tuple[Unproved, ...]:
@@ -133,8 +146,27 @@ def coordinate_deployment(deployed: CompiledCluster, request: PlanRequest) -> Co
         # A guess must not refuse a program.  Without it, the plan warns.
         kept = replace(request.kept, own_timers=request.kept.own_timers | rivals)
         without_guess = _finished(start, plan_coordination(start, replace(request, kept=kept)))
-        return without_guess if without_guess.runs else found
-    return found
+        found = without_guess if without_guess.runs else found
+    if not found.runs:
+        return found
+    return replace(found, needs=audit(plan_data(deployed.deployment, found, request)))
+
+
+def plan_data(original: ir.Deployment, result: Coordinated, request: PlanRequest) -> PlanData:
+    """Return a plan as the plain data that the audit reads."""
+    plan = result.plan
+    return PlanData(
+        original,
+        result.deployed.deployment,
+        tuple(
+            Claim(insertion.mechanism, insertion.role, insertion.entries, insertion.rules)
+            for insertion in plan.insertions
+        ),
+        tuple((guess.role, guess.taken.line) for guess in plan.guesses),
+        {verdict.collection: verdict.word for verdict in result.after.verdicts},
+        is_forced=bool(request.option),
+        is_explored=request.log != "paxos",
+    )
 
 
 def _finished(start: AnalysedDeployment, best: PlanAttempt) -> Coordinated:

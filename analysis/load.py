@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from bloomish.analysis.audit.needs import one_for_each_rule
 from bloomish.analysis.compiled_services import target_for_cluster, with_compiled_services
 from bloomish.analysis.coordination.rule_locations import RuleLocations
 from bloomish.analysis.result_cache import cached_json, cached_plan, plan_cache_file
@@ -21,6 +22,9 @@ if TYPE_CHECKING:
     from bloomish.analysis.coordinate import Coordinated
     from bloomish.analysis.coordination.plan import InsertionRefusal, LogKind
     from bloomish.analysis.coordination.stored_plan import StoredPlan
+
+OPEN_NEED = "WARNING: open need: "
+"""Begins the warning about a need that the audit has found open."""
 
 
 class CannotBeCoordinated(BloomishError):
@@ -92,13 +96,13 @@ def _load_for_store(spec: TargetSpec, key: str, **stored: Any) -> Target | None:
     """Load a target as a store needs it.  `stored` has fields of `Request`; `key` names them."""
     plain = load(spec.text)
     try:
-        cluster, _ = cached_plan(
+        cluster, warnings = cached_plan(
             plan_cache_file(plain, spec, "paxos", key),
             lambda: deployment_and_warnings(coordinate_or_raise(plain, spec, **stored), spec),
         )
     except CannotBeCoordinated:
         return None
-    return target_for_cluster(spec, cluster)
+    return replace(target_for_cluster(spec, cluster), warnings=warnings)
 
 
 def load_coordinated(
@@ -152,6 +156,7 @@ def deployment_and_warnings(
         if insertion.whole
     ]
     warnings += (f"WARNING: {warning}" for warning in plan.warnings)
+    warnings += (f"{OPEN_NEED}{need}" for need in one_for_each_rule(found.open_needs))
     if plan.not_proved:
         names = ", ".join(gap.collection for gap in found.not_proved)
         warnings.append(f"WARNING: even with `--coordinate`, these are not proved: {names}")

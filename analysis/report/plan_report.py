@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.audit.needs import one_for_each_rule
 from bloomish.analysis.convergence.local_inputs import local_input_warnings
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.mechanisms.order import Consensus
@@ -73,6 +74,8 @@ def as_data(coordinated: Coordinated) -> dict[str, Any]:
         "before": {verdict.collection: verdict.word for verdict in coordinated.before.verdicts},
         "after": {verdict.collection: verdict.word for verdict in coordinated.after.verdicts},
         "status": coordinated.status,
+        "needs": [*map(as_json, coordinated.needs)],
+        "open_needs": [*map(as_json, coordinated.open_needs)],
         "warnings": _plan_warnings(coordinated),
     }
 
@@ -111,8 +114,10 @@ def _paragraphs(coordinated: Coordinated, details: bool) -> Iterator[Iterable[st
     for guess in plan.guesses:
         yield _guess_lines(_with_source_lines(guess, plan.rule_locations))
     yield (f"warning: {warning}" for warning in _plan_warnings(coordinated))
+    yield _open_need_lines(coordinated)
     free = _free_collection_lines(coordinated)
-    if not (plan.insertions or plan.refusals or plan.proposals or plan.breaks_a_guarantee):
+    is_open = plan.breaks_a_guarantee or coordinated.open_needs
+    if not (plan.insertions or plan.refusals or plan.proposals or is_open):
         yield (*free, f"{plan.name}: nothing to coordinate")
         return
     yield detail_lines(coordinated) if details else summary_lines(coordinated)
@@ -124,6 +129,14 @@ def _paragraphs(coordinated: Coordinated, details: bool) -> Iterator[Iterable[st
     yield _proposal_lines(coordinated, proposals)
     hint = () if details else _details_hint(plan, has_more_proposals=proposals != [*plan.proposals])
     yield (*free, *_per_node_lines(coordinated), *hint, _summary_line(coordinated))
+
+
+def _open_need_lines(coordinated: Coordinated) -> Iterator[str]:
+    for need in one_for_each_rule(coordinated.open_needs):
+        for line in f"open need: {need}".splitlines():
+            yield from textwrap.wrap(
+                line, WIDTH, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False
+            )
 
 
 def _details_hint(plan: CoordinationPlan, has_more_proposals: bool) -> Iterator[str]:
@@ -253,4 +266,9 @@ def _summary_line(coordinated: Coordinated) -> str:
         gaps += f", but with {pluralize(len(coordinated.plan.warnings), 'warning')}"
     if not (after or coordinated.runs):
         return f"{coordinated.plan.name}: {needed}, and the plan is refused"
+    open_needs = pluralize(len(one_for_each_rule(coordinated.open_needs)), "open need")
+    if coordinated.open_needs and not after:
+        return f"{coordinated.plan.name}: {needed}, and the plan has {open_needs}"
+    if coordinated.open_needs:
+        gaps += f", and {open_needs}"
     return f"{coordinated.plan.name}: {needed}, {after or 'none'} now{gaps}"

@@ -22,7 +22,7 @@ from pathlib import Path
 
 from bloomish import ir
 from bloomish.analysis.coordination.stored_plan import StoredPlan
-from bloomish.analysis.load import load_target, load_with_stored_plan
+from bloomish.analysis.load import OPEN_NEED, load_target, load_with_stored_plan
 from bloomish.ir.origins import ATOMIC_COMMIT, ORDER
 from bloomish.ir.sink_collections import PIPES
 from bloomish.ir.walk import atoms_of, walk
@@ -85,6 +85,8 @@ def with_stored_plan(
         remark += "; its queues may take a repeated message twice" * _has_plain_queue(saved)
         cure = "to change the program or to add a node, first move the data to a new cluster, with "
         cure += "`bloomish data export` and `import`"
+    elif version.remark:
+        remark += f"; {version.remark}"
     log.warning("%s %s\n  help: %s", name, remark, cure)
     return replace(version, remark=remark)
 
@@ -106,7 +108,10 @@ def _with_logs_of_format_2(newest: Version, file: ClusterFile, path: Path) -> Ve
 def plan_like_stored(
     saved: ir.Program, newest: ir.Program, file: ClusterFile, name: str, own_timers: frozenset[str]
 ) -> Version | None:
-    """Plan a node's program with the coordination of `saved`.  Return None if some is lost."""
+    """Plan a node's program with the coordination of `saved`.  Return None if some is lost.
+
+    The version's remark has the needs that this plan leaves open.
+    """
     kept = replace(
         stored_mechanisms(saved, name), unvoted=_unvoted(saved, newest), own_timers=own_timers
     )
@@ -124,11 +129,14 @@ def plan_like_stored(
     if target is None:
         return None
     role = roles(target, tuple(file.nodes)).of(name)
-    return (
-        None
-        if dropped_coordination(saved, role.program)
-        else version_of(role.program, role.externals)
+    if dropped_coordination(saved, role.program):
+        return None
+    open_needs = (
+        warning.removeprefix("WARNING: ").partition("\n")[0]
+        for warning in target.warnings
+        if warning.startswith(OPEN_NEED)
     )
+    return replace(version_of(role.program, role.externals), remark="; ".join(open_needs))
 
 
 def stored_mechanisms(program: ir.Program, node: str) -> StoredPlan:

@@ -1,0 +1,253 @@
+"""What a plan claims, as far as the coordinated program confirms it.
+
+A label is not enough.  A queue counts only if the user's rules no longer read the raw arrival, and
+a FIFO channel only if the coordinated program declares it so.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from enum import IntEnum
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.analysis.audit.effects import Arrival, Effect, Rules
+from bloomish.analysis.audit.messages import Message
+from bloomish.analysis.audit.needs import NotUnderstood
+from bloomish.ir.walk import atoms_of
+from bloomish.notation.printer_layout import INSERTED
+
+QUEUE = "local order"
+LOG = "consensus"
+COMMIT = "atomic commit"
+DEDUPLICATION = "one voice"
+TIME_ORDER = "time order"
+WAITS = ("watermark", "rounds", "rest", "seal")
+KNOWN = (QUEUE, LOG, COMMIT, DEDUPLICATION, TIME_ORDER, *WAITS, "delivery", "rewrite")
+CONFLUENT = ("monotone", "eventual", "local", "protocol")
+"""The verdicts which say that no schedule of the messages changes a result."""
+HARMLESS = ("snapshot", "convergent")
+"""The verdicts which say that no schedule makes a row wrong, or lets copies differ."""
+PROOF = "the proof that no schedule changes the result"
+_LOG_MODULES = "bloomish.programs.log."
+
+
+class Claim(NamedTuple):
+    """One insertion of a plan: the arrivals that pass it, and the rules that wait for it."""
+
+    mechanism: str
+    role: str
+    entries: tuple[str, ...]
+    rules: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class PlanData:
+    """All that the audit gets from the planner and the prover."""
+
+    original: ir.Deployment
+    coordinated: ir.Deployment
+    claims: tuple[Claim, ...]
+    guesses: tuple[tuple[str, str], ...]
+    """Each `assume` line that the plan has guessed, after its role."""
+    verdicts: Mapping[str, str]
+    """The verdict on each collection of the coordinated program."""
+    is_forced: bool = False
+    """Whether `--with` has chosen the mechanism, so that the plan asks no questions."""
+    is_explored: bool = False
+    """Whether the plan is for `explore` or `ldfi`, which cannot tell how often a row is shown."""
+
+
+class Line(NamedTuple):
+    """An `assume` line, which the author has stated or the plan has guessed."""
+
+    kind: str
+    role: str
+    names: frozenset[str]
+    span: ir.Span
+    is_stated: bool
+
+    def __str__(self) -> str:
+        return f'the {"line" if self.is_stated else "guess"} "{self.kind}"'
+
+
+class Delivery(IntEnum):
+    """What the way of a message ensures.  Each level includes those before it."""
+
+    NONE = 0
+    AT_MOST_ONCE = 1
+    ONCE = 2
+    FIFO = 3
+
+
+class Mechanisms:
+    """Answers which mechanisms, lines and proofs cover the parts of the original rules."""
+
+    def __init__(self, rules: Rules, plan: PlanData) -> None:
+        self.rules = rules
+        self.plan = plan
+        self.programs = {role.name: role.program for role in plan.coordinated.roles}
+        for claim in plan.claims:
+            if claim.mechanism not in KNOWN:
+                raise NotUnderstood(f"the mechanism {claim.mechanism!r}", ir.Span())
+        self.claims = [
+            claim._replace(entries=tuple(map(self._full_name, claim.entries)))
+            for claim in plan.claims
+        ]
+        self.verdicts = {self._full_name(name): word for name, word in plan.verdicts.items()}
+        self._lines = [*self._stated_lines(), *self._guessed_lines()]
+        self._orders = {arrival: self._confirmed_order(arrival) for arrival in rules.arrivals}
+
+    def _full_name(self, name: str) -> str:
+        """Return a collection's name with its role, which a plan for one role leaves out."""
+        first, *others = self.rules.roles
+        return name if others else self.rules.names.get((first, name), name)
+
+    def _claimed(self, name: str, role: str = "") -> set[str]:
+        """Return the mechanisms that list a collection among their entries."""
+        return {
+            claim.mechanism
+            for claim in self.claims
+            if name in claim.entries and role in ("", claim.role)
+        }
+
+    # ------------------------------------------------------------------ lines and proofs
+
+    def lines(self, *kinds: str) -> list[Line]:
+        return [line for line in self._lines if line.kind in kinds]
+
+    def line_about(self, table: str, *kinds: str) -> Line | None:
+        return next((line for line in self.lines(*kinds) if table in line.names), None)
+
+    def _stated_lines(self) -> Iterator[Line]:
+        for role in self.rules.roles.values():
+            for intent in role.program.intents:
+                names = (self.rules.names.get((role.name, name)) for name in intent.collections)
+                yield Line(
+                    intent.kind, role.name, frozenset(filter(None, names)), intent.span, True
+                )
+
+    def _guessed_lines(self) -> Iterator[Line]:
+        for role, text in self.plan.guesses:
+            kind, *spellings = re.findall(r"[\w.]+", text)[1:]
+            local = self.rules.names
+            names = (
+                local.get((role, name)) or local.get((role, name.partition(".")[2]), name)
+                for name in spellings
+            )
+            yield Line(kind, role, frozenset(names), self.rules.roles[role].program.span, False)
+
+    def proof_for(self, names: Iterable[str], *more_words: str) -> str:
+        """Return `PROOF` if some collections, and all that depend on them, are proved confluent."""
+        affected = self.rules.downstream(names)
+        words = {self.verdicts[name] for name in affected if name in self.verdicts}
+        return PROOF if words and words <= {*CONFLUENT, *more_words} else ""
+
+    # ------------------------------------------------------------------ queues, logs and commits
+
+    def order_of(self, arrival: Arrival) -> str:
+        """Return the mechanism that hands an arrival's rows to its rules one by one, or ""."""
+        return self._orders[arrival]
+
+    def _confirmed_order(self, arrival: Arrival) -> str:
+        claimed = self._claimed(arrival.name, arrival.role) | self._claimed(arrival.name) & {COMMIT}
+        if self.is_read_as_written(arrival):
+            return ""
+        return next((name for name in (LOG, COMMIT, QUEUE, TIME_ORDER) if name in claimed), "")
+
+    def is_read_as_written(self, arrival: Arrival) -> bool:
+        """Return whether a rule of the user still gets an arrival's rows as they arrive."""
+        return any(
+            self.rules.names.get((arrival.role, atom.collection)) == arrival.name
+            for rule in self.programs[arrival.role].rules
+            if not rule.origin.startswith(INSERTED)
+            for atom in atoms_of(rule)
+        )
+
+    def has_module(self, role: str, source: str) -> bool:
+        """Return whether a coordinated role embeds a class of `programs/log`."""
+        return any(module.source == _LOG_MODULES + source for module in self.programs[role].modules)
+
+    def copies_of(self, role: str, rule: ir.Rule) -> list[ir.Rule]:
+        """Return the rules that the coordinated program has made of a rule."""
+        return [copy for copy in self.programs[role].rules if copy.span == rule.span]
+
+    def is_voted_on(self, arrival: Arrival, write: Effect) -> bool:
+        """Return whether a node votes yes for a part if this write would happen."""
+        return any(copy.head.endswith(".can") for copy in self.copies_of(arrival.role, write.rule))
+
+    def wait_of(self, role: str, rule: ir.Rule) -> str:
+        """Return the mechanism that holds a rule back until its rows are complete, or ""."""
+        for claim in self.claims:
+            is_listed = role in claim.role.split(", ") and rule.name in claim.rules
+            if claim.mechanism in WAITS and is_listed:
+                return claim.mechanism
+        return ""
+
+    # ------------------------------------------------------------------ the way of a message
+
+    def is_submitted(self, message: Message) -> bool:
+        """Return whether a message travels as a command of a log or a commit."""
+        assert message.cause
+        order = self.order_of(message.arrival)
+        has_outbox = self._outbox_level(message.cause.role, message.role) != Delivery.NONE
+        return order in (LOG, COMMIT) or (order == QUEUE and has_outbox)
+
+    def is_deduplicated(self, message: Message) -> bool:
+        assert message.cause
+        is_claimed = DEDUPLICATION in self._claimed(message.name, message.cause.role)
+        return is_claimed and not self._is_sent_as_written(message)
+
+    def delivery(self, message: Message, level: Delivery) -> str:
+        """Return the mechanism that gives a message at least this level, or ""."""
+        return next((name for given, name in self._deliveries(message) if given >= level), "")
+
+    def _deliveries(self, message: Message) -> Iterator[tuple[Delivery, str]]:
+        assert message.cause
+        declared = _level_of(self.rules.declared[message.name])
+        claimed = self._claimed(message.name)
+        order = self.order_of(message.arrival)
+        if self.is_deduplicated(message):
+            yield Delivery.FIFO, "output deduplication"
+        if order == COMMIT:
+            yield Delivery.ONCE, COMMIT
+        for wait in sorted(claimed & {*WAITS, TIME_ORDER}):
+            yield Delivery.FIFO, wait
+        if channel := self._is_sent_as_written(message):
+            level = _level_of(channel) if claimed & {"delivery", DEDUPLICATION} else declared
+            yield (
+                min(level, _level_of(channel)),
+                f"a {'FIFO' if channel.fifo else 'durable'} channel",
+            )
+        elif order:
+            yield self._outbox_level(message.cause.role, message.role), "the outbox of a log"
+        if declared == Delivery.FIFO and self.has_module(message.cause.role, "whole:Packer"):
+            yield declared, "a FIFO channel"
+
+    def _is_sent_as_written(self, message: Message) -> ir.Collection | None:
+        """Return the message's channel in the coordinated sender, if its rule still sends on it."""
+        assert message.cause and message.send
+        program = self.programs[message.cause.role]
+        rule = message.send.rule
+        is_kept = any(kept.name == rule.name and kept.head == rule.head for kept in program.rules)
+        if not is_kept or self.is_submitted(message):
+            return None
+        return next(channel for channel in program.collections if channel.name == rule.head)
+
+    def _outbox_level(self, sender: str, receiver: str) -> Delivery:
+        """Return what the module ensures with which one role submits to the log of another."""
+        for module in self.programs[sender].modules:
+            source = module.source.removeprefix(_LOG_MODULES)
+            if ("replica", receiver) in module.roles and source != module.source:
+                if source.startswith(("outboxes:Fifo", "contract:")):
+                    return Delivery.FIFO
+                return Delivery.ONCE if source.startswith("outboxes:") else Delivery.AT_MOST_ONCE
+        return Delivery.NONE
+
+
+def _level_of(channel: ir.Collection) -> Delivery:
+    if channel.fifo:
+        return Delivery.FIFO
+    return Delivery.ONCE if channel.durable else Delivery.NONE

@@ -1,0 +1,217 @@
+"""Small clusters for the audit, in the notation of `tests/analysis/coordination/case_files.py`."""
+
+from tests.analysis.coordination.case_files import Case
+
+
+def cluster(text):
+    return Case("", text, {}).cluster()
+
+
+def adding(channel):
+    return f"value <= [(0, 0)]; value(k, n + v) <+- {channel}(_, k, v) & value(k, n)"
+
+
+def bank(more="pass", line='assume("together", a, b)', size=2):
+    """Return a transfer: `a` is the debit, which may be refused, and `b` is the credit."""
+    return f"""  server * {size}:
+    assume("varies", value)
+    value <= [(0, 10), (1, 0)]
+    value(k, n - v) <+- a(_, k, v) & value(k, n) & (n >= v)
+    value(k, n + v) <+- b(_, k, v) & value(k, n)
+    {more}
+  client:
+    a(x, 0, v) <~ move(x, _, _, v)
+    b(y, 1, v) <~ move(_, y, _, v)
+    {line}
+"""
+
+
+def replicas(sending, taking):
+    """Return three replicas of a register, which send rows to a worker."""
+    return f"""  wire:
+    signed = channel(to=Address, x=Address, k=int, v=int)
+  server * 3:
+    assume("copies", value)
+    value(k, v) <+- a(_, k, v)
+    {sending}
+  worker:
+    {taking}
+  client:
+    a(x, k, v) <~ put(k, v) & servers(x)
+"""
+
+
+def cache(store, relays=1):
+    """Return a store whose writes reach a cache through a relay, or directly as `c`."""
+    return f"""  store:
+    value(k, v) <+- put(k, v)
+    value(k, v) <- drop(k, _) & value(k, v)
+    {store}
+  relay * {relays}:
+    b(x, k, v) <~ a(_, k, v) & caches(x)
+  cache:
+    value(k, v) <+- b(_, k, v)
+    value(k, v) <- c(_, k, _) & value(k, v)
+"""
+
+
+def transaction(server):
+    """Return a transaction whose part `b` may be refused.  `server` takes the part `a`."""
+    return f"""  server:
+    other <= [(0, 0)]; other(0, n + 1) <+- a(_, _, _) & other(0, n)
+    {server}
+  worker:
+    value <= [(0, 10)]; value(k, n - v) <+- b(_, k, v) & value(k, n) & (n >= v)
+  shop:
+    value <= [(0, 10)]; value(k, n - v) <+- c(_, k, v) & value(k, n) & (n >= v)
+  client:
+    a(x, k, v) <~ put(k, v) & servers(x)
+    b(x, k, v) <~ put(k, v) & workers(x)
+    assume("together", a, b)
+"""
+
+
+RANKS = "rank = scratch(n=Key(int), x=Address); rank(index(x), x) <= relays(x)"
+SIGNING = "Wire.signed(x, here, k, v) <~ a(_, k, v) & workers(x)"
+MUTUAL = """  server:
+    seen(k, v) <+ a(_, k, v)
+    done(k, v) <= a(_, k, v) & seen(v, k)
+  client * 2:
+    a(x, k, v) <~ put(k, v) & servers(x)
+"""
+LOOKUP = """  server:
+    price = input(k=int, v=int, time=int)
+    order = input(k=int, time=int)
+    watermark = input(time=int)
+    assume("ends", watermark, below="time")
+    seen(k, v) <= price(k, v, _)
+    total(k, v) <= order(k, _) & seen(k, v)
+"""
+RIVALS = """  server * 3:
+    seen(k, v) <= a(_, k, v)
+    view(k, max_(v)) <= beat(_) & seen(k, v) & notin(value(k, _))
+    value(k, v) <+ view(k, v)
+    b(x, k, v) <~ view(k, v) & workers(x)
+  worker:
+    a(x, k, v) <~ put(k, v) & servers(x)
+    noted(k, v) <= b(_, k, v)
+"""
+REFILL = replicas("value(k, n + 1) <+- beat(_) & value(k, n)", "pass")
+LOCK = replicas(
+    "b(x, k, v) <~ a(_, k, v) & notin(value(k, _)) & workers(x)",
+    "seen(k, v) <+ b(_, k, v); seen(k, v) <- drop(k, v)",
+)
+
+OPEN = {
+    "two rows of one tick miss each other": (MUTUAL, "must not share a tick"),
+    "a delete overtakes a relayed write": (
+        cache("a(x, k, v) <~ put(k, v) & relays(x); c(x, k, v) <~ drop(k, v) & caches(x)"),
+        "on different routes",
+    ),
+    "a reset overtakes a relayed addition": (
+        cache("a(x, k, v) <~ put(k, v) & relays(x); c(x, k, v) <~ drop(k, v) & caches(x)").replace(
+            "value(k, v) <+- b(_, k, v)", adding("b")
+        ),
+        "on different routes",
+    ),
+    "a ban overtakes a relayed write": (
+        cache("a(x, k, v) <~ put(k, v) & relays(x); c(x, k, v) <~ drop(k, v) & caches(x)").replace(
+            "b(_, k, v)\n    value(k, v) <- c(_, k, _) & value(k, v)",
+            "b(_, k, v) & notin(gone(k, _))\n    gone(k, v) <+ c(_, k, v)",
+        ),
+        "on different routes",
+    ),
+    "two relays of one role": (
+        cache(f"{RANKS}; a(x, k, v) <~ put(k, v) & rank(0, x); "
+              "a(x, k, -1) <~ drop(k, _) & rank(1, x)", relays=2),
+        "on different routes",
+    ),
+    "the value chooses the relay": (
+        cache(f"{RANKS}; a(x, k, v) <~ put(k, v) & rank(v % 2, x)", relays=2),
+        "must pass the same node of relay",
+    ),
+    "a late repeated row undoes a delete": (
+        """  store:
+    seen(k, v) <+ put(k, v); a(x, k, v) <~ seen(k, v) & caches(x)
+    seen(k, v) <- drop(k, v); c(x, k, v) <~ drop(k, v) & caches(x)
+  cache:
+    seen(k, v) <+ a(_, k, v)
+    seen(k, v) <- c(_, k, v)
+""",
+        "a late one would undo",
+    ),
+    "each replica's timer pays": (
+        replicas("b(x, k, v) <~ beat(_) & value(k, v) & workers(x)", adding("b")),
+        "must reach worker.value once",
+    ),
+    "the receiver ignores the signature": (
+        replicas(SIGNING, "value(k, v) <+- Wire.signed(_, _, k, v)"),
+        "must reach worker.value once",
+    ),
+    "each copy writes its own address": (
+        replicas('owner = table(k=Key(int), x=Address, durable=True); assume("copies", owner); '
+                 "owner(k, here) <+- a(_, k, _)", "pass"),
+        "writes its own address",
+    ),
+    "a fee hides the refusal": (
+        bank("value(k + 100, m + 1) <+- a(_, k, _) & value(k + 100, m)"),
+        "must vote no",
+    ),
+    "a counter decides the vote": (
+        transaction("gone(k, v) <= drop(k, v); seen(k, v) <+ a(_, k, v) & gone(k, _)"),
+        "must vote no if Wire.a does not change seen",
+    ),
+    "a gateway counts, and passes a part on": (
+        transaction("c(x, k, v) <~ a(_, k, v) & shops(x)"),
+        "a vote must cover Wire.c",
+    ),
+}  # fmt: skip
+"""Programs whose plan has no mechanism for a need, with a part of the need's text."""
+
+CURED = {
+    "decides": transaction(
+        'gone(k, v) <= drop(k, v); seen(k, v) <+ a(_, k, v) & gone(k, _); assume("decides", seen)'
+    ),
+    "known ids": replicas(
+        "b(x, k, v) <~ beat(_) & value(k, v) & workers(x)",
+        f"{adding('b')} & notin(seen(k, _)); seen(k, v) <+ b(_, k, v)",
+    ),
+    "a quorum": replicas(
+        SIGNING,
+        "acks = table(k=Key(int), x=SetUnion(Address)); acks(k, {x}) <= Wire.signed(_, x, k, _)",
+    ),
+    "the key chooses the relay": cache(
+        f"{RANKS}; a(x, k, v) <~ put(k, v) & rank(k % 2, x)", relays=2
+    ),
+    "a timer flushes an outbox": f"""  server:
+    {adding("a")}
+  client:
+    seen(k, v) <+ put(k, v)
+    a(x, k, v) <~ beat(_) & seen(k, v) & servers(x)
+    seen(k, v) <- beat(_) & seen(k, v)
+""",
+    "a saga compensates": """  server:
+    value(k, 0) <+- put(k, _)
+    a(x, k, v) <~ put(k, v) & workers(x)
+    c(x, k, v) <~ b(_, k, v) & value(k, 0) & shops(x)
+    value(k, 1) <+- answer(_, k, _)
+    e(x, k, v) <~ answer(_, k, v) & value(k, 0) & workers(x)
+  worker:
+    value <= [(0, 10)]; value(0, n - v) <+- a(_, k, v) & value(0, n) & (n >= v)
+    b(x, k, v) <~ a(_, k, v) & value(0, n) & (n >= v) & servers(x)
+    value(0, n + v) <+- e(_, k, v) & value(0, n)
+  shop:
+    answer(x, k, v) <~ c(_, k, v) & (v > 5) & servers(x)
+""",
+    "retries with ids": """  server:
+    value <= [(0, 0)]; value(0, n + v) <+- a(_, k, v) & value(0, n) & notin(seen(k, _))
+    seen(k, v) <+ a(_, k, v)
+    b(x, k, v) <~ a(_, k, v) & clients(x)
+  client:
+    noted(k, v) <+ put(k, v)
+    a(x, k, v) <~ put(k, v) & servers(x)
+    a(x, k, v) <~ beat(_) & noted(k, v) & servers(x)
+    noted(k, v) <- b(_, k, v)
+""",
+}
+"""Near misses of `OPEN`, whose plans meet all needs."""

@@ -1,0 +1,233 @@
+"""The audit objects to a plan that lacks a mechanism, and to no other."""
+
+import ast
+import json
+from dataclasses import replace
+from functools import cache
+from pathlib import Path
+
+import pytest
+
+from bloomish import coordinate, ir
+from bloomish.analysis import audit as package
+from bloomish.analysis.audit import messages
+from bloomish.analysis.audit.mechanisms import Claim, PlanData
+from bloomish.analysis.checking import as_deployment
+from bloomish.analysis.coordination.stored_plan import StoredPlan
+from bloomish.analysis.load import load_target, load_with_stored_plan, missing_coordination_warning
+from bloomish.cli.main import run
+from bloomish.targets.spec import TargetSpec
+from tests.analysis.audit import programs
+from tests.analysis.audit.deletions import SURVIVORS, open_needs, planned, survivors
+from tests.analysis.audit.programs import CURED, OPEN, bank, cluster
+from tests.ordinary.test_batches import NAMES, program
+
+
+@cache
+def plan_of(text):
+    return planned(cluster(text), log="contract")
+
+
+def unplanned(text):
+    """Return a plan that inserts nothing, and proves nothing."""
+    deployment = as_deployment(cluster(text)).deployment
+    return PlanData(deployment, deployment, (), (), {})
+
+
+def objections(plan):
+    return "\n".join(need.what for need in open_needs(plan))
+
+
+def without(plan, mechanism):
+    claims = tuple(claim for claim in plan.claims if claim.mechanism != mechanism)
+    assert claims != plan.claims
+    return replace(plan, claims=claims)
+
+
+def test_the_audit_shares_no_code_with_the_planner():
+    imported = set()
+    for file in Path(package.__file__).parent.glob("*.py"):
+        for node in ast.walk(ast.parse(file.read_text())):
+            if isinstance(node, ast.ImportFrom):
+                imported.add(node.module)
+            elif isinstance(node, ast.Import):
+                imported.update(alias.name for alias in node.names)
+    analysis = {name for name in imported if name.startswith("bloomish.analysis")}
+    foreign = {name for name in analysis if not name.startswith("bloomish.analysis.audit")}
+    assert foreign == {"bloomish.analysis.proofs.protocol_promises"}
+
+
+@pytest.mark.slow(quick=2)
+@pytest.mark.sample(9)
+@pytest.mark.parametrize("name", OPEN)
+def test_a_need_without_a_mechanism_is_open(name):
+    text, what = OPEN[name]
+    assert what in objections(plan_of(text))
+
+
+@pytest.mark.slow
+@pytest.mark.sample("known ids", "a quorum", "the key chooses the relay")
+@pytest.mark.parametrize("name", CURED)
+def test_a_near_miss_has_no_open_need(name):
+    assert not objections(plan_of(CURED[name]))
+
+
+# ------------------------------------------------------------------ plans without their repair
+
+REPAIRS = {
+    "two clients hold one lock": (programs.LOCK, "one voice", "must reach worker.seen once"),
+    "together at one node": (bank(size=1), "atomic commit", "must take effect together"),
+    "a lookup does not wait": (programs.LOOKUP, "time order", "must wait for server.seen"),
+    "a flush is lost": (CURED["a timer flushes an outbox"], "delivery", "may be lost"),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", REPAIRS)
+def test_a_plan_is_rejected_without_its_repair(name):
+    text, mechanism, what = REPAIRS[name]
+    assert not objections(plan_of(text))
+    assert what in objections(without(plan_of(text), mechanism))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", REPAIRS)
+def test_a_label_counts_only_if_the_program_has_the_mechanism(name):
+    text, _, what = REPAIRS[name]
+    plan = plan_of(text)
+    assert what in objections(replace(plan, coordinated=plan.original, verdicts={}))
+
+
+@pytest.mark.slow
+def test_a_timer_behind_a_log_needs_the_count_of_its_firings():
+    plan = plan_of(programs.REFILL)
+    server, *others = plan.coordinated.roles
+    rules = tuple(rule for rule in server.program.rules if not rule.head.startswith("firings"))
+    server = replace(server, program=replace(server.program, rules=rules))
+    spoiled = replace(plan, coordinated=replace(plan.coordinated, roles=(server, *others)))
+    assert not objections(plan)
+    assert objections(spoiled) == "server.beat must fire once for all replicas"
+
+
+OUTBOX = "seen(k, v) <+ move(_, _, k, v); c(x, k, v) <~ seen(k, v) & servers(x)"
+QUESTIONS = {
+    "no line": (bank(line="pass"), "whether Wire.b takes effect"),
+    "apart names another channel": (
+        bank("seen(k, v) <= c(_, k, v)", f'{OUTBOX}; assume("apart", a, c)'),
+        "whether Wire.b takes effect",
+    ),
+    "a part waits in an outbox": (
+        bank("seen(k, v) <= c(_, k, v)", f'{OUTBOX}; assume("together", a, c)'),
+        "must send them in one tick",
+    ),
+    "each node decides by its timer": (programs.RIVALS, "the nodes of server agree on value"),
+    "what varies decides copies": (
+        programs.replicas(
+            'other(k, v) <+- drop(k, v); assume("varies", other); '
+            "value(k, v) <- a(_, _, _) & other(k, v)",
+            "pass",
+        ),
+        "server.other varies",
+    ),
+    "a row changes one copy": (
+        programs.replicas("value(k, v) <- drop(k, v)", "pass"),
+        "must change all copies",
+    ),
+}
+
+
+@pytest.mark.parametrize("name", QUESTIONS)
+def test_the_rules_alone_show_a_need(name):
+    text, what = QUESTIONS[name]
+    assert what in objections(unplanned(text))
+
+
+def test_a_guess_answers_a_question():
+    guess = ("client", 'assume("apart", Wire.a, Wire.b)')
+    assert "whether" not in objections(replace(unplanned(bank(line="pass")), guesses=(guess,)))
+
+
+@pytest.mark.slow
+@pytest.mark.sample("first.meters", "third.shift_swap", "fifth.referendum")
+@pytest.mark.parametrize("name", NAMES)
+def test_an_ordinary_plan_needs_each_insertion_and_nothing_else(name):
+    plan = planned(program(name).cluster)
+    assert not objections(plan)
+    assert {(name, claim.mechanism, claim.role) for claim in survivors(plan)} <= SURVIVORS.keys()
+
+
+# ------------------------------------------------------------------ failing closed
+
+
+def test_an_unknown_mechanism_is_an_open_need():
+    plan = replace(unplanned(programs.LOOKUP), claims=(Claim("magic", "server", (), ()),))
+    assert objections(plan) == "the audit must be able to follow the mechanism 'magic'"
+
+
+def test_too_many_messages_are_an_open_need(monkeypatch):
+    monkeypatch.setattr(messages, "MOST_MESSAGES", 1)
+    assert "must be able to follow all messages" in objections(unplanned(bank()))
+
+
+def test_a_rule_that_reads_an_earlier_tick_is_an_open_need():
+    plan = unplanned(programs.LOOKUP)
+    (server,) = plan.original.roles
+    rule = server.program.rules[0]
+    rule = replace(rule, body=(replace(rule.body[0], at=1),))
+    server = replace(server, program=replace(server.program, rules=(rule,)))
+    plan = replace(plan, original=ir.Deployment("cluster", (server,)))
+    assert "an earlier tick" in objections(plan)
+
+
+# ------------------------------------------------------------------ what a user sees
+
+LIKES = """from bloomish import *
+from bloomish import _
+a, b, node = variables("a b node")
+class Wire(Program):
+    like = channel(to=Address, who=str, whom=str)
+class Server(Wire):
+    likes = table(who=str, whom=str)
+    matched = output(who=str, whom=str)
+    likes(a, b) <+ Wire.like(_, a, b)
+    matched(a, b) <= Wire.like(_, a, b) & likes(b, a)
+class Phone(Wire):
+    servers = roster("server")
+    tap = input(who=str, whom=str)
+    Wire.like(node, a, b) <~ tap(a, b) & servers(node)
+cluster = Cluster(server=Server, phone=Phone * 2)
+"""
+SHARED_TICK = "likes.py:9: a row of Wire.like must not share a tick"
+
+
+@pytest.fixture
+def likes(tmp_path):
+    path = tmp_path / "likes.py"
+    path.write_text(LIKES)
+    return str(path)
+
+
+def test_an_open_need_gives_status_1_in_python(likes):
+    made = coordinate(likes)
+    (need,) = made.open_needs
+    assert made.runs and made.status == 1 and not made.after.status
+    assert need.guarantee == "one at a time" and need.span.line == 9
+
+
+@pytest.mark.slow
+def test_the_command_names_an_open_need_with_its_line_and_its_fix(likes, capsys):
+    assert run(["coordinate", likes, "--plan"]) == 1
+    text = " ".join(capsys.readouterr().out.split())
+    assert SHARED_TICK in text and "help: " in text and text.endswith("has 1 open need")
+    assert "none now" not in text and "nothing to coordinate" not in text
+    assert run(["coordinate", likes, "--format", "json"]) == 1
+    data = json.loads(capsys.readouterr().out)
+    assert data["status"] == 1 and data["open_needs"][0]["span"]["line"] == 9
+    assert data["open_needs"] == [need for need in data["needs"] if not need["met_by"]]
+
+
+@pytest.mark.slow
+def test_a_start_warns_also_from_the_cache_and_with_a_stored_plan(likes):
+    spec = TargetSpec(likes, coordinate=True)
+    for target in (load_target(spec), load_target(spec), load_with_stored_plan(spec, StoredPlan())):
+        assert SHARED_TICK in missing_coordination_warning(target)
