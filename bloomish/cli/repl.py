@@ -22,6 +22,8 @@ from bloomish.cli.options import EVALUATOR, SEED
 from bloomish.cli.read_target import ReadTarget, read_target_options
 from bloomish.ir.errors import BloomishError, pluralize, with_article
 from bloomish.ir.text import TextWriter, row_text, type_text
+from bloomish.lattices.growth import retracted_rows
+from bloomish.lattices.values import Values
 from bloomish.readers.text_decoding import input_lines
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, RowRefused, Tick, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
@@ -95,6 +97,7 @@ def repl(target: str | None, evaluator: str, seed: int, place: ReadTarget) -> in
             seed=seed,
             which=evaluator,
         ),
+        Values(role.program.lattices, role.externals.lattices),
     )
     greeting = f"{role.program.name} on the {session.evaluator.name}"
     return _run_repl_loop(greeting, session.names, session.execute_line)
@@ -166,9 +169,10 @@ def _with_inputs(program: ir.Program) -> ir.Program:
 class ReplSession:
     """One node, and the commands that a user can type."""
 
-    def __init__(self, program: ir.Program, evaluator: Evaluator) -> None:
+    def __init__(self, program: ir.Program, evaluator: Evaluator, values: Values) -> None:
         self.evaluator = evaluator
         self._program = program
+        self._values = values
         self._collections = {collection.name: collection for collection in program.collections}
         self._by_wire = {
             collection.wire: collection.name
@@ -270,7 +274,8 @@ class ReplSession:
             for row in dict.fromkeys([*tick.events.get(name, ()), *tick.added.get(name, ())]):
                 print(f"  {row_text(name, row)}")
         for name, removed in sorted(tick.removed.items()):
-            for row in removed:
+            added = tick.added.get(name, ())
+            for row in retracted_rows(self._collections[name], self._values, removed, added):
                 print(f"  no longer {row_text(name, row)}")
         for destination, wire, row in self.evaluator.sends():
             print(f"  to {destination}: {row_text(wire, row)}")

@@ -473,8 +473,7 @@ class _ClusterRun:
                 await asyncio.wait_for(nodes[name].status(), self._shutdown_timeout)
         await _cancel_tasks(printing)
         for name, collection, watch in watches:
-            for change in watch.ready():
-                self.output.print_row(name, collection, change)
+            self.output.print_rows(name, collection, watch.ready())
         sys.stdout.flush()
         await self._check_eventually(cluster, statuses)
         for node in nodes.values():
@@ -637,9 +636,7 @@ class _ClusterRun:
         """Print the rows of an output.  If its node is restarted, the watch goes on."""
         try:
             async for change in watch:
-                self.output.print_row(name, collection, change)
-                for more in watch.ready():
-                    self.output.print_row(name, collection, more)
+                self.output.print_rows(name, collection, [change, *watch.ready()])
                 sys.stdout.flush()
         except NodeUnavailable:
             return  # the cluster has reported why

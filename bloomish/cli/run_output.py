@@ -6,12 +6,16 @@ import json
 import re
 import sys
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
+from itertools import groupby
+from operator import attrgetter
 
 from bloomish.analysis.shipped_programs import is_protocol_internal
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import pluralize
 from bloomish.ir.text import row_text
+from bloomish.lattices.growth import retracted_rows
+from bloomish.lattices.values import Values
 from bloomish.runtime.client.client import Change
 from bloomish.runtime.input.row_reader import row_json
 from bloomish.runtime.network.node_status import Status
@@ -46,10 +50,15 @@ class RunPrinter:
     """Prints rows and messages of a run; counts violations and keeps the problems."""
 
     def __init__(self, declared: Roles, form: str) -> None:
-        self._kinds = {
-            (node, collection.name): collection.kind
+        self._collections = {
+            (node, collection.name): collection
             for role in declared.roles
             for collection in role.program.collections
+            for node in role.nodes
+        }
+        self._values = {
+            node: Values(role.program.lattices, role.externals.lattices)
+            for role in declared.roles
             for node in role.nodes
         }
         self._sinks = {
@@ -88,9 +97,23 @@ class RunPrinter:
         self.problems.append(text)
         self.print_message(text)
 
-    def print_row(self, node: str, collection: str, change: Change) -> None:
-        """Print a row that a watched collection has gained or lost."""
-        invariant = self._kinds[node, collection] == "invariant"
+    def print_rows(self, node: str, collection: str, changes: Iterable[Change]) -> None:
+        """Print the rows that a watched collection has gained or lost.
+
+        A lattice value that grows is shown only as its new row.  JSON has the old row, too.
+        """
+        for _, group in groupby(changes, attrgetter("tick")):
+            of_tick = [*group]
+            added = [change.row for change in of_tick if change.added]
+            removed = [change.row for change in of_tick if not change.added]
+            declared = self._collections[node, collection]
+            retracted = {*map(repr, retracted_rows(declared, self._values[node], removed, added))}
+            for change in of_tick:
+                if self._json or change.added or repr(change.row) in retracted:
+                    self._print_row(node, collection, change)
+
+    def _print_row(self, node: str, collection: str, change: Change) -> None:
+        invariant = self._collections[node, collection].kind == "invariant"
         if collection in self._sinks and not change.added:
             return  # the row has moved on to the sink, and was not taken back
         self.shown_at[node] += change.added

@@ -3,6 +3,7 @@
 - `expand_fully`: what the built-in lattices are made of
 - `operations`: how they merge
 - `values`: which values a type has
+- `growth`: which removed rows have only grown
 - `methods`: what rules can ask of a value, and whether the answer only grows
 """
 

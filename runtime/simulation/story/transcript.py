@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 
 from bloomish import ir
 from bloomish.ir.text import row_text
-from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
+from bloomish.lattices.growth import retracted_rows
+from bloomish.lattices.values import Values
+from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
 from bloomish.runtime.trace.trace import Record, Rows, RunRecord, TickRecord
 
 _QUIET = ("lost", "start", "stop", "unrecorded", "violated")
@@ -15,11 +17,6 @@ _QUIET = ("lost", "start", "stop", "unrecorded", "violated")
 
 def transcript(records: Iterable[Record], cluster: SimulatedCluster) -> Iterator[str]:
     """Yield a line for each row that a user inserts or is shown, and for each fault."""
-    kinds = {
-        (member.node, collection.name): collection.kind
-        for member in cluster.members
-        for collection in member.program.collections
-    }
     wide = max(map(len, cluster.nodes))
     began = 0.0
     shown: set[tuple[str, str]] = set()
@@ -28,7 +25,7 @@ def transcript(records: Iterable[Record], cluster: SimulatedCluster) -> Iterator
             began = record.time
             continue
         if isinstance(record, TickRecord):
-            texts = list(_tick_lines(record, kinds))
+            texts = list(_tick_lines(record, cluster.member(record.node)))
             shown |= {(record.node, text) for text in texts}
         else:
             text = f"{record.what} {record.text}".strip()
@@ -38,14 +35,22 @@ def transcript(records: Iterable[Record], cluster: SimulatedCluster) -> Iterator
         yield from (f"{record.time - began:8.3f}  {record.node:<{wide}}  {text}" for text in texts)
 
 
-def _tick_lines(record: TickRecord, kinds: Mapping[tuple[str, str], ir.Kind]) -> Iterator[str]:
+def _tick_lines(record: TickRecord, member: ClusterMember) -> Iterator[str]:
+    declared = {collection.name: collection for collection in member.program.collections}
+    values = Values(member.program.lattices, member.externals.lattices)
+
     def some(rows: Rows, *wanted: ir.Kind) -> Iterator[str]:
         for name, held in rows.items():
-            if kinds.get((record.node, name)) in wanted:
+            if name in declared and declared[name].kind in wanted:
                 yield from (row_text(name, tuple(row)) for row in held)
 
     yield from some(record.inserts, "input", "channel")
     for rows in (record.events, record.added):
         yield from (f"VIOLATES {row}" for row in some(rows, "invariant"))
         yield from (f"shows {row}" for row in some(rows, "output"))
-    yield from (f"no longer shows {row}" for row in some(record.removed, "output"))
+    retracted = {
+        name: retracted_rows(declared[name], values, removed, record.added.get(name, ()))
+        for name, removed in record.removed.items()
+        if name in declared and declared[name].kind == "output"
+    }
+    yield from (f"no longer shows {row}" for row in some(retracted, "output"))
