@@ -7,7 +7,7 @@ empty ticks between the commands.  The fact PACED says that these ticks make no 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from bloomish import ir
 from bloomish.analysis.proofs.command_sequences import follows_a_log, is_ordered
@@ -25,7 +25,7 @@ from bloomish.analysis.proofs.pattern_rewrites import are_distinct_variables, he
 from bloomish.analysis.proofs.protocol_promises import BUSY
 from bloomish.checks.type_relations import INT
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import atoms_of
+from bloomish.ir.walk import atoms_of, mentions
 
 Body = tuple[ir.Literal, ...]
 
@@ -81,7 +81,7 @@ def idle(place: Place, within: bool) -> Premises:
     """Conclude from the form of the rules that each command has all its effects by the next tick.
 
     Premises: only a command makes a rule stage a row, and only for a table.  No table gets a row in
-    an empty tick that it would not get in the tick of the next command.
+    an empty tick that it would not get in the tick of the next command.  Nor is such a row sent.
     Reason: an empty tick then only repeats what the next tick derives anyway.
     """
     role = place.role
@@ -90,10 +90,10 @@ def idle(place: Place, within: bool) -> Premises:
         kept = head.table or (head is place and place.passing)
         if role.is_arrival_triggered(rule):
             require(head.table or rule.op == "<=")
-        elif not kept or not any(
-            source.arrives for source in same_tick_dependencies(role.read(rule))
-        ):
+        elif not kept or not _sees_arrivals(role.read(rule)):
             require(rule.op == "<=")
+        elif not head.table and _gains_by_arrivals(role, rule):
+            require(rule.op == "<=")  # the next tick sends or shows the rows of an empty tick, too
         else:
             # An empty tick repeats the tick before it if no rule stages a row.  The first tick has
             # no predecessor, so the rule must have no match there.
@@ -105,6 +105,29 @@ def idle(place: Place, within: bool) -> Premises:
                 passes = any(read.passing for read in role.read(other))
                 require(other.op == "<=" and (role.is_arrival_triggered(other) or not passes))
     yield None
+
+
+def _sees_arrivals(places: Iterable[Place]) -> bool:
+    """Return whether the rows of some places depend on what arrives in the same tick."""
+    return any(source.arrives for source in same_tick_dependencies(places))
+
+
+def _gains_by_arrivals(role: NormalRole, rule: ir.Rule) -> bool:
+    """Return whether a tick with any arrivals gives a rule all the rows that an empty tick gives.
+
+    That is so if the arrivals reach the rule only through joins of plain rows.
+    """
+    rules = [rule]
+    for joining in rules:  # the list grows while it is read
+        if role.is_arrival_triggered(joining):
+            continue  # it derives nothing in an empty tick
+        for atom, read in zip(atoms_of(joining), role.read(joining), strict=True):
+            if not _sees_arrivals([read]):
+                continue
+            if atom.negated or read.cells or mentions(joining, ir.Aggregate):
+                return False
+            rules += (maker for maker in read.rules if maker.op == "<=" and maker not in rules)
+    return True
 
 
 def _starts_empty(place: Place, depth: int = 6) -> bool:
