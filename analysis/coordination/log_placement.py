@@ -9,7 +9,7 @@ rows arrive in any order.  Its sinks are the flagged rules.  A minimum cut (Ford
 
 - Only a channel or an input can be cut.  After a rule it is too late, because that rule has already
   combined the rows of one tick.
-- A timer can be cut if rules use it only as a trigger, and ignore its number.
+- A timer can be cut, too.  Its command carries the number of the firing.
 - A channel whose rows depend on a clock or on chance is cut only if nothing else works.
 """
 
@@ -78,6 +78,7 @@ def further_log_entries(
         rules = dict.fromkeys(point.rule for point in unguarded if point.role == role)
         goals = [unit for rule in rules for unit in inference.system.units_of_rule(role, rule)]
         goals = [unit for unit in goals if not messages_separated_by_log(inference, unit)]
+        goals = [unit for unit in goals if not _is_numbered_heartbeat(inference, unit)]
         if not goals:
             continue
         for kinds in ((), ("output",)):
@@ -89,6 +90,20 @@ def further_log_entries(
                     )
                 break
     return more
+
+
+def _is_numbered_heartbeat(inference: Inference, unit: RuleNode) -> bool:
+    """Return whether a rule sends the number of a timer, and nothing that a log has ordered.
+
+    Its receivers order such rows.  So the timer stays beside the log, and needs no majority.
+    """
+    system = inference.system
+    is_numbered = any(
+        system.nodes[use.node].kind == "periodic" and use.atom.args != (ir.Wild(),)
+        for use in unit.positives
+    )
+    is_ordered = any(inference.modes[use.node] is SEQ for use in unit.uses)
+    return unit.op == "<~" and is_numbered and not is_ordered
 
 
 def overtaking_fifo_channels(
@@ -189,14 +204,7 @@ def _cut_cost(inference: Inference, role: str, node: str, rates: RowRateEstimato
     system = inference.system
     kind = system.nodes[node].kind
     if kind == "periodic":
-        numbered = any(
-            not isinstance(argument, ir.Wild)
-            for unit in system.readers[node]
-            for use in unit.positives
-            if use.node == node
-            for argument in use.atom.args
-        )
-        return float("inf") if numbered else TIMER
+        return TIMER
     if kind not in ("channel", "input"):
         return float("inf")
     if not any(unit.role == role for unit in system.readers[node]):

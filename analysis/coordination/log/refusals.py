@@ -8,7 +8,7 @@ from bloomish.analysis.analysis_graph import RuleNode
 from bloomish.analysis.coordination.log.agreed_time_and_random import is_polling_rule
 from bloomish.analysis.coordination.log.downstream_rules import multi_tick_rules
 from bloomish.analysis.coordination.log.multi_tick_commands import find_endless_rule
-from bloomish.analysis.coordination.log_placement import is_protocol_owned, timer_only_message
+from bloomish.analysis.coordination.log_placement import is_protocol_owned
 from bloomish.analysis.coordination.plan import InsertionRefusal
 from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import CONST
@@ -48,10 +48,7 @@ def never_quiescent_message(rule: str) -> str:
 def _refusal_reason(
     point: Point, inference: Inference, goals: Sequence[RuleNode], uncut: str, left: str
 ) -> str:
-    node = inference.system.nodes.get(uncut)
     logs = inference.known.lineage.logs
-    if node is not None and node.kind == "periodic":
-        return timer_only_message(node.collection.name, "ordered")
     if uncut and is_protocol_owned(inference.system, point.role, uncut):
         return f"it depends on {uncut}, and that belongs to a protocol with an order of its own"
     if uncut:

@@ -24,6 +24,7 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.analysis.analysis_graph import SOURCES, AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.coordination.message_paths.node_visits import AccessKind, TableAccess, Visit
+from bloomish.analysis.coordination.message_paths.rising_counters import is_superseded
 from bloomish.analysis.coordination.message_paths.rule_matching import (
     CollectionFacts,
     SymbolicMatch,
@@ -224,7 +225,7 @@ class MessagePaths:
                 cause.effects.append(visit)
 
     def _is_repeated(self, cause: Visit, unit: RuleNode, message: _SymbolicRow) -> bool:
-        """Return whether a lost message is sent again.
+        """Return whether a lost message is sent again, or a later one makes up for it.
 
         A timer that sends a total and resets it repeats nothing.  Nor does a node that acts only on
         the first of several equal requests.
@@ -239,7 +240,9 @@ class MessagePaths:
 
     def _may_stop_resending(self, write: TableAccess, sender: RuleNode) -> bool:
         """Return whether a write may keep a rule from sending the same row again."""
-        if write.how in ("replace", "delete"):
+        if write.how == "replace":
+            return not is_superseded(self.system, write.unit, sender)
+        if write.how == "delete":
             return True
         return any(write.table in self.known.tables_behind(use.node) for use in sender.negatives)
 
