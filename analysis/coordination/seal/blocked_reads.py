@@ -4,20 +4,28 @@ A client asks how many likes a post has.  A seal would answer when all clients h
 to like again, and in a running application they never do.  So such a read goes through a log, which
 answers with the rows so far.  The read gets a seal only if the program asks for the final answer:
 by `final=True`, or by an input with which its clients say that they have finished.
+
+Nor is a write sealed only because it brings a lattice value, such as a vector clock.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 import networkx as nx
 
-from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.coordination.seal.stream_analysis import StreamAnalysis, Unsealable
+from bloomish.analysis.analysis_graph import AnalysisGraph, CollectionNode
+from bloomish.analysis.coordination.seal.stream_analysis import (
+    StreamAnalysis,
+    Unsealable,
+    WaitingRule,
+)
 from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.result import Point
 
 
 def would_wait_for_ever(inference: Inference, point: Point) -> bool:
-    """Return whether a point is a read with a parameter, and a seal would wait for all clients."""
+    """Return whether a point handles one request, and a seal would wait for all clients."""
     system = inference.system
     survey = StreamAnalysis(inference)
     try:
@@ -28,11 +36,9 @@ def would_wait_for_ever(inference: Inference, point: Point) -> bool:
         return False
     head = question.unit.head
     results = [system.nodes[id] for id in (head, *nx.descendants(system.digraph, head))]
-    if not question.passing or any(node.collection.final or node.persisted for node in results):
+    if any(node.collection.final for node in results):
         return False
-    askers = {kind for use in question.passing for kind in _source_kinds(system, use.node)}
-    if "input" not in askers and not any(node.kind == "channel" for node in results):
-        # The answer does not go back to whoever asked.  An example is the checkout of a cart.
+    if not (_is_read(system, question, results) or _reads_single_rows(system, question)):
         return False
     return any(
         end.inputs
@@ -41,6 +47,34 @@ def would_wait_for_ever(inference: Inference, point: Point) -> bool:
         )
         for stream in survey.streams.values()
         for end in stream.ends
+    )
+
+
+def _is_read(
+    system: AnalysisGraph, question: WaitingRule, results: Sequence[CollectionNode]
+) -> bool:
+    """Return whether a rule answers a request, and its answer goes back to whoever asked.
+
+    The checkout of a cart is no such read.
+    """
+    if not question.passing or any(node.persisted for node in results):
+        return False
+    askers = {kind for use in question.passing for kind in _source_kinds(system, use.node)}
+    return "input" in askers or any(node.kind == "channel" for node in results)
+
+
+def _reads_single_rows(system: AnalysisGraph, question: WaitingRule) -> bool:
+    """Return whether a rule only uses the lattice value of each arriving row, and combines none.
+
+    An example is a write that brings its vector clock.  No later row adds to that clock.
+    """
+    rules = (question.unit, *question.rules.values())
+    if any(unit.aggregates or unit.negatives for unit in rules):
+        return False
+    between = (system.nodes[unit.head] for unit in rules if unit is not question.unit)
+    streams = [system.nodes[id] for id in question.streams]
+    return not any(node.persisted for node in between) and all(
+        node.kind in ("input", "channel") and node.lattices for node in streams
     )
 
 
