@@ -29,6 +29,7 @@ from bloomish.analysis.coordination.intent_guesses import (
     rivals_by_role,
 )
 from bloomish.analysis.coordination.log.log_insertion import with_unproved_tables
+from bloomish.analysis.coordination.log.volatile_commands import with_volatile_commands
 from bloomish.analysis.coordination.plan import (
     CoordinationPlan,
     LogKind,
@@ -187,6 +188,7 @@ def _finished(start: AnalysedDeployment, best: PlanAttempt) -> Coordinated:
         rule_locations=RuleLocations.of(start.deployed.deployment),
     )
     deployed = with_unproved_tables(best.result.deployed, best.result.inference.system, after)
+    deployed = with_volatile_commands(deployed, best.result.inference.system)
     return Coordinated(plan, with_inserted_by(start.deployed, deployed), start.report, after)
 
 

@@ -29,6 +29,7 @@ What inserts the mechanisms:
 
 - `channel_rewrites.py`: a better type for a channel, which costs nothing.
 - `reliable_delivery.py`: durable and FIFO channels.
+- `repeated_sends.py`: keeps retries from piling up on such a channel.
 - `message_bundling.py`: deduplicated output of replicas, and atomic messages.
 - `stream_mechanisms.py`: waits for windows, rounds and quiescence.
 - `seal/`, `log/`, `commit/`: seals, logs and atomic commit.

@@ -26,6 +26,7 @@ from bloomish.analysis.coordination.channel_guarantees import logged_arrivals_by
 from bloomish.analysis.coordination.commit.commit_insertion import insert_transactions
 from bloomish.analysis.coordination.commit.replicated_submitters import with_one_submitter
 from bloomish.analysis.coordination.commit.torn_transactions import uncommitted
+from bloomish.analysis.coordination.log.agreed_time_and_random import rules_needing_agreed_values
 from bloomish.analysis.coordination.log.draft_editing import (
     add_log,
     add_order,
@@ -117,7 +118,7 @@ def _may_wait(attempt: PlanAttempt, point: Point) -> bool:
             point.kind in QUESTIONS
             or (_is_batch(point) and not _is_replaced_by_later_total(inference, point))
         )
-        and not would_wait_for_ever(inference, point)
+        and not would_wait_for_ever(inference, point, attempt.request.kept.has_seal)
     )
 
 
@@ -251,8 +252,30 @@ def with_order_draft(attempt: PlanAttempt) -> PlanAttempt:
             if why := _why_no_order(attempt, point):
                 attempt.refuse(point, why)
     if points := points_needing_order(attempt):
-        attempt.draft = _new_draft(attempt, points)
+        later = _clocks_settled_at_sender(attempt, points)
+        attempt.draft = _new_draft(attempt, [point for point in points if point not in later])
     return attempt
+
+
+def _clocks_settled_at_sender(attempt: PlanAttempt, points: Sequence[Point]) -> list[Point]:
+    """Return the points that send a time, if their role orders the rule's arrivals anyway.
+
+    That order agrees on the time.  So a receiver that has no point of its own needs no queue.
+    """
+    inference = attempt.result.inference
+    stored = attempt.request.kept
+    clocks = [point for point in points if point.kind == PointKind.CLOCK.value]
+    others = group_points_by_role(inference, [point for point in points if point not in clocks])
+    ordered = {*others, *stored.logs, *stored.queues}
+
+    def is_settled(point: Point) -> bool:
+        receivers = group_points_by_role(inference, [point])
+        if point.role not in others or not ordered.isdisjoint(receivers):
+            return False
+        entries = minimum_cut(inference, point.role, others[point.role][1]).entries
+        return point.rule in rules_needing_agreed_values(inference, point.role, entries).rules
+
+    return [*filter(is_settled, clocks)]
 
 
 def _new_draft(attempt: PlanAttempt, points: Sequence[Point]) -> OrderDraft:
@@ -266,6 +289,7 @@ def _new_draft(attempt: PlanAttempt, points: Sequence[Point]) -> OrderDraft:
         proved=attempt.request.proved,
         only_logs=Consensus.is_forced(attempt),
         only_queues=Queue.is_forced(attempt),
+        queued=attempt.request.queued,
     )
     roles = group_points_by_role(now.inference, points)
     entries = {

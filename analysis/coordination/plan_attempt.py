@@ -57,6 +57,8 @@ class PlanRequest:
     """The rules for which nothing may be inserted, each with the reason.  The reason is "" if the
     rule feeds a rule that waits for a window or a round."""
     kept: StoredPlan = field(default_factory=StoredPlan)
+    queued: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    """For some roles: arrivals that their first queue must take, so that they need no second."""
     may_wait: bool = True
     """Whether waits for windows, rounds or rest may still be inserted."""
     earlier_windows: bool = False

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from bloomish.analysis.coordination import mechanism_selection as selection
 from bloomish.analysis.coordination import stream_mechanisms
 from bloomish.analysis.coordination.channel_rewrites import wants_rewrites, with_rewrites
+from bloomish.analysis.coordination.log.one_queue import arrivals_for_one_queue, is_better_queued
 from bloomish.analysis.coordination.mechanisms.atomic_commit import AtomicCommit
 from bloomish.analysis.coordination.mechanisms.base import Mechanism, PlanFindings
 from bloomish.analysis.coordination.mechanisms.delivery import Delivery
@@ -22,6 +23,7 @@ from bloomish.analysis.coordination.mechanisms.seal import Seal
 from bloomish.analysis.coordination.mechanisms.waits import Quiescence, Rounds, TimeOrder, Watermark
 from bloomish.analysis.coordination.plan_attempt import AnalysedDeployment, PlanAttempt, PlanRequest
 from bloomish.analysis.coordination.reliable_delivery import missing_guarantees, with_guarantees
+from bloomish.analysis.coordination.repeated_sends import find_retries, with_bounded_retries
 from bloomish.analysis.findings import PointKind
 
 
@@ -98,6 +100,12 @@ def _plan_for_known_races(stuck: PlanAttempt) -> PlanAttempt:
     return stuck if lower.unguarded else lower.as_successor_of(stuck)
 
 
+def _with_one_queue(attempt: PlanAttempt) -> PlanAttempt:
+    queued = {**attempt.request.queued, **arrivals_for_one_queue(attempt)}
+    again = plan_coordination(attempt.start, replace(attempt.request, queued=queued))
+    return again.as_successor_of(attempt) if is_better_queued(again, attempt) else attempt
+
+
 def _plan_after_waits(start: AnalysedDeployment, request: PlanRequest) -> PlanAttempt:
     return plan_coordination(start, replace(request, may_wait=False))
 
@@ -146,7 +154,9 @@ PASSES: tuple[PlannerPass, ...] = (
     ),
     # Channels become FIFO once all orders are known.
     PlannerPass((Delivery,), missing_guarantees, with_guarantees, is_once=True),
+    PlannerPass((Queue,), arrivals_for_one_queue, _with_one_queue, is_once=True),
     PlannerPass((Rounds,), stream_mechanisms.wants_rounds, _with_rounds, is_once=True),
     PlannerPass((Quiescence,), stream_mechanisms.wants_quiescence, _with_quiescence, is_once=True),
+    PlannerPass((Delivery,), find_retries, with_bounded_retries, is_once=True),
 )
 """From the cheapest mechanism to the dearest, unless a comment says otherwise."""

@@ -23,7 +23,9 @@ class StoredPlan:
     sender may still have such a row on its disk, so the node goes on taking them."""
     own_timers: frozenset[str] = frozenset()
     """The roles whose nodes go on deciding by their own timers, unless the author states copies."""
+    has_seal: bool = False
+    """Whether the node takes part in a seal.  Release 0.8 sealed writes with a lattice value."""
 
     def __str__(self) -> str:
         parts = (self.logs.items(), self.queues.items(), self.commands, self.parts, self.unvoted)
-        return repr([sorted(part) for part in (*parts, self.own_timers)])
+        return repr([sorted(part) for part in (*parts, self.own_timers)] + [self.has_seal])

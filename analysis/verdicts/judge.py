@@ -16,6 +16,8 @@ from bloomish.analysis.findings import OrderFinding, PointKind
 from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.modes import CONST, DET, EVENT, FLUX, GROW, NONDET, PART, SEQ, Mode
 from bloomish.analysis.progress import iterate_with_progress
+from bloomish.analysis.proofs.command_sequences import is_ordered
+from bloomish.analysis.proofs.normal_form import slice_of
 from bloomish.analysis.proofs.proof import ProofGap, combine_proofs
 from bloomish.analysis.proofs.replica_agreement_steps import SKIPPED
 from bloomish.analysis.proofs.verdict_search import Judgement
@@ -35,8 +37,11 @@ from bloomish.analysis.verdicts.verdict_evidence import (
     VerdictEvidence,
     assumptions,
     gap_text,
+    is_undecided,
 )
 from bloomish.ir.text import rule_text
+from bloomish.notation.printer_layout import INSERTED
+from bloomish.programs.log.interface import LOCAL_ORDER
 
 ADVICE: dict[Word, str] = {
     "monotone": "only grows, and ends the same in every order of arrival",
@@ -56,6 +61,10 @@ LOSSY = "depends on rows that a crash can lose"
 NO_LOSS = "not proved that it ends the same if a row is lost"
 REJECTED = "misses the messages that a key conflict rejects"
 OWN = "depends on the decided log, and on what each node has of its own"
+QUEUED = (
+    "depends on the order and the clock at this node; each message takes effect once, and alone"
+)
+"""The advice on a result that is proved to follow from one inserted queue."""
 IN_ORDER = "depends only on the order in which {} sent its messages"
 OWN_ORDER = "depends on the order in which {} sent its messages, and on what each node gets"
 WITHIN_A_MESSAGE = (
@@ -170,6 +179,7 @@ class VerdictJudge:
     def _is_racy(self, verdict: Verdict) -> bool:
         """Return whether a flagged verdict has a known race, and does not only lack a proof."""
         late = any(point.kind == PointKind.LATE_EFFECT.value for point in verdict.points)
+        late = late and not is_undecided(verdict.proof)
         return (
             late or verdict.proof.endswith(KNOWN_RACES) or self._may_be_flagged(verdict.collection)
         )
@@ -335,6 +345,8 @@ class VerdictJudge:
             if senders := self.evidence.fifo_senders(id):
                 advice = (OWN_ORDER if is_own else IN_ORDER).format(" and ".join(senders))
                 verdict = replace(verdict, advice=advice)
+        if verdict.word == "ordered" and self._follows_inserted_queue(id):
+            verdict = replace(verdict, advice=QUEUED)
         assumes = assumptions(proof.promises)
         return replace(
             verdict,
@@ -344,6 +356,18 @@ class VerdictJudge:
             assumes=assumes,
             proof=", ".join(sorted(proof.methods)),
             steps=proof_steps(proof.theorems) if _is_explained(self.inference) else (),
+        )
+
+    def _follows_inserted_queue(self, id: str) -> bool:
+        """Return whether all that reaches a collection passes one inserted queue."""
+        places = self.evidence.places(id)
+        sources = [source for place in places for source in slice_of(place) if source.arrives]
+        guards = (guard for place in places for guard in place.role.written.guards)
+        queues = {guard.scope for guard in guards if LOCAL_ORDER in guard.by}
+        return all(map(is_ordered, places)) and all(
+            source.sequence in queues
+            and all(rule.origin.startswith(INSERTED) for rule in source.producing_rules)
+            for source in sources
         )
 
     def _divergence_label(self, id: str, word: Word, guess: ExpectedVerdict, is_lossy: bool) -> str:

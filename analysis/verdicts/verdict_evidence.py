@@ -20,7 +20,7 @@ from bloomish.analysis.proofs.command_sequences import is_ordered
 from bloomish.analysis.proofs.normal_form import Place, only_fifo_sender, slice_of, upstream
 from bloomish.analysis.proofs.proof import Proof, ProofGap, combine_proofs, missing_proof
 from bloomish.analysis.proofs.protocol_promises import Promise, is_within
-from bloomish.analysis.proofs.prover import Prover
+from bloomish.analysis.proofs.prover import REASONS, Prover
 from bloomish.analysis.proofs.refutations import LATE_CONFLICT
 from bloomish.analysis.proofs.verdict_search import Judgement
 from bloomish.analysis.result import Assumption, Word, assumption_text
@@ -376,3 +376,8 @@ def gap_text(gap: ProofGap) -> str:
         return f"not proved {MEANING[gap.fact].format(what)}: {gap.why}"
     why = f" ({gap.why})" if gap.has_reason else ""
     return f"not proved{why} {MEANING[gap.fact].format(what)}"
+
+
+def is_undecided(gap: str) -> bool:
+    """Return whether a `gap_text` says that the solver gave up, and so knows of no race."""
+    return any(f"({REASONS[answer]})" in gap for answer in ("unknown", "stuck"))

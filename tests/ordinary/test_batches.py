@@ -4,6 +4,7 @@ Each has a model-labelled plan in `ORDERS`, which was noted before any plan was 
 of its own in `play`.  The lines that the first plan proposed were added afterwards.
 
 The folder `classic` is no such batch.  It has well-known systems, which also run on processes.
+Nor is `timers`.  It has kinds of programs that are easy to refuse, or to coordinate too dearly.
 """
 
 import importlib

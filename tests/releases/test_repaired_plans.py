@@ -4,6 +4,7 @@ import subprocess
 import sys
 from contextlib import ExitStack, contextmanager
 from functools import partial
+from pathlib import Path
 
 import pytest
 
@@ -150,3 +151,76 @@ def test_a_commit_replaces_the_queue_of_one_node(released, tmp_path):
         site.nodes["teller-0"].insert("transfer", [(4,)])
         until(lambda: site.rows("balance", "bank-0") == [("a", 3), ("b", 7)], seconds=30)
         assert "keeps the coordination" not in site.run("status")[1]
+
+
+def ordinary(name):
+    return (Path(__file__).parents[1] / "ordinary" / "timers" / f"{name}.py").read_text()
+
+
+@pytest.mark.slow
+def test_a_stored_queue_takes_the_retries_that_have_piled_up(released, tmp_path):
+    names = ("office-0", "kiosk-0", "kiosk-1")
+    with site_with(tmp_path, ordinary("top_ups"), *names) as site:
+        with released_nodes(site, released, *names[:2]) as nodes:
+            nodes["kiosk-0"].insert("pay", [(1, "blue", 1)])
+            until(lambda: nodes["office-0"].contents("credit") == [("blue", 1)])
+        with released_nodes(site, released, "kiosk-0") as nodes:
+            nodes["kiosk-0"].insert("pay", [(2, "blue", 10)])
+            first = nodes["kiosk-0"].contents("pending")
+            until(lambda: nodes["kiosk-0"].contents("pending") not in (first, []))
+        site.start(*names)
+        site.nodes["kiosk-0"].insert("pay", [(3, "blue", 100)])
+        until(lambda: site.rows("credit", "office-0") == [("blue", 111)])
+        until(lambda: site.rows("pending", "kiosk-0") == [])
+        assert "keeps the coordination" not in site.run("status")[1]
+
+
+@pytest.mark.campaign
+def test_a_stored_queue_stays_although_a_new_cluster_needs_none(released, tmp_path):
+    names = ("park-0", "driver-0", "driver-1")
+    with site_with(tmp_path, ordinary("parking_permits"), *names) as site:
+        with released_nodes(site, released, *names[:2]) as nodes:
+            nodes["driver-0"].insert("want", [(1,)])
+            until(lambda: nodes["park-0"].contents("permits"))
+        site.start(*names)
+        site.nodes["driver-0"].insert("want", [(1,), (2,)])
+        until(lambda: len(site.rows("permits", "park-0")) == 2)
+        until(lambda: site.rows("turn2.applied", "driver-0") == [(3,)])
+        assert "keeps the coordination" in site.run("status")[1]
+
+
+@pytest.mark.campaign
+def test_stored_gossip_goes_on_without_its_fifo_channel(released, tmp_path):
+    counting = "swarm(here, number + 1, charge) <+- report(_) & swarm(here, number, _)"
+    counting += " & battery(0, charge)"
+    counting += "\n    swarm(here, 0, 0) <+ report(_) & notin(swarm(here, _, _))"
+    source = ordinary("drones").replace(
+        "swarm(here, number, charge) <+- report(number) & battery(0, charge)", counting
+    )
+    names = ("drone-0", "drone-1", "drone-2")
+
+    def charges(rows):
+        return {drone: charge for drone, _, charge in rows}
+
+    with site_with(tmp_path, source, *names) as site:
+        with released_nodes(site, released, *names[:2]) as nodes:  # rows for drone-2 pile up
+            nodes["drone-0"].insert("measure", [(90,)])
+            until(lambda: charges(nodes["drone-1"].contents("swarm")).get("drone-0") == 90)
+        site.start(*names)
+        site.nodes["drone-0"].insert("measure", [(40,)])
+        for name in names:
+            until(lambda name=name: charges(site.rows("swarm", name)).get("drone-0") == 40)
+        assert site.run("status")[0] == 0
+
+
+@pytest.mark.campaign
+def test_a_stored_seal_keeps_the_writes_that_it_holds(released, tmp_path):
+    names = ("cook-0", "cook-1", "shelf-0", "shelf-1")
+    with site_with(tmp_path, ordinary("recipes"), *names) as site:
+        with released_nodes(site, released, "cook-0", "shelf-0") as nodes:
+            nodes["cook-0"].insert("edit", [(1, "soup", "salt", {"cook-0": 1})])
+        site.start(*names)
+        assert "keeps the coordination" in site.run("status")[1]
+        site.nodes["cook-0"].insert("seal.end", [(True,)])
+        until(lambda: site.rows("saved", "cook-0") == [(1,)], seconds=30)
+        assert [dish for dish, _ in site.rows("recipes", "shelf-0")] == ["soup"]

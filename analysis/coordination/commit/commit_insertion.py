@@ -103,17 +103,13 @@ def insert_transactions(
         if point.role not in transactions.transaction_channels.roles
         and not transactions.is_transaction_send(point)
     ]
-    uncut = ""
     for role in dict.fromkeys(point.role for point in forced):
         rules = dict.fromkeys(point.rule for point in forced if point.role == role)
         goals = [unit for rule in rules for unit in system.units_of_rule(role, rule)]
         cut = minimum_cut(inference, role, goals)
         entries |= {(role, node) for node in cut.entries}
-        uncut = uncut or cut.uncut
     if not entries:
         why = "no channel and no input leads to it, so there is no message to vote on"
-        if uncut and system.nodes[uncut].kind == "periodic":
-            why = timer_only_message(system.nodes[uncut].collection.name, "voted on")
         return _refuse_points(before, points, why)
     before = with_one_trigger(before, system, transactions.transaction_channels.channels)
     system = system if before is original else AnalysisGraph(before.deployment)

@@ -3,6 +3,8 @@
 - `order_draft.py`: the logs and queues that the prover has not judged yet, and their options.
 - `draft_editing.py`: adds one of them to the draft, with the changes of channels that it needs.
 - `log_insertion.py`: inserts a log or a queue at one role.
+- `one_queue.py`: the arrivals that a queue must take, so that its node needs no second queue.
+- `volatile_commands.py`: the reads and firings that wait in a queue without a write to the disk.
 - `log_kinds.py`: the modules that can order commands.
 - `refusals.py`: why a log cannot settle a point of order.
 - `command_submission.py`: turns the rules that send to a role into submissions to its log.

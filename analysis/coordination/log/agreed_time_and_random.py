@@ -123,6 +123,7 @@ def with_agreed_values(
     agreed: AgreedValueRules,
     forms: Sequence[tuple[LogEntrySource, str]],
     origin: str,
+    is_queue: bool,
 ) -> CompiledCluster:
     """Make the rules take `now()` and `random()` from the commands of the log at `path`.
 
@@ -134,7 +135,8 @@ def with_agreed_values(
     parts: list[ir.Program] = []
     for entry, form in forms:
         # If a command is for one replica and fails there, only that replica skips it.
-        if form == FOR_SOME and entry.node in agreed.apart:
+        # In a queue, a read that needs no time must not write one.
+        if (form == FOR_SOME or is_queue) and entry.node in agreed.apart:
             continue
         items = len(template_columns(entry.collection)["row"]) + bool(form)
         label = {"entry": entry.command_labels[f"entry{form}"]}

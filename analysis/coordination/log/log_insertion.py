@@ -122,10 +122,12 @@ from bloomish.checks.snapshot_coverage import UNPROVED, log_dependents, without_
 from bloomish.ir import origins
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
+from bloomish.notation.printer_layout import INSERTED
 from bloomish.notation.program import Program
 
 ORIGIN = origins.ORDER
 NO_KEY = ShardKey((), ())
+ONE_QUEUE = "it shares tables with rows whose order matters, and a node has one queue"
 
 
 def insert_order(
@@ -210,9 +212,9 @@ def _joins_needing_order(inference: Inference, unit: RuleNode) -> list[RuleNode]
 
 
 def _broken_join_reason(system: AnalysisGraph, role: str, entries: Sequence[str]) -> str:
-    """Return why a log for these entries would keep some rule from ever firing, or ""."""
+    """Return why a log for these entries would keep a user's rule from ever firing, or ""."""
     for unit in system.units:
-        if unit.role != role:
+        if unit.role != role or unit.rule.origin.startswith(INSERTED):
             continue
         joined = joined_event_sources(system, unit, staged=True)
         if joined and joined <= {*entries} and (apart := events_joined_by_chance(system, unit)):
@@ -232,8 +234,8 @@ class _TrialLog:
     paths: tuple[str, ...]
     after: Inference
     unguarded: tuple[Point, ...]
-    is_flagged: bool
-    """Whether the role lacks a proof, whatever the value of `LogOptions.proved`."""
+    unproved: tuple[Point, ...]
+    """All points of the role that lack a proof, whatever the value of `LogOptions.proved`."""
     going_on: Sequence[RuleNode]
     restless: RuleNode | None
     """A rule that may never stop changing the state, so that the log cannot wait for it."""
@@ -267,10 +269,8 @@ class _LogInserter:
         if cut.uncut or not cut.entries:
             refusals = (log_refusal(point, self.inference, goals, cut.uncut) for point in points)
             return self.result_with_refusals(refusals), {}
-        reasons = {
-            entry: f"{nearest_goal_rule(system, entry, goals).rule.name} depends on its order"
-            for entry in cut.entries
-        }
+        reasons = {entry: self._why_ordered(entry) for entry in cut.entries}
+        reasons |= dict.fromkeys(self._queued_entries(cut.entries), ONE_QUEUE)
         trial, reasons = self._close_over_entries(self._stored_entries() | reasons, agrees=False)
         if trial.unguarded and rules_needing_agreed_values(self.inference, role, trial.entries):
             # Time stamps change the commands that a log stores.  So only a log that needs them gets
@@ -311,12 +311,39 @@ class _LogInserter:
             if not more:
                 break
             reasons |= more
-        if trial.is_flagged and not trial.restless:
+        if trial.unproved and not trial.restless:
             patient = self._try_log(trial.entries, agrees, wait=True)
             helps = len(patient.unguarded) < len(trial.unguarded)
             # The log waits between commands, unless a proof shows that it need not.
             trial = patient if helps or trial.going_on else trial
         return trial, reasons
+
+    def _why_ordered(self, entry: str) -> str:
+        """Return why an entry of the minimum cut needs an order."""
+        system = self.inference.system
+        goal = nearest_goal_rule(system, entry, self.goals)
+        flagged = {(point.role, point.rule): point.kind for point in self.points}
+        if (goal.role, goal.rule.name) not in flagged:
+            for sender in system.producers[entry]:
+                if flagged.get((sender.role, sender.rule.name)) == PointKind.CLOCK.value:
+                    return f"what {sender.rule.name} sends depends on a clock or on chance"
+        return f"{goal.rule.name} depends on its order"
+
+    def _queued_entries(self, entries: Sequence[str]) -> list[str]:
+        """Return the further arrivals that the role's one queue must take, if it is a queue."""
+        system = self.inference.system
+        role = self.role
+        wanted = self.options.queued.get(role, ())
+        meant = self.options.channel_guarantees.original_channels(system, entries)
+        if not wanted or self.options.wants_log(role, meant):
+            return []
+        return [
+            entry
+            for entry in wanted
+            if entry in system.nodes and entry not in entries
+            if any(unit.role == role for unit in system.readers[entry])
+            if not is_protocol_owned(system, role, entry)
+        ]
 
     def _stored_entries(self) -> dict[str, str]:
         """Return the arrivals that the node's store has in its log or queue, with that reason."""
@@ -389,7 +416,7 @@ class _LogInserter:
             kept = _with_snapshotted_tables(deployed, after, role, paths, key)
             report = report_from_inference(infer_modes(AnalysisGraph(kept.deployment)))
         unguarded = self._unguarded_points_of_role(report if options.proved else report.races)
-        flagged = bool(self._unguarded_points_of_role(report))
+        unproved = self._unguarded_points_of_role(report)
         restless = find_endless_rule(after, rules)
         return _TrialLog(
             entries,
@@ -400,7 +427,7 @@ class _LogInserter:
             paths,
             after,
             unguarded,
-            flagged,
+            unproved,
             rules,
             restless,
             wait,
@@ -447,7 +474,7 @@ class _LogInserter:
     def _unsettled_points(self, trial: _TrialLog) -> dict[Point, str]:
         left = {point.rule: unsettled_point_message(point) for point in trial.unguarded}
         if trial.restless:
-            late = any(point.kind == PointKind.LATE_EFFECT.value for point in trial.unguarded)
+            late = any(point.kind == PointKind.LATE_EFFECT.value for point in trial.unproved)
             rules = [point.rule for point in self.points] if late else [*left]
             left = dict.fromkeys(rules, never_quiescent_message(trial.restless.rule.name))
         return {
@@ -498,7 +525,9 @@ class _LogInserter:
                 for entry in entries
                 for form in sorted(sending.forms.get(entry.collection.name, ()))
             ]
-            deployed = with_agreed_values(deployed, role, paths[0], agreed, forms, ORIGIN)
+            deployed = with_agreed_values(
+                deployed, role, paths[0], agreed, forms, ORIGIN, not log.outbox
+            )
         return deployed, sending
 
     def _shared_timers(self, entries: Sequence[str], log: LogImplementation) -> tuple[str, ...]:

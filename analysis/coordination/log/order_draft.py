@@ -5,7 +5,7 @@ A role's log changes what the roles behind it need.  So the prover judges all or
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
@@ -34,6 +34,8 @@ class LogOptions:
     """Whether even shards share a log."""
     only_queues: bool = False
     """Whether even replicas get queues, and follow the order of their one sender."""
+    queued: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    """The arrivals that a role's queue takes in any case: see `one_queue.py`."""
 
     @property
     def is_forced(self) -> bool:

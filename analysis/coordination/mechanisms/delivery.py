@@ -26,6 +26,8 @@ class Delivery(Mechanism):
     is_fifo: bool
     rows: int = 1
     """How many rows the channel carries for one operation."""
+    holds_retries: bool = False
+    """Whether retries are held back while the receiver is down."""
 
     @property
     def channel(self) -> str:
@@ -49,6 +51,7 @@ class Delivery(Mechanism):
 
     def own_price(self) -> Price:
         stops = "nothing; rows for a node that is down wait for it"
+        stops += ", but its retries do not pile up" * self.holds_retries
         return Price(2 * self.rows, "each row, and its acknowledgement", 0.5, stops)
 
     def is_obsolete_in(self, system: AnalysisGraph) -> bool:

@@ -29,8 +29,8 @@ def is_superseded(system: AnalysisGraph, overwrite: RuleNode, sender: RuleNode) 
     if any(isinstance(overwrite.rule.args[place], ir.Const) for place in places):
         return False  # the timer resets a total, which the next row then lacks
     rising = [(table, place) for place in places if rises(system, overwrite, place)]
-    counters = _derived_columns(system, rising)
-    changing = _derived_columns(system, [(table, place) for place in places])
+    counters = derived_columns(system, rising)
+    changing = derived_columns(system, [(table, place) for place in places])
     effects = (
         unit
         for node in system.downstream([sender.head], lambda unit: _passes_on(system, unit))
@@ -66,7 +66,7 @@ def _passes_on(system: AnalysisGraph, unit: RuleNode) -> bool:
     return head.kind in ("scratch", "channel") and not head.persisted
 
 
-def _derived_columns(system: AnalysisGraph, columns: list[Column]) -> list[Column]:
+def derived_columns(system: AnalysisGraph, columns: list[Column]) -> list[Column]:
     """Return these columns, and the columns of views and channels that are computed from them."""
 
     def onward(column: Column) -> Iterator[Column]:

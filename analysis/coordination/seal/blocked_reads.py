@@ -24,8 +24,11 @@ from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.result import Point
 
 
-def would_wait_for_ever(inference: Inference, point: Point) -> bool:
-    """Return whether a point handles one request, and a seal would wait for all clients."""
+def would_wait_for_ever(inference: Inference, point: Point, has_stored_seal: bool) -> bool:
+    """Return whether a point handles one request, and a seal would wait for all clients.
+
+    A write keeps the seal that a store has, because that seal may hold rows.
+    """
     system = inference.system
     survey = StreamAnalysis(inference)
     try:
@@ -38,7 +41,8 @@ def would_wait_for_ever(inference: Inference, point: Point) -> bool:
     results = [system.nodes[id] for id in (head, *nx.descendants(system.digraph, head))]
     if any(node.collection.final for node in results):
         return False
-    if not (_is_read(system, question, results) or _reads_single_rows(system, question)):
+    is_write = not has_stored_seal and _reads_single_rows(system, question)
+    if not (is_write or _is_read(system, question, results)):
         return False
     return any(
         end.inputs

@@ -81,6 +81,14 @@ class ArrivedForOne(Log):
     Log.submit(("entry@", row, (here,))) <= entry(row)
 
 
+class Volatile(Log):
+    """A queue keeps the commands of an entry in memory: see `programs/log/turns.py`."""
+
+    volatile = scratch(command=Any)
+
+    volatile(command) <= Log.submit(command) & (field(command, 0, str) == "entry")
+
+
 class StampedOnce(Program):
     """A command that is derived in every tick keeps its first stamp, and so stays one command."""
 

@@ -143,7 +143,9 @@ def stored_mechanisms(program: ir.Program, node: str) -> StoredPlan:
     """Return the logs, queues and commits that were inserted into the program of a node."""
     queues = {role_name(node): path for path in _queue_scopes(program) & _inserted_paths(program)}
     commands = frozenset(label.removesuffix("@") for label in _command_kinds(program))
-    return StoredPlan(_logs(program), queues, commands, frozenset(_transaction_channels(program)))
+    parts = frozenset(_transaction_channels(program))
+    has_seal = any(guard.sealed for guard in program.guards)
+    return StoredPlan(_logs(program), queues, commands, parts, has_seal=has_seal)
 
 
 def _inserted_paths(program: ir.Program) -> set[str]:

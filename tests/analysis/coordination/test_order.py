@@ -363,7 +363,7 @@ def test_the_cut_is_at_what_arrives_and_counts_its_rows() -> None:
         assert cut.rows == 3 * asked  # one to each replica
 
 
-def test_what_a_node_concludes_from_its_own_clock_is_refused() -> None:
+def test_a_message_that_must_meet_a_firing_is_refused() -> None:
     class Clocked(Program):
         every = periodic(1.0)
         note = channel(to=Address, key=str)
@@ -374,7 +374,7 @@ def test_what_a_node_concludes_from_its_own_clock_is_refused() -> None:
     made = coordinate(Clocked)
     assert made.after.status == 1
     (refusal,) = made.plan.refusals
-    assert "when the timer every fires at each node" in refusal.why
+    assert "note and every meet only if they arrive in one tick" in refusal.why
     assert refusal.span.line > 0
 
 
