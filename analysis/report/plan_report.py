@@ -31,6 +31,7 @@ from bloomish.analysis.report.insertion_text import (
 )
 from bloomish.analysis.report.json import as_json
 from bloomish.analysis.report.text_formatting import WIDTH, wrap_after_label
+from bloomish.analysis.verdicts.judge import QUEUED
 from bloomish.ir.errors import pluralize
 
 UNEQUAL = "replicas with equal logs are not proved to be equal in these"
@@ -121,14 +122,15 @@ def _paragraphs(coordinated: Coordinated, details: bool) -> Iterator[Iterable[st
         yield (*free, f"{plan.name}: nothing to coordinate")
         return
     yield detail_lines(coordinated) if details else summary_lines(coordinated)
-    yield _refusal_lines(plan)
+    yield _refusal_lines(coordinated)
     yield _unproved_lines(coordinated)
     # A change of the program is only an alternative, unless nothing else settles its rule.
     are_needed = details or plan.refusals or not plan.insertions
     proposals = [proposal for proposal in plan.proposals if are_needed or not proposal.point]
     yield _proposal_lines(coordinated, proposals)
     hint = () if details else _details_hint(plan, has_more_proposals=proposals != [*plan.proposals])
-    yield (*free, *_per_node_lines(coordinated), *hint, _summary_line(coordinated))
+    results = (*_queued_lines(coordinated), *_per_node_lines(coordinated))
+    yield (*free, *results, *hint, _summary_line(coordinated))
 
 
 def _open_need_lines(coordinated: Coordinated) -> Iterator[str]:
@@ -159,14 +161,16 @@ def _free_collection_lines(coordinated: Coordinated) -> Iterator[str]:
         yield from _wrap_text(f"needs nothing ({word}): {names}")
 
 
-def _refusal_lines(plan: CoordinationPlan) -> Iterator[str]:
-    """Yield each reason for a refusal once, with all its rules."""
+def _refusal_lines(coordinated: Coordinated) -> Iterator[str]:
+    """Yield each reason for a refusal once, with all its rules.  A missing proof is no refusal."""
+    plan = coordinated.plan
+    heading = "not proved" if coordinated.runs else "refused"
     places: dict[str, list[str]] = {}
     for refusal in plan.refusals:
         reason = refusal.reason(plan.rule_locations)
         places.setdefault(reason, []).append(refusal.place(plan.rule_locations))
     for reason, refused in places.items():
-        yield f"refused  {without_repeated_files(', '.join(dict.fromkeys(refused)))}"
+        yield f"{heading}  {without_repeated_files(', '.join(dict.fromkeys(refused)))}"
         yield from labelled_lines("why", reason)
     if any(refusal.point for refusal in plan.refusals):
         yield PROTOCOL_HINT
@@ -232,6 +236,14 @@ def _guess_lines(guess: Guess) -> Iterator[str]:
         yield f"   {'taken' if answer is guess.taken else 'or':<8} {answer.line}"
         yield from labelled_lines("", answer.price)
     yield from labelled_lines("because", guess.why)
+
+
+def _queued_lines(coordinated: Coordinated) -> Iterator[str]:
+    """Yield the results that are proved to follow from a queue, unless a guarantee is broken."""
+    verdicts = coordinated.written_verdicts
+    names = ", ".join(verdict.collection for verdict in verdicts if verdict.advice == QUEUED)
+    if names and coordinated.runs and not coordinated.plan.breaks_a_guarantee:
+        yield from _wrap_text(f"{names}: {QUEUED}")
 
 
 def _per_node_lines(coordinated: Coordinated) -> Iterator[str]:

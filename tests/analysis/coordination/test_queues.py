@@ -13,6 +13,7 @@ from bloomish.analysis.coordination.message_paths.path_tracing import MessagePat
 from bloomish.analysis.load import deployment_and_warnings
 from bloomish.analysis.proofs import log_steps
 from bloomish.analysis.proofs.prover import Prover
+from bloomish.analysis.report.plan_report import render
 from bloomish.analysis.verdicts.judge import QUEUED
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
@@ -259,6 +260,7 @@ def test_a_request_and_its_reply_share_one_queue_and_get_the_label():
     (queue,) = (one for one in made.plan.insertions if one.has_queue and one.role == "till")
     assert sorted(queue.entries) == ["Wire.taken", "till.buy"] and made.status == 0
     assert {verdict.advice for verdict in made.written_verdicts} == {QUEUED}
+    assert QUEUED in " ".join(render(made).split())
 
 
 @pytest.mark.slow
@@ -269,6 +271,7 @@ def test_a_refused_rule_gets_no_label_so_no_hat_is_sold_twice(written):
     )
     (stock,) = (verdict for verdict in made.after.verdicts if verdict.collection == "room.stock")
     assert made.status == 1 and not made.runs and stock.advice != QUEUED
+    assert "refused" in render(made) and "and alone" not in render(made)
 
 
 @pytest.mark.slow
@@ -276,6 +279,7 @@ def test_a_missing_proof_is_no_refusal_and_the_queue_stays(monkeypatch, written)
     monkeypatch.setattr(log_steps, "_gains_by_arrivals", lambda role, rule: False)
     made = coordinate(written(variant("timers/departures")))
     assert made.status == 1 and made.runs
+    assert "not proved" in render(made) and "refused" not in render(made)
     assert [gap.collection for gap in made.not_proved] == ["board.shown"]
     assert [one.role for one in made.plan.insertions if one.has_queue] == ["station"]
     _, warnings = deployment_and_warnings(made, TargetSpec("departures"))
