@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from typing import Any
+from typing import Any, TypeVar
 
 from bloomish import ir
 from bloomish.lattices.values import Values
 
-Row = Sequence[Any]
+Row = TypeVar("Row", bound=Sequence[Any])
 
 
 def retracted_rows(
