@@ -294,12 +294,15 @@ def test_the_source_and_the_sink_of_the_reference_work_without_windows(tmp_path)
         return pipeline.run("source", "order=own.py:Orders", "--until-quiet")
 
     with Pipeline(tmp_path, WITHOUT_TIME, ["entry-0", "shop-0"]) as pipeline:
-        (tmp_path / "own.py").write_text(block(ROOT / "docs" / "reference" / "pipes.md", "own.py"))
+        for page, file in (("pipes.md", "own.py"), ("sinks.md", "archive.py")):
+            (tmp_path / file).write_text(block(ROOT / "docs" / "reference" / page, file))
         assert "2 rows inserted" in sell("tea", "jam")
-        assert "2 results stored" in pipeline.run("sink", "sold=own.py:Archive", "--until-quiet")
+        assert "2 results stored" in pipeline.run(
+            "sink", "sold=archive.py:Archive", "--until-quiet"
+        )
         pipeline.restart("shop-0")
         assert "2 rows inserted" in sell("tea", "oil")
-        assert "1 result stored" in pipeline.run("sink", "sold=own.py:Archive", "--until-quiet")
+        assert "1 result stored" in pipeline.run("sink", "sold=archive.py:Archive", "--until-quiet")
     with closing(sqlite3.connect(tmp_path / "archive.sqlite")) as database:
         batches = [json.loads(text) for (text,) in database.execute("SELECT results FROM batches")]
     assert batches == [[], [["jam"], ["tea"]], [["oil"]]]
