@@ -20,6 +20,7 @@ from functools import cached_property
 from typing import Any, NamedTuple
 
 from bloomish import ir
+from bloomish.checks.change_logs import declared_change_logs
 from bloomish.ir.inserted_waits import PREFIX, flatten_name
 from bloomish.ir.sink_collections import DECLARE_IDLE, IDLE, MOVED, POSITIONS, PUT_ASIDE
 from bloomish.ir.walk import atoms_of
@@ -48,6 +49,8 @@ Positions = dict[str, tuple[int, Sequence[Any]]]
 """For each source: the version of its position, and its partitions as tuples."""
 LEASE = 5.0
 """For how many seconds the report of a source counts for the watermark."""
+INSTANT = 1e-6
+"""The least step of a time.  `duration_like` rounds it up for ints and dates."""
 LONG = 60.0
 """A partition has long held a watermark back if others have gone on for so many seconds."""
 
@@ -135,7 +138,12 @@ class SourceRequests:
         self._clients = clients
         self._names = {collection.name for collection in program.collections}
         self._ends = [(end, _covered_inputs(program, end)) for end in end_inputs(program)]
+        self._change_logs = {*declared_change_logs(program)}
         self._reports: dict[str, _Report] = {}
+        self._refused: dict[str, float] = {}
+        """When the watermark had passed the rows of a source.  It then waits for their retry."""
+        self._issued: dict[str, list[Any]] = {}
+        """The times that were last put into each watermark.  Its table has them only later."""
         self._batches: dict[tuple[str, str], _Batch] = {}
         """For each source and input: its last batch."""
         self._started = time.monotonic()
@@ -191,12 +199,16 @@ class SourceRequests:
         """Return all partitions.  One is idle until it gets a record after that was declared."""
         now = time.monotonic()
         running = {name for name, report in self._reports.items() if now - report.heard < LEASE}
+        retrying = {name for name, refused in self._refused.items() if now - refused < LEASE}
         idle = {*self._rows_with_arrivals(IDLE, DECLARE_IDLE), *newly_idle}
         idle.update(row for source in running for row in self._reports[source].idle)
 
         def partition(source: str, state: Partition) -> _SourcePartition:
             name = partition_name(source, state.name)
-            is_idle = (name, state.records) in idle
+            is_idle = (name, state.records) in idle and source not in retrying
+            if is_idle and state.newest is not None:
+                if self._change_logs >= _inputs_of(source, [state]):  # its last changes apply
+                    state = state._replace(mark=state.newest + duration_like(state.newest, INSTANT))
             return _SourcePartition(name, source, state, is_idle, source in running)
 
         feeders = [
@@ -219,8 +231,10 @@ class SourceRequests:
     def _watermark_time(self, end: EndInput) -> Any:
         """Return the time of a watermark, or None."""
         table = f"{PREFIX}input_{flatten_name(end.collection.name)}.passed"
-        rows = self._evaluator.contents(table) if table in self._names else []
-        return rows[0][1] if rows else None
+        if table not in self._names:
+            return None
+        times: list[Any] = [row[1] for row in self._evaluator.contents(table)]
+        return max(times + self._issued.get(end.collection.name, []), default=None)
 
     def _lateness_cutoff(self, inputs: set[str]) -> Any:
         """Return the time below which the node refuses the rows of some inputs, or None."""
@@ -289,7 +303,9 @@ class SourceRequests:
             and (floor := self._lateness_cutoff(inputs)) is not None
             and earliest < floor
         ):
+            self._refused[source] = time.monotonic()
             raise RequestError(PASSED)
+        self._refused.pop(source, None)
         feeders = self._partitions(positions | {source: (new, state)})
         batches = {
             name: _Batch(PackedRows(data), spans)
@@ -319,6 +335,10 @@ class SourceRequests:
         except Exception:
             self._evaluator.set_arrivals(before)
             raise
+        given = dict(inserts)
+        for end, _ in self._ends:
+            if end.watermark and (name := end.collection.name) in given:
+                self._issued[name] = [row[end.watermark.place] for row in given[name]]
 
     def _handle_lag(
         self,
@@ -415,7 +435,7 @@ class SourceRequests:
         }
 
 
-def _inputs_of(source: str, state: Sequence[Row]) -> set[str]:
+def _inputs_of(source: str, state: Sequence[Any]) -> set[str]:
     """Return the inputs that a source feeds."""
     others = (name for row in state for name in Partition(*row).other_inputs)
     return {source.partition(":")[0], *others}

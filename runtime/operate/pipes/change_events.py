@@ -9,7 +9,7 @@ from __future__ import annotations
 from base64 import b64decode
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from functools import lru_cache
 from hashlib import blake2b
@@ -103,6 +103,12 @@ class ChangeReader:
             change = UnreadableRecord(str(fault), value)
         is_delete = isinstance(change, dict) and change[OPERATION.name] == DELETE
         return change, LastChange(record.time, self._key_hash(record) if is_delete else "")
+
+    def read_clock(self) -> Any:
+        """Return the present as a value of the time column, or None if its unit is unknown."""
+        with suppress(BloomishError):
+            return self._time_value(datetime.now(UTC))
+        return None
 
     def _read_envelope(self, envelope: Any, schema: Any, record: Record) -> Any:
         operation = envelope["op"]

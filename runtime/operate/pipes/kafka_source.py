@@ -136,7 +136,7 @@ class KafkaSource(Source):
         offsets = self._list_offsets(OffsetSpec.latest(), [*self._positions])  # type: ignore[no-untyped-call]
         if isinstance(self._begin, datetime):
             milliseconds = max(0, (self._begin - EPOCH) // MILLISECOND)
-            found = self._list_offsets(OffsetSpec.for_timestamp(milliseconds), [*offsets])  # type: ignore[no-untyped-call]
+            found = self._list_offsets(OffsetSpec.for_timestamp(milliseconds), [*offsets])
             offsets |= {number: offset for number, offset in found.items() if offset >= 0}
         self._positions = {
             number: _Position(offsets[number], self._id) for number in self._positions

@@ -220,6 +220,10 @@ class RecordAdmission:
         """Let the latest rows pass if they are near a time that another partition has reached."""
         return self._decide_held_rows(state, lambda jumps: jumps.confirm(reached), batch)
 
+    def read_clock(self) -> Any:
+        """Return the present as a time of the first change log, or None if that is unknown."""
+        return next((reader.read_clock() for reader in self._change_readers.values()), None)
+
     def end(self, state: Partition, batch: SourceBatch) -> Partition:
         """End a partition, and decide its held rows."""
         return self._decide_held_rows(state, OutlierFilter.end, batch)._replace(has_ended=True)

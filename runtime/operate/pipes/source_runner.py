@@ -28,6 +28,7 @@ from bloomish.runtime.input.source_partitions import (
 from bloomish.runtime.input.timestamp_outliers import FOLLOWERS
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.status.dropped_rows_text import DropKey
+from bloomish.runtime.operate.pipes.driver_errors import Transient
 from bloomish.runtime.operate.pipes.dropped_row_notices import DropWatch
 from bloomish.runtime.operate.pipes.interface import Chunk, Record, Source, Unreachable
 from bloomish.runtime.operate.pipes.node_connections import (
@@ -192,7 +193,12 @@ class _SourceRunner:
 
     async def register_with_node(self) -> None:
         """Open the source, and let the node know that it exists."""
-        await self._open()
+        while not self._is_open:
+            try:
+                await self._open()
+            except Transient as fault:  # any other fault may come from a wrong URL
+                self._notes.waits(self.name, f"{self.name}: {fault}")
+                await asyncio.sleep(RETRY)
         is_old = DROP not in (await self._nodes.get(self.node)).collections
         if is_old and (self._feeding.other_inputs or self._feeding.idle_after is not None):
             raise BloomishError(
@@ -272,16 +278,17 @@ class _SourceRunner:
             await asyncio.sleep(NAP)
             return True
         self._undecided = []
+        idle = self._find_idle_partitions(chunks)
         if is_read and self._stop.ends_input:
             partitions = {
                 name: self._admission.end(partition, batch)
                 for name, partition in partitions.items()
             }
         else:
-            partitions = self._confirm_held_rows(partitions, batch)
+            partitions = self._confirm_held_rows(partitions, idle, batch)
         if has_moved := partitions != self._partitions:
             await self._commit(partitions, batch)
-        self._find_idle_partitions(chunks)
+        self._idle = [(name, partitions[name].records) for name in idle]
         if is_read:
             self._report_held_rows()
         if may_stop:
@@ -350,27 +357,31 @@ class _SourceRunner:
         self._notes.say_once((self.name, "undecided"), f"waiting: for a readable record\n  {first}")
 
     def _confirm_held_rows(
-        self, partitions: dict[str, Partition], batch: SourceBatch
+        self, partitions: dict[str, Partition], idle: Sequence[str], batch: SourceBatch
     ) -> dict[str, Partition]:
-        """Let the last rows of each partition pass if other partitions are near their times."""
-        times = [self._reached, *(state.newest for state in partitions.values())]
-        reached = max((known for known in times if known is not None), default=None)
-        return {
-            name: self._admission.confirm_held_rows(state, reached, batch)
-            if state.held and reached is not None and self._lags.get(name) == 0
-            else state
-            for name, state in partitions.items()
-        }
+        """Let the last rows of each partition pass if other partitions are near their times.
 
-    def _find_idle_partitions(self, chunks: Sequence[Chunk]) -> None:
+        In an idle partition of a change log, the clock confirms them, too.
+        """
+        times = [self._reached, *(state.newest for state in partitions.values())]
+        confirmed = dict(partitions)
+        for name, state in partitions.items():
+            if not state.held or self._lags.get(name) != 0:
+                continue
+            clock = self._admission.read_clock() if name in idle else None
+            if known := [reached for reached in (*times, clock) if reached is not None]:
+                confirmed[name] = self._admission.confirm_held_rows(state, max(known), batch)
+        return confirmed
+
+    def _find_idle_partitions(self, chunks: Sequence[Chunk]) -> list[str]:
         if (idle_after := self._feeding.idle_after) is None:
-            return
+            return []
         now = time.monotonic()
         for chunk in chunks:
             if chunk.records or chunk.lag or chunk.partition not in self._last_rows:
                 self._last_rows[chunk.partition] = now
-        self._idle = [
-            (name, self._partitions[name].records)
+        return [
+            name
             for name, last_row in self._last_rows.items()
             if now - last_row >= idle_after and not self._lags[name]
         ]

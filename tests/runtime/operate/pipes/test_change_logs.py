@@ -9,7 +9,7 @@ from typing import Literal
 
 import pytest
 
-from bloomish import BloomishError, ProgramError, coordinate, ir
+from bloomish import BloomishError, ProgramError, connect, coordinate, ir
 from bloomish.notation.columns import parse_column
 from bloomish.runtime.input.source_partitions import Partition
 from bloomish.runtime.input.time_parsing import TimeParser
@@ -22,7 +22,8 @@ from bloomish.runtime.operate.pipes.record_admission import (
 )
 from bloomish.runtime.operate.pipes.record_decoding import decode_chunk
 from bloomish.runtime.operate.pipes.source_batch import SourceBatch
-from tests.runtime.operate.pipes.pipeline import Pipeline
+from tests.analysis.streams import trials
+from tests.runtime.operate.pipes.pipeline import PATIENCE, Pipeline
 from tests.runtime.simulation.coordinated.trials import cluster_in
 
 SOURCE = SimpleNamespace(name="customers", place_name="offset", skips_blanks=False)
@@ -189,13 +190,20 @@ def test_a_wrong_declaration(old, new, said):
 @pytest.mark.slow
 def test_the_plan_says_how_ties_are_broken():
     def plan_of(text):
-        return str(coordinate(cluster_in(text)).plan).replace("\n", " ").replace("  ", " ")
+        return " ".join(str(coordinate(cluster_in(text)).plan).split())
 
-    assert "the changes of customer by their sequence" in " ".join(plan_of(SHOP).split())
+    assert "the changes of customer by their sequence" in plan_of(SHOP)
     plain = SHOP.replace('assume("changes", customer, key="id")', "")
-    assert "by the values of the rows" in " ".join(plan_of(plain).split())
+    assert "by the values of the rows" in plan_of(plain)
     lost = SHOP.replace("Wire.drop(node, who, t, s)", "Wire.drop(node, who, t, 0)")
-    assert "carries the changes of customer without their order" in " ".join(plan_of(lost).split())
+    assert "carries the changes of customer without their order" in plan_of(lost)
+
+
+@pytest.mark.slow
+def test_the_simulator_finds_the_results_of_the_sorted_changes(monkeypatch):
+    program = SimpleNamespace(text=SHOP.replace("sink=True", "final=True"))
+    monkeypatch.setattr(trials, "generated", lambda seed: program)
+    assert trials.outcome(1) == trials.Outcome("passed")
 
 
 @pytest.mark.slow
@@ -240,3 +248,8 @@ def test_a_quiet_change_log(tmp_path):
         pipeline.run("sink", "priced=out.jsonl", "--until-quiet")
         tiers = [(time, "basic" if time < 12_000 else "gold") for time in range(100, 19_900, 600)]
         assert pipeline.stored("out.jsonl") == [*tiers, (19_900, "late"), (21_000, "late")]
+        # Nothing follows this change, and no order is near it.
+        run([envelope("d", 90_000, id=1)], [], "--idle-after", 0)
+        pipeline.run("sink", "priced=out.jsonl", "--until-quiet")
+        with connect("till-0", cluster=pipeline.file, timeout=PATIENCE) as till:
+            assert till.contents("tiers") == []
