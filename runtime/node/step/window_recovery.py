@@ -196,12 +196,7 @@ class WindowRecovery:
             yield from self._failing(grouped, groups[: len(groups) // 2], now)
             yield from self._failing(grouped, groups[len(groups) // 2 :], now)
             return
-        rows = [row for row in failure.rows if row[0] != try_]
-        rule = grouped.rule
-        yield (
-            groups[0],
-            TickFailed(grouped.collection, rows, failure.message, rule.span, failure.cause),
-        )
+        yield groups[0], _in_user_terms(grouped, failure)
 
     def _resume(self, waiting: WaitingRule, view: str) -> None:
         """Resume a view in a tick that closes no window, so that no arrived row gets the blame."""
@@ -243,6 +238,11 @@ class WindowRecovery:
     def explain(self, view: str) -> Message:
         """Return why a view is suspended, and the fix.  It shows no value of a row."""
         failure = self._suspended.views[view]
+        waiting = self._waiting.get(outermost_path(view))
+        if waiting is not None:
+            for grouped in _rules_of(waiting, view):
+                if grouped.rule.name == failure.rule:
+                    failure = _in_user_terms(grouped, failure)
         message = Message.of(failure.message)
         what = f"{failure.place} fails on the stored rows"
         fix = "correct the rule or the rows; the node tries again by itself"
@@ -251,15 +251,22 @@ class WindowRecovery:
             fix = message.cure
         elif failure.cause:
             what += f" with {failure.cause}"
-        if (path := outermost_path(view)) in self._window:
-            head = self._waiting[path].head.name
-            what += f". {head} waits at the window {value_text(self._window[path])}"
+        if waiting and waiting.path in self._window:
+            window = value_text(self._window[waiting.path])
+            what += f". {waiting.head.name} waits at the window {window}"
             fix += f". Or {SKIP_HELP}"
         return Message(what, fix)
 
 
 def _rules_of(waiting: WaitingRule, view: str) -> list[GroupedRule]:
     return [grouped for grouped in waiting.rules if grouped.rule.head == view]
+
+
+def _in_user_terms(grouped: GroupedRule, failure: TickFailed) -> TickFailed:
+    """Return a failure that names the rule by its head, as the user has written it."""
+    rows = [row for row in failure.rows if row[0] != grouped.name("try")]
+    name = f"the rule for {grouped.collection}"
+    return TickFailed(name, rows, failure.message, grouped.rule.span, failure.cause)
 
 
 def _head(grouped: GroupedRule, group: Row) -> Row:

@@ -159,7 +159,7 @@ def test_a_window_that_is_too_large_alone_names_the_limit(option, tmp_path, monk
     else:
         (view,) = node.core.suspended.views
         why = node.core.windows.explain(view)
-        assert "program.py:" in why.what and "the limit is" in why.what
+        assert "the rule for pairs" in why.what and "the limit is" in why.what
         assert "BLOOMISH_TICK_VALUES" in why.cure and "bloomish skip" in why.cure
 
 

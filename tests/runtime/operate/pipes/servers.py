@@ -123,7 +123,9 @@ class Broker(Server):
 
 
 class Postgresql(Server):
-    def __init__(self, folder):
+    """A new server, or a standby that follows a `primary`."""
+
+    def __init__(self, folder, primary=None):
         port, tools = free_port(), programs()
         self.port, self.folder = port, Path(folder)
         self.url = f"postgresql://postgres@127.0.0.1:{port}/postgres"
@@ -133,9 +135,11 @@ class Postgresql(Server):
         if user:
             shutil.chown(folder, "nobody")
         first = "-D data -U postgres --no-sync --auth trust --encoding UTF8 --locale C".split()
-        subprocess.run(
-            [tools / "initdb", *first], check=True, capture_output=True, cwd=folder, **user
-        )
+        creation = [tools / "initdb", *first]
+        if primary:
+            copying = "-D data --no-sync --write-recovery-conf --checkpoint fast".split()
+            creation = [tools / "pg_basebackup", "--dbname", primary.url, *copying]
+        subprocess.run(creation, check=True, capture_output=True, cwd=folder, **user)
         settings = f"--port={port}", "--listen_addresses=127.0.0.1", "--unix_socket_directories="
         command = [tools / "postgres", "-D", "data", *settings, "--fsync=off"]
         super().__init__(command, signal.SIGQUIT, cwd=folder, **user)

@@ -5,7 +5,7 @@ import os
 import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import ExitStack, closing
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from random import Random
@@ -22,6 +22,7 @@ from bloomish.runtime.operate.pipes.interface import Incomplete, Replaced
 from bloomish.runtime.operate.pipes.upserts import Upsert
 from tests.runtime.operate.pipes.pipeline import PATIENCE, Pipeline, wait_until
 from tests.runtime.operate.pipes.test_kafka import read_all
+from tests.runtime.operate.pipes.test_sink_retries import COPY
 from tests.runtime.operate.pipes.test_upserts import (
     CHANGES,
     CHANGING,
@@ -309,3 +310,36 @@ def test_a_keyed_table_is_right_after_a_failover_and_a_second_sink(postgresql, t
         assert "a newer sink writes to the table level" in pipeline.log("old")
         pipeline.run(*sink, "--until-quiet")
     assert dict(postgresql.rows("SELECT item, count FROM level")) == stock_after(moves)
+
+
+@pytest.mark.parametrize("loses_a_commit", [False, True])
+def test_a_sink_follows_a_promoted_standby_unless_that_lacks_results(loses_a_commit, tmp_path):
+    from tests.runtime.operate.pipes.servers import Postgresql, running
+
+    def feed(number):
+        pipeline.append("given.jsonl", [json.dumps([number])])
+        pipeline.run("source", "given=given.jsonl", "--until-quiet")
+
+    with ExitStack() as stack:
+        primary = stack.enter_context(running(Postgresql))
+        standby = stack.enter_context(running(Postgresql, primary))
+        pipeline = stack.enter_context(Pipeline(tmp_path, COPY, ["node-0"]))
+        hosts = f"127.0.0.1:{standby.port},127.0.0.1:{primary.port}"
+        pipeline.start("sink", "sink", f"copy=postgresql://postgres@{hosts}/postgres")
+        feed(1)
+        wait_until(lambda: standby.rows("SELECT n FROM copy"))
+        if loses_a_commit:
+            standby.close()
+            feed(2)
+            wait_until(lambda: "stored 2 results" in pipeline.run("status", status=None))
+        primary.close()
+        if loses_a_commit:
+            standby.start()
+        feed(3)
+        wait_until(lambda: "read-only" in pipeline.log("sink"))
+        standby.run("SELECT pg_promote()")
+        if loses_a_commit:
+            assert pipeline.processes["sink"].wait(PATIENCE) == 1
+            assert "has lost its last commits" in pipeline.log("sink")
+        else:
+            wait_until(lambda: standby.rows("SELECT n FROM copy ORDER BY n") == [(1,), (3,)])

@@ -8,7 +8,8 @@ from random import Random
 
 import pytest
 
-from bloomish import BloomishError, ProgramError, ir, output
+from bloomish import BloomishError, ProgramError, check, coordinate, ir, output
+from bloomish.cli.show import as_source_text
 from bloomish.pipes import Cursor, Results
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.startup import load_node_program
@@ -168,3 +169,40 @@ def test_a_key_of_two_nodes_is_refused_also_after_a_restart_of_the_sink(tmp_path
         feed("shop-1", "nail", 3)
         assert pipeline.processes["sink"].wait(60) == 1 and refusal in pipeline.log("sink")
         assert refusal in pipeline.run(*sink, status=1)
+
+
+MIRROR = """
+from bloomish import *
+from bloomish import _
+number, op, tier, time = variables("number op tier time")
+class Mirror(Program):
+    customer = input(op=str, id=int, tier=str, time=int, sequence=int)
+    assume("changes", customer, key="id")
+    watermark = input(time=int)
+    assume("ends", watermark, below="time")
+    customers = output(id=int, tier=str, gone=bool, sink=True, upsert="id", delete_if="gone")
+    customers(number, tier, op == "d") <= customer(op, number, tier, _, _)
+cluster = Cluster(node=Mirror)
+"""
+
+
+@pytest.mark.slow
+def test_a_change_log_is_mirrored_although_all_changes_have_one_time(tmp_path):
+    changes = [("c", 1, "z"), ("u", 1, "a"), ("u", 1, "z"), ("c", 2, "b"), ("d", 2, "b")]
+    changes += [("c", 3, "y"), ("d", 3, "y"), ("c", 3, "c")]
+    with Pipeline(tmp_path, MIRROR, ["node-0"]) as pipeline:
+        pipeline.append("log.jsonl", (json.dumps([*change, 7]) for change in changes))
+        pipeline.run("source", "customer=log.jsonl", "--lateness", 0, "--time-unit", "s", "--end")
+        pipeline.run("sink", "customers=out.sqlite", "--until-quiet")
+    stored = rows_in(tmp_path / "out.sqlite", "SELECT * FROM customers ORDER BY id")
+    assert stored == [(1, "z"), (3, "c")]
+
+
+@pytest.mark.slow
+def test_the_printed_program_keeps_the_options_and_passes_the_check(tmp_path):
+    path = tmp_path / "program.py"
+    path.write_text(MIRROR.replace("sink=", "skip_failing=True, sink="))
+    printed = as_source_text(coordinate(str(path)).deployed.deployment)
+    assert 'upsert="id", delete_if="gone", skip_failing=True' in " ".join(printed.split())
+    (tmp_path / "printed.py").write_text(printed)
+    assert check(str(tmp_path / "printed.py")).status == 0
