@@ -264,7 +264,10 @@ class CoordinationPlan:
             f"{insertion.title} at {insertion.role}: {rewrite(insertion.what, insertion.roles)}"
             for insertion in self.insertions
         ]
-        lines += (f"refused: {refusal.describe(self.rule_locations)}" for refusal in self.refusals)
+        lines += (
+            f"nothing inserted: {refusal.describe(self.rule_locations)}"
+            for refusal in self.refusals
+        )
         lines += (f"warning: {rewrite(warning)}" for warning in self.warnings)
         return "\n".join(lines) or "nothing to insert"
 
