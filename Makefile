@@ -80,6 +80,7 @@ test-hosted: .venv/for-test build/hosts build/kafka
 	PYTHONPATH=$(CURDIR)/build/hosts $(BIN)/python -m pytest --tier hosted \
 		tests/runtime/operate/cluster/test_ray.py tests/runtime/client/test_forks.py \
 		tests/operations/test_hosts.py tests/runtime/operate/pipes/test_kafka.py \
+		tests/runtime/operate/pipes/test_kafka_source.py \
 		tests/runtime/operate/pipes/test_sink_servers.py
 
 build/kubernetes/complete: pyproject.toml tests/kubernetes/cluster.sh | .venv/for-test
