@@ -67,10 +67,10 @@ def _locally_changed_tables(system: AnalysisGraph, input: str) -> list[str]:
     if any(sent for _, sent in tables):
         return []
     own = (table for table, _ in tables if not table.collection.inserted_by)
-    return [table.collection.name for table in own if not _empties_itself(system, table.id)]
+    return [table.collection.name for table in own if not _is_one_tick_table(system, table.id)]
 
 
-def _empties_itself(system: AnalysisGraph, table: str) -> bool:
+def _is_one_tick_table(system: AnalysisGraph, table: str) -> bool:
     """Return whether a table only holds a request for one tick: `asked(x) <- asked(x)`."""
     return any(
         unit.op == "<-" and unit.body == (ir.Atom(unit.rule.head, unit.uses[0].atom.args),)
