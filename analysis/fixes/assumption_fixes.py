@@ -39,15 +39,17 @@ def key_declaration_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix
             yield _key_fix(system, id, len(keys | address))
     for id, keys in places:
         node = system.nodes[id]
-        if id in system.external or (node.keys and not (node.lattices or _is_updated(system, id))):
+        if id in system.external or (
+            node.keys and not (node.lattices or _has_update_rule(system, id))
+        ):
             yield _dependency_assumption_fix(system, unit.role, id, keys)
     head = system.nodes[unit.head]
     is_computed = any(_is_computed(system, head.id, place) for place in head.plain_values)
-    if is_computed and not _is_updated(system, head.id):
+    if is_computed and not _has_update_rule(system, head.id):
         yield _dependency_assumption_fix(system, unit.role, head.id, frozenset(head.keys))
 
 
-def _is_updated(system: AnalysisGraph, id: str) -> bool:
+def _has_update_rule(system: AnalysisGraph, id: str) -> bool:
     """Return whether a rule replaces a row that it reads.  A key then has several rows in turn."""
     replacing = (unit for unit in system.producers[id] if unit.op == "<+-")
     return any(use.node == id for unit in replacing for use in unit.positives)

@@ -109,11 +109,15 @@ def _key_removal_fixes(
             if heads := next(settled, None):
                 yield (
                     point.id,
-                    _as_confirmed(drop_keys(system, heads), report, point, remaining_points(heads)),
+                    _make_confirmed_fix(
+                        drop_keys(system, heads), report, point, remaining_points(heads)
+                    ),
                 )
 
 
-def _as_confirmed(fix: Fix, report: Report, point: Point, left: Container[PointSignature]) -> Fix:
+def _make_confirmed_fix(
+    fix: Fix, report: Report, point: Point, left: Container[PointSignature]
+) -> Fix:
     """Return a fix that settles a point, with the other points that are `left` after it."""
     leaves = (rival.id for rival in report.rivals(point) if _point_signature(rival) in left)
     return replace(fix, confirmed=True, leaves=tuple(leaves))
@@ -138,7 +142,7 @@ def _confirm_delivery_fix(
         for kind in _unguarded_signatures(report)
         if kind[2] != point.kind or kind[:2] in losing
     }
-    return _as_confirmed(fix, report, point, left)
+    return _make_confirmed_fix(fix, report, point, left)
 
 
 def _find_working_fixes(
@@ -216,7 +220,7 @@ def _verify_fix(system: AnalysisGraph, report: Report, point: Point, fix: Fix) -
                 return None
     left = _unguarded_signatures(VerdictJudge(after, evidence, labelled=False).report())
     return (
-        _as_confirmed(fix, report, point, left)
+        _make_confirmed_fix(fix, report, point, left)
         if left <= _unguarded_signatures(report) - {settled}
         else None
     )
