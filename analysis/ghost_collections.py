@@ -32,7 +32,7 @@ def without_ghosts(target: ir.Program | ir.Deployment) -> ir.Program | ir.Deploy
     }
     bare = [_program_without_ghosts(program, wires) for program in programs]
     if any(
-        _can_conflict(collection)
+        _can_have_key_conflict(collection)
         for program, rest in zip(programs, bare, strict=True)
         for collection in {*program.collections}.difference(rest.collections)
     ):
@@ -52,7 +52,7 @@ def ghost_names(program: ir.Program) -> set[str]:
     }
 
 
-def _can_conflict(collection: ir.Collection) -> bool:
+def _can_have_key_conflict(collection: ir.Collection) -> bool:
     """Return whether two rows can have one key, and differ in a column that does not merge."""
     merging = [isinstance(column.type, ir.Lattice) for column in collection.columns]
     keys = [column.key for column in collection.columns]
