@@ -568,7 +568,7 @@ class RuleEncoder:
         group = [term for value in plain for term in values.terms(value)]
         xs = theory.variables(term.sort for term in group)
         operands = [scope.value(expr) for expr in (arg.value, arg.by) if expr is not None]
-        exact = all(operand.is_certain for operand in operands)
+        exact = all(operand.is_ordered_non_null for operand in operands)
         if arg.name == "index":
             if not exact or not self.lean:
                 raise UnsupportedRule("it uses `index`")
@@ -617,7 +617,7 @@ class RuleEncoder:
             limits = [Clause((), TRUE, [SymbolicValue(term, INT)]) for term in ints]
             for expr in _upper_bound_variables(rule, arg.value):
                 limit = scope.value(expr)
-                if limit.type == INT and limit.is_certain and limit not in plain:
+                if limit.type == INT and limit.is_ordered_non_null and limit not in plain:
                     limits.append(matches.where(all_equal(group, xs))._replace(row=[limit]))
             self.bound_count(
                 rule, place, counted, values.aggregate_total("size", bag(*xs), sorts), limits

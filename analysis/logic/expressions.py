@@ -76,7 +76,7 @@ class MatchScope:
         if isinstance(expr, ir.Const):
             return values.constant(expr.value, type_)
         if isinstance(expr, ir.SetExpr) and (element := lattice_arguments(plain, "SetUnion")):
-            return values.set_of(
+            return values.make_set(
                 [self.column_value(item, element[0]) for item in expr.items], plain
             )
         if isinstance(expr, ir.MapExpr) and (entry := lattice_arguments(plain, "MapUnion")):
@@ -150,8 +150,8 @@ class MatchScope:
             case ir.SetExpr(items):
                 elements = [*map(self.value, items)]
                 kinds = {(element.type, element.bottom) for element in elements}
-                if len(kinds) == 1 and elements[0].is_certain:
-                    return values.set_of(elements, ir.Lattice("SetUnion", (elements[0].type,)))
+                if len(kinds) == 1 and elements[0].is_ordered_non_null:
+                    return values.make_set(elements, ir.Lattice("SetUnion", (elements[0].type,)))
                 return values.unknown("set", elements, ANY)
             case ir.MapExpr(pairs):
                 return values.unknown(
@@ -285,7 +285,9 @@ class MatchScope:
             name, declared, own, given, result
         )
         optional = is_ordered(carrier(result)) and not (rises and result == ir.Lattice("Bool"))
-        optional &= not (is_ordered(declared) and all(value.is_certain for value in (own, *given)))
+        optional &= not (
+            is_ordered(declared) and all(value.is_ordered_non_null for value in (own, *given))
+        )
         marked = self.checker.schema.lattices.get(getattr(declared, "name", ""))
         if rises and marked and name in dict(marked.methods):
             values.marks.add(marked)

@@ -35,7 +35,7 @@ class OptionalValues(ValueEncoder):
         return super().constant(None, ANY).term
 
     def constant(self, value: object, type_: ir.Type) -> SymbolicValue:
-        if (inner := _inside_optional(carrier(type_))) is None:
+        if (inner := _ordered_inner_type(carrier(type_))) is None:
             return super().constant(value, type_)
         if value is None:
             return SymbolicValue(self.none, carrier(type_))
@@ -43,17 +43,17 @@ class OptionalValues(ValueEncoder):
 
     def cast_to_column(self, value: SymbolicValue, type_: ir.Type) -> SymbolicValue:
         plain = carrier(type_)
-        if _inside_optional(value.type) and plain == ANY:
+        if _ordered_inner_type(value.type) and plain == ANY:
             return value._replace(type=ANY)
-        if _inside_optional(value.type) == plain:
+        if _ordered_inner_type(value.type) == plain:
             return SymbolicValue(
                 self._from_any(value.term, plain), plain, equal(value.term, self.none)
             )
-        if _inside_optional(plain) and value == super().constant(None, ANY):
+        if _ordered_inner_type(plain) and value == super().constant(None, ANY):
             return SymbolicValue(self.none, plain)
-        if _inside_optional(plain) == value.type:
+        if _ordered_inner_type(plain) == value.type:
             return SymbolicValue(if_(value.bottom, self.none, self._as_any(value)), plain)
-        if plain == ANY and value.is_certain:
+        if plain == ANY and value.is_ordered_non_null:
             return SymbolicValue(self._as_any(value), ANY)
         return super().cast_to_column(value, type_)
 
@@ -102,7 +102,7 @@ class ExampleValues(OptionalValues):
         )
 
 
-def _inside_optional(type_: ir.Type) -> ir.Type | None:
+def _ordered_inner_type(type_: ir.Type) -> ir.Type | None:
     """Return the T of a `T | None`, if T is ordered."""
     inner = getattr(type_, "of", None) if is_optional(type_) else None
     return inner if inner and is_ordered(inner) else None
@@ -134,7 +134,7 @@ class IntegerScope(MatchScope):
         """Return a comparison or arithmetic.  A `T | None` equals only the same T, or None."""
         if op == "==":
             for value, other in ((left, right), (right, left)):
-                if inner := _inside_optional(value.type):
+                if inner := _ordered_inner_type(value.type):
                     if other.type in (inner, value.type) or other == self.values.constant(
                         None, ANY
                     ):

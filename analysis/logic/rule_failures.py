@@ -114,7 +114,7 @@ def _operation_raises_formula(scope: MatchScope, node: ir.HeadArg | ir.Literal) 
                 return FALSE
             plain = plain_methods(receiver).get(method)
             # A float may be too large for a date, but the clock is not.
-            if plain and plain.total and (receiver != FLOAT or _is_clock(node.receiver)):
+            if plain and plain.total and (receiver != FLOAT or _is_clock_expression(node.receiver)):
                 return FALSE
             name = (".", method)
         case ir.Field(_, place, type_):
@@ -130,7 +130,7 @@ def _are_ordered_types(types: set[ir.Type]) -> bool:
     return all(map(is_ordered, types))
 
 
-def _is_clock(expr: ir.Expr) -> bool:
+def _is_clock_expression(expr: ir.Expr) -> bool:
     """Return whether an expression is `now()`, perhaps with an offset."""
     match expr:
         case ir.Binary("+" | "-", ir.Now(), ir.Const(int() | float() as seconds)):

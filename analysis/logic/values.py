@@ -66,7 +66,7 @@ class SymbolicValue(NamedTuple):
     items: tuple[SymbolicValue, ...] | None = None
 
     @property
-    def is_certain(self) -> bool:
+    def is_ordered_non_null(self) -> bool:
         """Whether the value is never None, and is ordered like the number that encodes it."""
         return is_ordered(self.type) and self.bottom == FALSE
 
@@ -184,7 +184,7 @@ class ValueEncoder:
             if len(value) == len(plain.items):
                 return self.make_tuple([*map(self.constant, value, plain.items)])
         if isinstance(value, frozenset) and (element := lattice_arguments(plain, "SetUnion")):
-            return self.set_of(
+            return self.make_set(
                 [self.constant(member, element[0]) for member in sorted(value)], plain
             )
         if plain == ANY and is_ordered(own := type_of(value)):
@@ -196,8 +196,8 @@ class ValueEncoder:
         )
 
     def make_tuple(self, items: Sequence[SymbolicValue]) -> SymbolicValue:
-        """Return the tuple of `items`.  It is an unknown value unless each item `is_certain`."""
-        if not all(item.is_certain for item in items):
+        """Return the tuple of `items`.  It is an unknown value unless each item `is_ordered_non_null`."""
+        if not all(item.is_ordered_non_null for item in items):
             return self.unknown("tuple", items, ANY)
         type_ = ir.TupleOf(tuple(item.type for item in items))
         term = self._apply_injection(type_, [item.term for item in items])
@@ -272,10 +272,12 @@ class ValueEncoder:
         plain = carrier(type_)
         if value.type == plain:
             return value
-        if plain == ANY and value.is_certain:
+        if plain == ANY and value.is_ordered_non_null:
             return SymbolicValue(self._apply_injection(("any", value.type), [value.term]), ANY)
         optional = not takes_none(plain)
-        return self.unknown("cast", [value], plain, bottom=optional and not value.is_certain)
+        return self.unknown(
+            "cast", [value], plain, bottom=optional and not value.is_ordered_non_null
+        )
 
     def same(self, left: SymbolicValue, right: SymbolicValue) -> Term:
         """Return the formula that two values are identical, as a join compares them."""
@@ -336,7 +338,7 @@ class ValueEncoder:
         type_ = lattice_arguments(whole.type, "MapUnion")[1]
         return self.uninterpreted_value(("at", whole.type), [whole.term, key], type_)
 
-    def set_of(self, elements: Sequence[SymbolicValue], type_: ir.Type) -> SymbolicValue:
+    def make_set(self, elements: Sequence[SymbolicValue], type_: ir.Type) -> SymbolicValue:
         """Return the set that has just these elements."""
         name = self.unknown("set", elements, type_)
         return name._replace(
