@@ -314,7 +314,7 @@ class FunctionalDependencies:
         return _variables_determined_by(part.items[1]) if fixed and len(part.items) == 2 else ()
 
     def _is_known(self, term: ir.HeadArg, names: Iterable[str], level: DependencyScope) -> bool:
-        return _is_fixed(term, level) and variables_of(term) <= set(names)
+        return _is_determined_by_variables(term, level) and variables_of(term) <= set(names)
 
 
 class _VariableEqualities:
@@ -332,7 +332,7 @@ class _VariableEqualities:
 
     def is_equal(self, arg: ir.HeadArg, other: ir.HeadArg) -> bool:
         """Return whether two terms have equal values."""
-        return _is_fixed(arg, self.level) and all(
+        return _is_determined_by_variables(arg, self.level) and all(
             (item.name, rival.name) in self.equal
             if isinstance(item, ir.Var) and isinstance(rival, ir.Var)
             else item == rival and not variables_of(item)
@@ -340,7 +340,7 @@ class _VariableEqualities:
         )
 
 
-def _is_fixed(term: ir.HeadArg, level: DependencyScope) -> bool:
+def _is_determined_by_variables(term: ir.HeadArg, level: DependencyScope) -> bool:
     """Return whether the variables of a term determine its value among the rows of a level."""
     return not isinstance(term, (ir.Wild, ir.Aggregate)) and not mentions(
         term, *_varying_expression_types(level)

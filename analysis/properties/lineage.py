@@ -160,7 +160,9 @@ class Lineage:
     def _timer_driven_collections(self) -> frozenset[str]:
         """Return the timers, and the views that only have rows in ticks in which one fires."""
         timers = {id for id, node in self.system.nodes.items() if node.kind == "periodic"}
-        return self._views_requiring(timers, lambda unit: unit.op == "<=", lambda unit: False)
+        return self._views_requiring_rows_of(
+            timers, lambda unit: unit.op == "<=", lambda unit: False
+        )
 
     def is_event_triggered(self, unit: RuleNode) -> bool:
         """Return whether a rule fires only in ticks in which it reads a one-tick row."""
@@ -173,11 +175,11 @@ class Lineage:
         facts = self.system.facts
         given = {id for id, node in nodes.items() if node.kind in SOURCES}
         given |= {id for id in self.logs if not nodes[id].persisted}
-        return self._views_requiring(
+        return self._views_requiring_rows_of(
             given, lambda unit: unit.head not in facts, self.reads_one_slot
         )
 
-    def _views_requiring(
+    def _views_requiring_rows_of(
         self, given: Set[str], may: Callable[[RuleNode], bool], does: Callable[[RuleNode], bool]
     ) -> frozenset[str]:
         """Return `given`, and the views that have rows only when one of `given` has a row.
@@ -426,10 +428,10 @@ class Lineage:
         return frozenset(() if alone else declared.lattices)
 
     def _trace_rule(self, unit: RuleNode, target: str) -> dict[int, frozenset[int]] | None:
-        use = self._carrying_atom(unit, target)
+        use = self._atom_copying_most_columns(unit, target)
         return None if use is None else self._carried_columns(unit, use, target)
 
-    def _carrying_atom(self, unit: RuleNode, target: str) -> BodyAtom | None:
+    def _atom_copying_most_columns(self, unit: RuleNode, target: str) -> BodyAtom | None:
         """Return the atom that copies the most columns of a `target` row into the head, or None.
 
         Two atoms may come from different rows, so their columns cannot be put together.
@@ -477,7 +479,7 @@ class Lineage:
         for unit in self.system.producers[node]:
             if unit.op == "<-" or node in seen:
                 continue
-            use = self._carrying_atom(unit, channel)
+            use = self._atom_copying_most_columns(unit, channel)
             columns = (
                 self.address_columns(use.node, channel, seen | {node}) if use else frozenset[int]()
             )
