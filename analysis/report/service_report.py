@@ -70,7 +70,7 @@ def select_operations(service: Explained, name: str) -> list[OperationExplanatio
         for explanation in service.operations
         if name
         in (explanation.operation.name, f"{service.program.name}.{explanation.operation.name}")
-        or line in (str(explanation.span.line), str(_cause_span(explanation).line))
+        or line in (str(explanation.span.line), str(_ordering_cause_span(explanation).line))
     ]
 
 
@@ -101,7 +101,7 @@ def short_lines(service: Explained, room: int) -> list[str]:
                 ]
                 larger = blocks | {
                     explanation.operation.name: _operation_lines(
-                        explanation, _cause_span(explanation), details
+                        explanation, _ordering_cause_span(explanation), details
                     )
                 }
                 if screen_height([*top, *bottom, *chain(*larger.values())]) < room:
@@ -117,7 +117,7 @@ def _is_ordered_for_time(explanation: OperationExplanation) -> bool:
     return explanation.rule is not None and mentions(explanation.rule, ir.Now)
 
 
-def _cause_span(explanation: OperationExplanation) -> ir.Span:
+def _ordering_cause_span(explanation: OperationExplanation) -> ir.Span:
     """Return the first rule that makes an operation ordered, or else its declaration."""
     spans = (
         rule.span
@@ -146,7 +146,7 @@ def _grouped_class_lines(operations: Sequence[OperationExplanation]) -> Iterator
     for (word, reason), explanations in alike.items():
         names = ", ".join(explanation.operation.name for explanation in explanations)
         line = (
-            _cause_span(explanations[0]).line
+            _ordering_cause_span(explanations[0]).line
             if word == "ordered" and (explanations[0].rule or explanations[0].rules)
             else 0
         )

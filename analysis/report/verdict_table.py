@@ -36,7 +36,9 @@ def verdict_lines(report: Report, every: bool, explained: bool) -> Iterator[str]
     else:
         protocols = _verdicts_by_protocol(report)
         single = [
-            verdict for verdict in report.verdicts if not (_is_folded(verdict) or verdict.protocol)
+            verdict
+            for verdict in report.verdicts
+            if not (_is_protocol_internal_verdict(verdict) or verdict.protocol)
         ]
     inner = {} if explained else _protocol_internal_verdicts(report)
     names = (*protocols, *inner, *(verdict.collection for verdict in single))
@@ -79,7 +81,7 @@ def lines_by_verdict(report: Report) -> Iterator[str]:
         )
 
 
-def _is_folded(verdict: Verdict) -> bool:
+def _is_protocol_internal_verdict(verdict: Verdict) -> bool:
     """Return whether a verdict is on a protocol's own collection, or on a deduplication outbox."""
     is_voice = Path(verdict.span.file).match("programs/log/voice.py")
     return verdict.word == "protocol" or (is_voice and verdict.word == "ordered")
@@ -89,7 +91,7 @@ def _verdicts_by_protocol(report: Report) -> dict[str, list[Verdict]]:
     """Return the collections of each protocol, by the role or the embedded module that runs it."""
     protocols: dict[str, list[Verdict]] = {}
     for verdict in report.verdicts:
-        if _is_folded(verdict):
+        if _is_protocol_internal_verdict(verdict):
             module = verdict.collection.rpartition(".")[0]
             protocols.setdefault(module or report.name, []).append(verdict)
     return protocols
