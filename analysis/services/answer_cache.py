@@ -17,7 +17,7 @@ from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.logic.solver_cache_file import answer_file
 from bloomish.analysis.result_cache import source_version
 from bloomish.analysis.services.footprints import Footprints
-from bloomish.analysis.services.solver_budget import is_limited
+from bloomish.analysis.services.solver_budget import has_solver_budget
 from bloomish.ir.json import to_json
 from bloomish.ir.walk import atoms_of
 
@@ -37,9 +37,11 @@ class AnswerCache:
 
         Within a budget of steps, no answer is cached, because the budget must pay for each one.
         """
-        if is_limited():
+        if has_solver_budget():
             return find_out()
-        digest = _digest(question, self._shared_digest, *map(self._read_by, operations))
+        digest = _digest(
+            question, self._invariants_and_declarations_digest, *map(self._read_by, operations)
+        )
         file = answer_file(cache_folder() / "questions.txt", r".*\]")
         line = file.get_or_compute(digest, lambda: json.dumps([find_out()]))
         try:
@@ -48,7 +50,7 @@ class AnswerCache:
             return find_out()
 
     @cached_property
-    def _shared_digest(self) -> str:
+    def _invariants_and_declarations_digest(self) -> str:
         """A digest of the invariants, which define the legal states, and of the declarations."""
         footprints = self._footprints
         program = footprints.written.program

@@ -204,9 +204,9 @@ class Footprints:
             else:
                 # A scratch normally counts only through the rules that read it. It counts by itself
                 # if computing it can fail the call.
-                unread = rule.head.startswith(part_name(operation, "")) or not self._is_plain(
-                    rule.head
-                )
+                unread = rule.head.startswith(
+                    part_name(operation, "")
+                ) or not self._is_infallible_scratch(rule.head)
                 signs |= self._both_polarities([rule.head] if unread else [])
         stale = tuple(stale_reads(self.written, operation))
         signs = {(table, sign) for table, sign in signs if table not in stale}
@@ -265,7 +265,7 @@ class Footprints:
         """Return how new rows in tables change a collection."""
         if self.written.collections[collection].kind == "table":
             return frozenset({(collection, 1)})
-        if collection in self.recursive or not self._is_plain(collection):
+        if collection in self.recursive or not self._is_infallible_scratch(collection):
             return self._both_polarities([collection])
         return frozenset[tuple[str, int]]().union(
             *map(self._rule_polarities, self.rules[collection])
@@ -295,7 +295,7 @@ class Footprints:
             for is_changing, arg in zip(changing, atom.args, strict=True)
         )
 
-    def _is_plain(self, scratch: str) -> bool:
+    def _is_infallible_scratch(self, scratch: str) -> bool:
         """Return whether a scratch only joins, filters and copies rows, which never fails."""
         collections = self.written.collections
         rules = self.rules[scratch]

@@ -84,7 +84,7 @@ def read_locked_decisions(service: Compiled) -> tuple[dict[str, Decision], str] 
         return None
     if entry.get("digest") != service_digest(service):
         raise _lock_file_error(file, f"is outdated: {program.name} has changed since")
-    if entry.get("prover", 1) < PROVER and _was_misjudged(Written(program)):
+    if entry.get("prover", 1) < PROVER and _may_have_outdated_class(Written(program)):
         log.warning(
             "%s is ignored, because release 0.5.0 could class an operation of %s wrongly\n"
             "  help: write it anew with `bloomish coordinate %s --save-plan`",
@@ -103,7 +103,7 @@ def read_locked_decisions(service: Compiled) -> tuple[dict[str, Decision], str] 
     return {operation.name: decisions[operation.name] for operation in calls}, str(file)
 
 
-def _was_misjudged(service: Written) -> bool:
+def _may_have_outdated_class(service: Written) -> bool:
     """Return whether an older prover may have given an operation the wrong class.
 
     That is possible in two cases.  An operation's answer has a lattice column.  Or a drop relies on

@@ -100,7 +100,7 @@ def _is_partitioned(service: Compiled) -> bool:
     return Written(service.program).service.partition is not None
 
 
-def shipped_plans(programs: Iterable[Compiled]) -> dict[Path, str]:
+def lock_files_of_services(programs: Iterable[Compiled]) -> dict[Path, str]:
     """Return the lock files of the services among some programs, including unsaved ones."""
     entries: dict[Path, dict[str, Any]] = {}
     for service in programs:

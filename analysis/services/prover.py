@@ -210,13 +210,13 @@ class Prover:
         for question in questions:
             # Look for a counterexample before a long search for a proof, because one obstacle
             # makes all proofs useless.
-            if not shortcut and self.is_hard(question):
+            if not shortcut and self.survives_quick_solve(question):
                 if shortcut := next(shortcuts, None):
                     yield Obstacle(shortcut, "sat")
             if question != shortcut:
                 yield from self.unproved_questions([question])
 
-    def is_hard(self, question: PairQuestion) -> bool:
+    def survives_quick_solve(self, question: PairQuestion) -> bool:
         """Return whether a quick try of the solver leaves a question open."""
         return self._first_try(question.canonical_form())[0] == "unknown"
 
@@ -354,7 +354,7 @@ class Prover:
         given, claims = self._premises_and_claims(machine, question, lemmas=True)
         if solve(machine.theory, _negated_claims(given, claims), RLIMIT, "narrow") == "unsat":
             return True
-        return all(_is_entailed(machine.theory, given, *claim) for claim in claims)
+        return all(_is_claim_proved(machine.theory, given, *claim) for claim in claims)
 
     def _is_stable_under_growth(self, f: str, g: str) -> bool:
         """Return whether `g` only adds to tables, and `f` is stable however these tables grow.
@@ -500,7 +500,7 @@ class Prover:
             if state is not asked.state:
                 return None
             lemma = machine.same_matches(rule, known.state, state)
-            return known.state if _is_entailed(machine.theory, given, lemma) else None
+            return known.state if _is_claim_proved(machine.theory, given, lemma) else None
 
         if lemmas:
             machine.twin = twin
@@ -514,7 +514,7 @@ def _negated_claims(given: Iterable[Term], claims: Iterable[Claim]) -> Term:
     return and_(*given, not_(and_(*(claim for claim, _ in claims))))
 
 
-def _is_entailed(theory: Theory, given: list[Term], claim: Term, like: Term = TRUE) -> bool:
+def _is_claim_proved(theory: Theory, given: list[Term], claim: Term, like: Term = TRUE) -> bool:
     """Return whether a claim is proved.
 
     Few premises are tried first, because needless premises only use up steps.

@@ -49,7 +49,7 @@ class SolverBudget:
 _CURRENT: ContextVar[SolverBudget | None] = ContextVar("budget", default=None)
 
 
-def is_limited() -> bool:
+def has_solver_budget() -> bool:
     """Return whether the solver works within a budget."""
     return _CURRENT.get() is not None
 

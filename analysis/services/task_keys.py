@@ -53,7 +53,7 @@ def _unstable_columns(service: Written) -> Causes:
                 continue
             head, _ = service.write_of(rule) or (rule.head, "")
             owner = owners.get(rule.name, "")
-            known = _unstable_variables(rule, owner, causes)
+            known = _task_id_or_time_variables(rule, owner, causes)
             for place, arg in enumerate(rule.args):
                 if cause := _instability_cause(arg, owner, known):
                     causes.setdefault((head, place), cause)
@@ -64,7 +64,9 @@ def _unstable_columns(service: Written) -> Causes:
     return causes
 
 
-def _unstable_variables(rule: ir.Rule, owner: str, causes: Causes) -> dict[str, tuple[str, str]]:
+def _task_id_or_time_variables(
+    rule: ir.Rule, owner: str, causes: Causes
+) -> dict[str, tuple[str, str]]:
     """Return the variables of a rule that may hold the id or the time of a timer or task."""
     known = {
         name: causes[atom.collection, place]

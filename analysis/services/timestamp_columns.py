@@ -91,7 +91,7 @@ class TimestampColumns:
             ):
                 table = atom.collection
                 for place in sorted(self.places.get(table, ())):
-                    if _is_used(rule, arg := atom.args[place]):
+                    if _rule_uses_argument(rule, arg := atom.args[place]):
                         why = f"it reads {rule.head}, whose rows copy {_STAMP}"
                         yield self._make_fault(
                             rule, table, place, why * _is_unused_copy(rule, arg, rules)
@@ -112,7 +112,7 @@ class TimestampColumns:
         return rule, why, f"fill {stamp} from a parameter"
 
 
-def _is_used(rule: ir.Rule, arg: ir.Expr) -> bool:
+def _rule_uses_argument(rule: ir.Rule, arg: ir.Expr) -> bool:
     """Return whether a rule does anything with the value that an argument of an atom matches."""
     return arg != ir.Wild() and (not isinstance(arg, ir.Var) or [*walk(rule)].count(arg) > 1)
 
@@ -132,6 +132,6 @@ def _is_unused_copy(rule: ir.Rule, arg: ir.Expr, rules: Sequence[ir.Rule]) -> bo
     others = [reader for reader in rules if reader.head != rule.head]
     passed = ((reader, atom.args[rule.args.index(arg)]) for reader, atom in readers)
     return all(
-        not _is_used(reader, value) or _is_unused_copy(reader, value, others)
+        not _rule_uses_argument(reader, value) or _is_unused_copy(reader, value, others)
         for reader, value in passed
     )

@@ -145,7 +145,7 @@ def test_a_report_with_a_function_is_cached_unless_that_reads_a_mutable_global(s
 def test_running_calls_before_the_proofs_changes_no_class(name):
     (explainer,) = split_target(f"bloomish.programs.services.{name}").service_explainers()
     eager, plain = explainer.prover, prover.Prover(explainer.prover.written)
-    eager.is_hard = lambda question: True
+    eager.survives_quick_solve = lambda question: True
     classes = [[classify_operation(one, name).word for name in one.calls] for one in (eager, plain)]
     assert classes[0] == classes[1] and "ordered" in classes[0]
     assert any(

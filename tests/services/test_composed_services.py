@@ -106,7 +106,9 @@ def helpers_stop_early(monkeypatch):
             self.out.rules[start] = replace(helper, stop_after=stop_after)
         return found
 
-    monkeypatch.setattr(view_materialization.ViewProperties, "is_small", lambda self, name: False)
+    monkeypatch.setattr(
+        view_materialization.ViewProperties, "is_join_free_view", lambda self, name: False
+    )
     monkeypatch.setattr(magic_sets.BodyRewriter, "_rewrite_atom", with_stop)
 
 

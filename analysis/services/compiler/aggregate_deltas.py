@@ -86,7 +86,7 @@ def written_key_atoms(
     return found
 
 
-def new_matches(
+def delta_match_bodies(
     service: Written,
     changes: Mapping[str, ChangeScratches],
     rule: ir.Rule,

@@ -90,7 +90,7 @@ def inline_into_aggregate(
 
 def _computing_rule(service: Written, views: ViewProperties, name: str) -> ir.Rule | None:
     """Return the only rule of a view that computes one row from each match over tables."""
-    if len(views.rules(name)) != 1 or service.merges(name) or views.is_safe(name):
+    if len(views.rules(name)) != 1 or service.merges(name) or views.view_never_fails(name):
         return None
     (rule,) = views.rules(name)
     plain = [arg for arg in rule.args if isinstance(arg, ir.Var)]

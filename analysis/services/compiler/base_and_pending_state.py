@@ -21,7 +21,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     make_atom,
     make_comparison,
     negated_atom,
-    serving_name,
+    protocol_collection_name,
     tuple_fields,
     without_keys,
 )
@@ -64,7 +64,7 @@ def packed_write(table: str, kind: Write, values: Sequence[ir.Expr]) -> ir.Tuple
 
 def feed_scratch_name(table: str, name: str) -> str:
     """Return the name of a scratch from which `change_feeds.py` derives the changes of a table."""
-    return serving_name(f"feeding.{table}.{name}")
+    return protocol_collection_name(f"feeding.{table}.{name}")
 
 
 def add_apply_rules(
@@ -260,7 +260,9 @@ class StateCollections:
         return self._names.get(collection, collection)
 
     def _materialize_view(self, view: str) -> None:
-        name = self._names[view] = view if self._base is None else serving_name(f"view.{view}")
+        name = self._names[view] = (
+            view if self._base is None else protocol_collection_name(f"view.{view}")
+        )
         self._out.declare_collection(
             replace(self._service.collections[view], name=name, kind="scratch")
         )
@@ -277,7 +279,7 @@ class StateCollections:
             return self._base.materialized_sums(view, place)
         path = view if self._base is None else f"view.{view}"
         every = f"{SUMS}{path}"
-        known = serving_name(f"known_sums.{path}")
+        known = protocol_collection_name(f"known_sums.{path}")
         if every not in out.collections:
             columns = without_keys(service.collections[view].columns)
             optional = replace(columns[place], type=ir.Plain("Optional", columns[place].type))
@@ -306,9 +308,9 @@ class StateCollections:
     def _overlay_pending_writes(self, table: str) -> None:
         out = self._out
         service = self._service
-        path = serving_name(f"view.{table}")
+        path = protocol_collection_name(f"view.{table}")
         changes = net_changes(
-            out, service, table, self._pending[table], serving_name("unlogged"), path
+            out, service, table, self._pending[table], protocol_collection_name("unlogged"), path
         )
         view = out.add_scratch(path, without_keys(service.collections[table].columns))
         self._names[table] = view.name

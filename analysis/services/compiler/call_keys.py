@@ -17,7 +17,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     STR,
     ProgramBuilder,
     make_atom,
-    serving_name,
+    protocol_collection_name,
 )
 from bloomish.checks.call_footprints import (
     ARGUMENTS,
@@ -49,7 +49,10 @@ def add_conflict_key_rules(out: ProgramBuilder, service: Written) -> None:
         for access in call_accesses
         if access.writes
     }
-    places = {table: _best_column(service, table, touched.values()) for table in sorted(written)}
+    places = {
+        table: _most_computable_key_column(service, table, touched.values())
+        for table in sorted(written)
+    }
     declare_touched_keys(out, BARRIER, ())
     for name, call_accesses in touched.items():
         keys = {
@@ -71,17 +74,21 @@ def add_conflict_key_rules(out: ProgramBuilder, service: Written) -> None:
 def declare_touched_keys(out: ProgramBuilder, operation: str, keys: Iterable[CallValue]) -> None:
     """Tell the log that each call of an operation touches `keys`, and the call's own id."""
     entering = make_atom(
-        serving_name("entering_call"), _COMMAND, CALL, ir.Const(operation), ARGUMENTS
+        protocol_collection_name("entering_call"), _COMMAND, CALL, ir.Const(operation), ARGUMENTS
     )
     values: dict[tuple[ir.Each, ...], list[ir.Expr]] = {(): [CALL]}
     for key in keys:
         values.setdefault(key.ranging, []).append(key.value)
     for ranging, items in values.items():
-        head = make_atom(serving_name("order.touched"), _COMMAND, ir.TupleExpr(tuple(items)))
+        head = make_atom(
+            protocol_collection_name("order.touched"), _COMMAND, ir.TupleExpr(tuple(items))
+        )
         out.add_rule(head, entering, *ranging)
 
 
-def _best_column(service: Written, table: str, calls: Iterable[Sequence[RowAccess]]) -> int | None:
+def _most_computable_key_column(
+    service: Written, table: str, calls: Iterable[Sequence[RowAccess]]
+) -> int | None:
     """Return the key column whose values the most operations can compute from their calls.
 
     Return None if the table has no key column.

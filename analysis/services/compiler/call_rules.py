@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.base_and_pending_state import add_apply_rules
-from bloomish.analysis.services.compiler.invariant_deltas import new_violations
+from bloomish.analysis.services.compiler.invariant_deltas import new_violation_bodies
 from bloomish.analysis.services.compiler.magic_sets import (
     BodyRewriter,
     current_call_atom,
     per_call_head,
 )
-from bloomish.analysis.services.compiler.pagination import has_pages
+from bloomish.analysis.services.compiler.pagination import supports_pagination
 from bloomish.analysis.services.compiler.program_builder import (
     ANY,
     CALL,
@@ -221,7 +221,7 @@ class CallCompiler:
         views = self._reader.views
         return views.can_fail(rule) or any(
             atom.collection in self._own
-            or (views.is_view(atom.collection) and not views.is_safe(atom.collection))
+            or (views.is_view(atom.collection) and not views.view_never_fails(atom.collection))
             for atom in atoms_of(rule)
         )
 
@@ -267,13 +267,15 @@ class CallCompiler:
             scratch(CALL, number, _ROW) for scratch, number in zip(places, numbers, strict=True)
         )
         out.add_rule(ranks(CALL, rank, _ROW), *placed)
-        among_first = make_comparison("<", _RANK, ir.Const(operation.first - has_pages(operation)))
+        among_first = make_comparison(
+            "<", _RANK, ir.Const(operation.first - supports_pagination(operation))
+        )
         out.add_rule(
             self._evaluation_atom("answer", CALL, _RANK, _ROW),
             ranks(CALL, _RANK, _ROW),
             among_first,
         )
-        if has_pages(operation):
+        if supports_pagination(operation):
             self._add_page_boundary_rules(ranks, order)
 
     def _add_page_boundary_rules(self, ranks: Scratch, order: tuple[tuple[int, bool], ...]) -> None:
@@ -324,7 +326,7 @@ class CallCompiler:
             [
                 (name, fresh_variables("v", len(service.collections[name].columns)), body)
                 for name in service.invariants
-                for body in new_violations(name, reader, after, *guard)
+                for body in new_violation_bodies(name, reader, after, *guard)
             ],
         )
         has_sets = may_store_untyped_sets(reader.out.written_service)

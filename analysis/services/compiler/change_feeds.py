@@ -21,7 +21,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     make_atom,
     make_comparison,
     negated_atom,
-    serving_name,
+    protocol_collection_name,
     without_keys,
 )
 from bloomish.checks.stratification import strongly_connected_components
@@ -32,7 +32,7 @@ from bloomish.programs.serving.functions import feed_ranks
 
 _TAG = ir.Column("all", INT)
 _NONE = ir.Const(None)
-_RANKED = serving_name("feeding.rank")
+_RANKED = protocol_collection_name("feeding.rank")
 RANKS = 1 << 32
 """If rows are ranked, the stages of two tables are this far apart."""
 
@@ -53,7 +53,7 @@ def add_feed(out: ProgramBuilder, service: Written) -> None:
         place = order.get(table, 0)
         step = RANKS if cycles else 1
         stages = (place * step, (2 * len(order) - place) * step)
-        _add_changes(out, service, table, stages, table in ranked)
+        _add_change_reporting_rules(out, service, table, stages, table in ranked)
     if cycles:
         _add_ranks(out, service, cycles)
 
@@ -110,7 +110,7 @@ def _add_ranks(
         )
 
     links = out.add_scratch(
-        serving_name("feeding.link"), (ir.Column("row", ANY), ir.Column("earlier", ANY))
+        protocol_collection_name("feeding.link"), (ir.Column("row", ANY), ir.Column("earlier", ANY))
     )
     for child, parent in cycles:
         child = _with_named_key(service, child, "child")
@@ -124,7 +124,7 @@ def _add_ranks(
             links(other, row), *only(child, "before", "after"), *only(parent, "before", "after")
         )
     later, earlier, listed, pair = map(ir.Var, ("row", "earlier", "listed", "pair"))
-    lists = out.add_scratch(serving_name("feeding.links"), (ir.Column("links", ANY),))
+    lists = out.add_scratch(protocol_collection_name("feeding.links"), (ir.Column("links", ANY),))
     out.add_rule(
         lists(ir.Aggregate("collect", ir.TupleExpr((later, earlier)))), links(later, earlier)
     )
@@ -184,7 +184,7 @@ def _add_table(out: ProgramBuilder, service: Written, table: str) -> None:
         out.add_rule(after(ALL, *row), before(ALL, *row), negated_atom(going(ALL, *key)))
 
 
-def _add_changes(
+def _add_change_reporting_rules(
     out: ProgramBuilder, service: Written, table: str, stages: tuple[int, int], is_ranked: bool
 ) -> None:
     """Add the rules that report the puts and the drops of a table, each in its stage."""
@@ -205,10 +205,14 @@ def _add_changes(
         first = ir.Const(stage)
         key = _row_identifier(service, stored)
         unranked = [negated_atom(make_atom(_RANKED, key, WILD))] * is_ranked
-        out.add_rule(make_atom(serving_name("new_change"), first, name, old, new), *body, *unranked)
+        out.add_rule(
+            make_atom(protocol_collection_name("new_change"), first, name, old, new),
+            *body,
+            *unranked,
+        )
         if is_ranked:
             head = make_atom(
-                serving_name("new_change"), ir.Binary("+", first, rank), name, old, new
+                protocol_collection_name("new_change"), ir.Binary("+", first, rank), name, old, new
             )
             out.add_rule(head, *body, make_atom(_RANKED, key, rank))
 
@@ -220,7 +224,7 @@ def _add_changes(
         report(stages[0], whole, new, before, changed, make_comparison("!=", whole, new))
     any_row = make_atom(table, *(WILD for _ in row))
     out.add_rule(
-        make_atom(serving_name("filled_table"), name),
-        make_atom(serving_name("new_origin"), WILD),
+        make_atom(protocol_collection_name("filled_table"), name),
+        make_atom(protocol_collection_name("new_origin"), WILD),
         any_row,
     )

@@ -11,7 +11,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     CALL,
     ProgramBuilder,
     make_atom,
-    serving_name,
+    protocol_collection_name,
 )
 from bloomish.analysis.services.compiler.write_rules import WriteCompiler
 from bloomish.analysis.services.escrow_bounds import escrow_counters
@@ -22,7 +22,11 @@ def with_escrow(program: ir.Program, operations: AbstractSet[str]) -> ir.Program
     """Return a compiled service with facts that give `operations` the class escrow."""
     assert program.service is not None
     names = tuple(sorted(operations))
-    facts = [ir.Facts(serving_name("escrowed"), tuple((name,) for name in names))] if names else []
+    facts = (
+        [ir.Facts(protocol_collection_name("escrowed"), tuple((name,) for name in names))]
+        if names
+        else []
+    )
     service = replace(program.service, escrow=names)
     return replace(program, service=service, facts=(*program.facts, *facts))
 
@@ -45,4 +49,4 @@ def add_spending_rules(
             amount, left, body = table_writes.counter_decrement()
             key = ir.TupleExpr((ir.Const(table_writes.table), *table_writes.key))
             name, value = ("wanted_amount", amount) if early else ("lowered_value", left)
-            out.add_rule(make_atom(serving_name(name), CALL, key, value), *body)
+            out.add_rule(make_atom(protocol_collection_name(name), CALL, key, value), *body)

@@ -317,7 +317,7 @@ def _is_select_join_view(service: Written, views: ViewProperties, literal: ir.At
         all(isinstance(arg, (ir.Var, ir.Wild)) for arg in literal.args)
         and all(isinstance(arg, ir.Var) for arg in rule.args)
         and len({*rule.args}) == len(views.selectable_columns(name)) == len(rule.args)
-        and views.is_safe(name)
+        and views.view_never_fails(name)
         and not service.merges(name)
         and all(facts.collection != name for facts in service.program.facts)
     )

@@ -28,7 +28,7 @@ from bloomish.ir.service import BEFORE, part_name
 from bloomish.ir.walk import atoms_of
 
 
-def new_violations(
+def new_violation_bodies(
     invariant: str, before: BodyRewriter, after: BodyRewriter, *guard: ir.Literal
 ) -> Iterator[list[ir.Literal]]:
     """Yield rule bodies that find the violations of an invariant which a call would add.
@@ -130,7 +130,7 @@ class _ViolationDeltas:
                 if self._views.recursive_component(name)
                 else self._views.partitioning_columns(name)
             )
-            if (rows := self._changed_rows(name, places, gains)) is not None:
+            if (rows := self._changed_rows_scratch(name, places, gains)) is not None:
                 yield rows(CALL, *(literal.args[place] for place in places))
             return
         changes = self._after.changes[name]
@@ -138,7 +138,7 @@ class _ViolationDeltas:
         key = literal.args[:size]
         merges = self._service.merges(name)
         if WILD in key and not merges:  # a written key would not say which matches change
-            if (rows := changes.rows if gains else self._lost_rows(name)) is not None:
+            if (rows := changes.rows if gains else self._removed_rows_scratch(name)) is not None:
                 yield rows(CALL, *literal.args)
             return
         if changes.rows is not None and (gains or merges):
@@ -146,7 +146,7 @@ class _ViolationDeltas:
         if changes.masked is not None and not gains:
             yield changes.masked(CALL, *key)
 
-    def _lost_rows(self, table: str) -> Scratch | None:
+    def _removed_rows_scratch(self, table: str) -> Scratch | None:
         """Return a scratch with the stored rows that the call deletes or replaces."""
         if (masked := self._after.changes[table].masked) is None:
             return None
@@ -160,7 +160,7 @@ class _ViolationDeltas:
         self._out.add_rule(lost(CALL, *row), masked(CALL, *key), ir.Atom(stored, row))
         return lost
 
-    def _changed_rows(self, view: str, places: list[int], gains: bool) -> Scratch | None:
+    def _changed_rows_scratch(self, view: str, places: list[int], gains: bool) -> Scratch | None:
         """Return a scratch with some columns of each row that a view may gain, or lose.
 
         If `places` has all columns, the view gains a row only by gaining a match, and loses a row

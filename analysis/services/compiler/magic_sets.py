@@ -14,10 +14,10 @@ from itertools import count
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.aggregate_deltas import (
+    delta_match_bodies,
     has_plain_key,
     is_incremental_aggregate,
     key_arguments,
-    new_matches,
     with_named_keys,
     written_key_atoms,
 )
@@ -276,17 +276,17 @@ class BodyRewriter:
     ) -> ir.Atom:
         name = literal.collection
         views = self.views
-        if self.keeps and not self.is_changed(name) and views.is_safe(name):
+        if self.keeps and not self.is_changed(name) and views.view_never_fails(name):
             # Computing on demand only the rows that this rule reads would scan the whole ordered
             # table.
             is_scan = rule.stop_after is not None and bool(ordered_atom_indices(before))
             if (
                 not places
                 or views.is_worth_materializing(name)
-                or (is_scan and views.is_small(name))
+                or (is_scan and views.is_join_free_view(name))
             ):
                 return replace(literal, collection=self.state.name(name))
-        if (kept := self._ranked_sums(literal, places, before, rule)) is not None:
+        if (kept := self._ranked_sums_atom(literal, places, before, rule)) is not None:
             return kept
         columns = self.service.collections[name].columns
         wanted = self._demand_scratch(literal, places, before, rule)
@@ -315,7 +315,7 @@ class BodyRewriter:
         )
         return wanted
 
-    def _ranked_sums(
+    def _ranked_sums_atom(
         self, literal: ir.Atom, places: list[int], before: list[ir.Literal], rule: ir.Rule
     ) -> ir.Atom | None:
         """Return an atom over kept sums, if a rule ranks the sums of many groups.
@@ -475,7 +475,7 @@ class BodyRewriter:
             and variables_of(written_atom if written_atom.negated else ir.TupleExpr(key)) <= given
         ]
         changed = [written_atom for written_atom in written if written_atom not in single]
-        if not changed or not self._can_split(rule, changed):
+        if not changed or not self._can_use_aggregate_deltas(rule, changed):
             return None
         row = [*map(ir.Var, sorted(keys.union(*map(variables_of, rule.args))))]
         if (columns := self._columns_of_variables(rule, row, demand)) is None:
@@ -502,11 +502,11 @@ class BodyRewriter:
             rule,
             changed,
         )
-        for writes, rest, stored in new_matches(service, self.changes, rule, changed):
+        for writes, rest, stored in delta_match_bodies(service, self.changes, rule, changed):
             derive(writes, rest, stored)
         return head
 
-    def _can_split(self, rule: ir.Rule, changed: Sequence[ir.Atom]) -> bool:
+    def _can_use_aggregate_deltas(self, rule: ir.Rule, changed: Sequence[ir.Atom]) -> bool:
         """Return whether `aggregate_deltas.py` finds the same matches and failures as `rule`."""
         views = [
             body_atom.collection
@@ -519,7 +519,9 @@ class BodyRewriter:
         return (
             not is_risky
             and not mentions(rule, ir.Each, ir.Now)
-            and all(self.views.is_safe(view) and not self.is_changed(view) for view in views)
+            and all(
+                self.views.view_never_fails(view) and not self.is_changed(view) for view in views
+            )
             and all(has_plain_key(self.service, rule, changed_atom) for changed_atom in changed)
         )
 

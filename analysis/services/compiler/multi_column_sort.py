@@ -32,14 +32,14 @@ from bloomish.analysis.services.compiler.program_builder import (
     fresh_variables,
     make_atom,
     make_comparison,
-    serving_name,
+    protocol_collection_name,
     without_keys,
 )
 from bloomish.ir.service import Written
 from bloomish.ir.variable_binding import binding_patterns, is_positive
 from bloomish.ir.walk import variables_of
 
-VALUES = serving_name("values.")
+VALUES = protocol_collection_name("values.")
 """The name prefix of the views with distinct values."""
 SortKey = tuple[ir.Var, bool]
 """A variable by which rows are sorted, and whether its greatest value comes first."""

@@ -9,7 +9,7 @@ from bloomish.analysis.services.compiler.base_and_pending_state import (
     ChangeScratches,
     add_apply_rules,
 )
-from bloomish.analysis.services.compiler.invariant_deltas import new_violations
+from bloomish.analysis.services.compiler.invariant_deltas import new_violation_bodies
 from bloomish.analysis.services.compiler.magic_sets import BodyRewriter
 from bloomish.analysis.services.compiler.program_builder import (
     ANY,
@@ -23,7 +23,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     make_atom,
     make_comparison,
     negated_atom,
-    serving_name,
+    protocol_collection_name,
     tuple_fields,
     without_keys,
 )
@@ -34,7 +34,7 @@ from bloomish.ir.service import Written
 from bloomish.ir.walk import atoms_of
 from bloomish.programs.serving.records import CHANGED, EDIT
 
-_LOGGED = serving_name("logged")
+_LOGGED = protocol_collection_name("logged")
 _ROWS, _ROW, _REASON, _RANK, _KEY = map(ir.Var, ("rows", "row", "reason", "rank", "key"))
 _FAULT = (ir.Column("reason", STR), ir.Column("row", ANY))
 EVIDENCE = 100
@@ -55,7 +55,9 @@ def add_edits(reader: BodyRewriter) -> None:
     out.add_rule(fault(CALL, _REASON, _ROW), conflict(CALL, _REASON, _ROW))
     for name in service.invariants:
         row = ir.TupleExpr(fresh_variables("v", len(service.collections[name].columns)))
-        for body in new_violations(name, reader, after, negated_atom(conflict(CALL, WILD, WILD))):
+        for body in new_violation_bodies(
+            name, reader, after, negated_atom(conflict(CALL, WILD, WILD))
+        ):
             out.add_rule(fault(CALL, ir.Const(name), row), *body)
 
     ranked = out.add_per_call_scratch(f"{path}.ranked", (ir.Column("rank", INT), *_FAULT))
@@ -91,7 +93,7 @@ def _edit_changes(reader: BodyRewriter, table: str, conflict: Scratch) -> Change
     old, new = (out.add_per_call_scratch(f"{path}.{name}", columns) for name in ("old", "new"))
     found = out.add_per_call_scratch(f"{path}.found", columns[:size])
     for rows, sides in ((old, (_ROWS, WILD)), (new, (WILD, _ROWS))):
-        given = make_atom(serving_name("running_change"), CALL, ir.Const(table), *sides)
+        given = make_atom(protocol_collection_name("running_change"), CALL, ir.Const(table), *sides)
         out.add_rule(rows(CALL, *tuple_fields(_ROW, columns)), given, ir.Each((_ROW,), _ROWS))
 
     stored = make_atom(table, *other)
@@ -114,7 +116,7 @@ def _edit_changes(reader: BodyRewriter, table: str, conflict: Scratch) -> Change
     is_deleted = negated_atom(new(CALL, *key, *(WILD for _ in row[size:])))
     anew = out.add_per_call_scratch(f"{path}.{ANEW}", columns[:size])
     given = make_atom(
-        serving_name("running_change"), CALL, ir.Const(f"{table} {ANEW}"), _ROWS, WILD
+        protocol_collection_name("running_change"), CALL, ir.Const(f"{table} {ANEW}"), _ROWS, WILD
     )
     out.add_rule(anew(CALL, *tuple_fields(_ROW, columns[:size])), given, ir.Each((_ROW,), _ROWS))
     return ChangeScratches(found, new, ended=[[found(CALL, *key), is_deleted], [anew(CALL, *key)]])
@@ -135,24 +137,30 @@ def tables_used_by(service: Written, free: Iterable[str]) -> list[str]:
 
 def add_edit_keys(out: ProgramBuilder, service: Written) -> None:
     """Let an edit wait for the locks of its keys, and refuse the keys of other groups."""
-    keys = out.add_per_call_scratch(serving_name("editing.key"), (ir.Column("key", ANY),))
+    keys = out.add_per_call_scratch(
+        protocol_collection_name("editing.key"), (ir.Column("key", ANY),)
+    )
     for table in service.tables:
         first = tuple_fields(_ROW, service.collections[table].columns)[0]
         for sides in ((_ROWS, WILD), (WILD, _ROWS)):
             out.add_rule(
                 keys(CALL, first if service.is_split(table) else UNSPLIT.value),
-                make_atom(serving_name("delivered_change"), CALL, ir.Const(table), *sides),
+                make_atom(
+                    protocol_collection_name("delivered_change"), CALL, ir.Const(table), *sides
+                ),
                 ir.Each((_ROW,), _ROWS),
             )
-    claiming = make_atom(serving_name("claimed.call"), CALL, WILD, ir.Const(EDIT), WILD)
-    out.add_rule(make_atom(serving_name("claimed.key"), CALL, _KEY), claiming, keys(CALL, _KEY))
+    claiming = make_atom(protocol_collection_name("claimed.call"), CALL, WILD, ir.Const(EDIT), WILD)
+    out.add_rule(
+        make_atom(protocol_collection_name("claimed.key"), CALL, _KEY), claiming, keys(CALL, _KEY)
+    )
     groups, group = fresh_variables("g", 2)
     out.add_rule(
         make_atom(
             f"{_LOGGED}.refusal", CALL, ir.Const(-1), ir.Const("a row belongs to another group")
         ),
         keys(CALL, _KEY),
-        make_atom(serving_name("group_count"), groups),
-        make_atom(serving_name("own_group"), group),
+        make_atom(protocol_collection_name("group_count"), groups),
+        make_atom(protocol_collection_name("own_group"), group),
         make_comparison("!=", ir.Call("group_of_key", (_KEY, groups)), group),
     )

@@ -58,7 +58,7 @@ SORTING = (page_row_is_after, page_prefix_in_order, page_start_among)
 """The functions that an order of several columns needs."""
 
 
-def has_pages(operation: ir.Operation) -> bool:
+def supports_pagination(operation: ir.Operation) -> bool:
     """Return whether a call can ask for the rows that follow an earlier answer."""
     return operation.kind == "query" and bool(operation.first)
 
@@ -83,8 +83,10 @@ def with_indexes(service: Written) -> Written:
                 more = (ir.Column(f"by{number}", ANY) for number in range(1, len(rule.args)))
                 collections[rule.head] = ir.Collection(rule.head, "scratch", (PAGE[0], *more))
         own = [rule for rule in own if not rule.head.startswith(VALUES)]
-        if has_pages(operation):
-            own = _with_pages(operation, own, collections, may_have_sets(service.program))
+        if supports_pagination(operation):
+            own = _add_page_boundary_rules(
+                operation, own, collections, may_have_sets(service.program)
+            )
         rules += own
         operations.append(replace(operation, rules=tuple(rule.name for rule in own)))
     declared = replace(service.service, operations=tuple(operations))
@@ -143,7 +145,7 @@ def _limit_answer_rule(
     places = takewhile(
         lambda place: (
             isinstance(rule.args[place], ir.Var)
-            and not (has_pages(operation) and has_any(columns[place].type))
+            and not (supports_pagination(operation) and has_any(columns[place].type))
         ),
         dict(order),
     )
@@ -188,7 +190,7 @@ def _early_stopping_rules(
 
     directed = [(key, descending) for key, (_, descending) in zip(keys, order, strict=False)]
     given = argument_variables(operation.name, rule)
-    is_paged = has_pages(operation)
+    is_paged = supports_pagination(operation)
     found = multi_column_top_k_rules(
         service, rule, directed, given, count_needed_rows(operation), start if is_paged else None
     )
@@ -227,7 +229,7 @@ def _with_or_zero_rules(
 # --- later pages
 
 
-def _with_pages(
+def _add_page_boundary_rules(
     query: ir.Operation, rules: list[ir.Rule], collections: dict[str, ir.Collection], has_sets: bool
 ) -> list[ir.Rule]:
     """Return the rules of a query that answers only with rows after a given one.

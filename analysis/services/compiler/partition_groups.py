@@ -34,7 +34,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     fresh_variables,
     make_atom,
     make_comparison,
-    serving_name,
+    protocol_collection_name,
     tuple_fields,
     without_keys,
 )
@@ -76,7 +76,7 @@ def compile_groups(source: Compiled, role: str = "") -> dict[str, Compiled]:
     add_feed(out, service)
     _PartitionCompiler(out, service, keys).run()
     _add_groups(out, roles)
-    protocol_binding.add_inputs(out, service, serving_name("client_request"))
+    protocol_binding.add_inputs(out, service, protocol_collection_name("client_request"))
     several = (name for name, reach in keys.reach.items() if reach.has_several_keys)
     kinds = {name: READING for name in several if service.operations[name].kind == "query"}
     protocol_binding.add_facts(out, service, frozenset(), kinds)
@@ -96,11 +96,11 @@ def _add_groups(out: ProgramBuilder, roles: tuple[str, ...]) -> None:
     out.state("group_count", (len(roles),))
     out.state("debt_numbers", *((number, 0) for number in range(len(roles))))
     for number, role in enumerate(roles):
-        name = serving_name(f"nodes{number}")
+        name = protocol_collection_name(f"nodes{number}")
         columns = (ir.Column("node", ir.Plain("Address")),)
         out.declare_collection(ir.Collection(name, "roster", columns, role=role))
         out.add_rule(
-            make_atom(serving_name("declared_node"), ir.Const(number), _NODE),
+            make_atom(protocol_collection_name("declared_node"), ir.Const(number), _NODE),
             make_atom(name, _NODE),
         )
 
@@ -123,7 +123,7 @@ def _specialise_for_group(
         )
         return replace(facts, rows=tuple(rows))
 
-    number = ir.Facts(serving_name("own_group"), ((partition.group,),))
+    number = ir.Facts(protocol_collection_name("own_group"), ((partition.group,),))
     return replace(
         program,
         collections=tuple(
@@ -163,7 +163,12 @@ class _PartitionCompiler:
     def body_rewriter(self, path: str, evaluation: str) -> BodyRewriter:
         clock = f"{evaluation}.now"
         return BodyRewriter(
-            self.out, self.indexed, self.indexed_views, self.base, serving_name(path), clock
+            self.out,
+            self.indexed,
+            self.indexed_views,
+            self.base,
+            protocol_collection_name(path),
+            clock,
         )
 
     def run(self) -> None:
@@ -192,22 +197,35 @@ class _PartitionCompiler:
             if is_scheduled(operation):
                 self.add_due_scan(name)
         for table, kinds in self.shipped.items():
-            path = serving_name(f"admitting.{table}")
+            path = protocol_collection_name(f"admitting.{table}")
             changes = net_changes(
-                out, service, table, kinds, serving_name("commit_write"), path, self.marks
+                out,
+                service,
+                table,
+                kinds,
+                protocol_collection_name("commit_write"),
+                path,
+                self.marks,
             )
             add_apply_rules(out, service, table, changes, ALL)
 
     def add_key_rules(self, name: str, reach: CallKeys, where: str) -> None:
         """Add the rules of an operation to an embedded `Keys`."""
-        call = make_atom(serving_name(f"{where}.call"), _TAG, CALL, ir.Const(name), ARGUMENTS)
+        call = make_atom(
+            protocol_collection_name(f"{where}.call"), _TAG, CALL, ir.Const(name), ARGUMENTS
+        )
         for key in reach.keys:
             self.out.add_rule(
-                make_atom(serving_name(f"{where}.key"), _TAG, key.value), call, *key.ranging
+                make_atom(protocol_collection_name(f"{where}.key"), _TAG, key.value),
+                call,
+                *key.ranging,
             )
         if where == "claimed" and reach.has_several_keys and reach.coordinator_key is not None:
             self.out.add_rule(
-                make_atom(serving_name("claimed.anchor"), _TAG, reach.coordinator_key.value), call
+                make_atom(
+                    protocol_collection_name("claimed.anchor"), _TAG, reach.coordinator_key.value
+                ),
+                call,
             )
         if where == "route":
             self.out.state("routes", *((name, origin.origin_route) for origin in reach.keys))
@@ -222,7 +240,7 @@ class _PartitionCompiler:
         for table in dict.fromkeys(rows.table for rows in reach.rows if rows.key != anchor):
             columns = without_keys(service.collections[table].columns)
             copies[table] = out.add_scratch(
-                serving_name(f"commit.{name}.copy.{table}"), columns
+                protocol_collection_name(f"commit.{name}.copy.{table}"), columns
             ).name
             out.add_rule(
                 make_atom(
@@ -230,7 +248,7 @@ class _PartitionCompiler:
                     *(without_set_marks if self.marks else tuple_fields)(_ROW, columns, 1),
                 ),
                 make_atom(f"{LOGGED}.call", CALL, ir.Const(name + COMMIT), WILD),
-                make_atom(serving_name("cargo"), CALL, _ROW),
+                make_atom(protocol_collection_name("cargo"), CALL, _ROW),
                 make_comparison("==", ir.Field(_ROW, 0, STR), ir.Const(table)),
             )
         for rows in reach.rows:
@@ -248,12 +266,16 @@ class _PartitionCompiler:
 
         Each group contributes only the rows of its own keys.
         """
-        call = make_atom(serving_name("gathering_call"), CALL, ir.Const(name), ARGUMENTS)
+        call = make_atom(
+            protocol_collection_name("gathering_call"), CALL, ir.Const(name), ARGUMENTS
+        )
         row = fresh_variables("v", len(rows.columns))
         sent = (
             with_set_marks(row, self.service.collections[rows.table].columns) if self.marks else row
         )
-        head = make_atom(serving_name("cargo"), CALL, ir.TupleExpr((ir.Const(rows.table), *sent)))
+        head = make_atom(
+            protocol_collection_name("cargo"), CALL, ir.TupleExpr((ir.Const(rows.table), *sent))
+        )
         known = {
             place: origins for place, origins in enumerate(rows.columns) if origins is not None
         }
@@ -274,10 +296,10 @@ class _PartitionCompiler:
         for place in path[1:]:
             key = ir.Field(key, place, ANY)
         self.out.add_rule(
-            make_atom(serving_name("due"), ir.Const(name), row),
+            make_atom(protocol_collection_name("due"), ir.Const(name), row),
             *body,
-            make_atom(serving_name("group_count"), _GROUPS),
-            make_atom(serving_name("own_group"), _GROUP),
+            make_atom(protocol_collection_name("group_count"), _GROUPS),
+            make_atom(protocol_collection_name("own_group"), _GROUP),
             make_comparison("==", ir.Call("group_of_key", (key, _GROUPS)), _GROUP),
         )
         self.out.state("schedule", (due, name))

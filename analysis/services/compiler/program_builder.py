@@ -27,7 +27,7 @@ with the call's id."""
 NOW = ir.Var("now__")
 
 
-def serving_name(name: str) -> str:
+def protocol_collection_name(name: str) -> str:
     """Return the name of a collection of the protocol, or of one that the compiler adds."""
     return f"{SERVING}.{name}"
 
@@ -183,7 +183,7 @@ class ProgramBuilder:
     def state(self, name: str, *rows: tuple[object, ...]) -> None:
         """Add facts to a const of the protocol."""
         if rows:
-            self.facts.append(ir.Facts(serving_name(name), rows))
+            self.facts.append(ir.Facts(protocol_collection_name(name), rows))
 
     def program(self) -> ir.Program:
         """Return the program so far."""

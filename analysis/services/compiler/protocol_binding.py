@@ -15,7 +15,7 @@ from bloomish.analysis.services.compiler.pagination import (
     PAGING,
     SORTING,
     START,
-    has_pages,
+    supports_pagination,
 )
 from bloomish.analysis.services.compiler.program_builder import (
     INT,
@@ -25,7 +25,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     fresh_variables,
     make_atom,
     make_comparison,
-    serving_name,
+    protocol_collection_name,
     tuple_fields,
 )
 from bloomish.analysis.services.compiler.slow_operations import may_take_long
@@ -95,7 +95,7 @@ def initial_program(service: Written, cls: type, free: AbstractSet[str], role: s
     source = service.program
     protocol = compiled(cls).program
     operations = service.operations.values()
-    called = [function._decl for function in PAGING] * any(map(has_pages, operations))
+    called = [function._decl for function in PAGING] * any(map(supports_pagination, operations))
     called += [function._decl for function in SORTING] * any(
         operation.then for operation in operations
     )
@@ -149,12 +149,14 @@ def add_inputs(out: ProgramBuilder, service: Written, routed: str = "") -> None:
         answer = service.collections.get(part_name(name, ANSWER))
         if operation.kind != "timer":
             label = result_input(name) if operation.kind == "task" else name
-            first_page = (ir.Const(None),) * len(PAGE) * has_pages(operation)
+            first_page = (ir.Const(None),) * len(PAGE) * supports_pagination(operation)
             _add_input(out, operation, replace(declared, name=label), routed, (), first_page)
         if answer is None:
             continue
-        out.add_scratch(serving_name(f"returns.{name}"), (ir.Column("row", _row_type(answer)),))
-        if has_pages(operation):
+        out.add_scratch(
+            protocol_collection_name(f"returns.{name}"), (ir.Column("row", _row_type(answer)),)
+        )
+        if supports_pagination(operation):
             size = ir.Column("size__", ir.Plain("int", choices=(operation.first,)))
             place = [column.name for column in answer.columns].index(operation.by)
             whole = ir.TupleExpr((ir.TupleExpr((LAST,)), ir.Const(None)))
@@ -202,10 +204,10 @@ def _add_input(
     arguments = ir.TupleExpr((*row, *fields[-1:] * has_caller, *page))
     if operation.kind == "query":
         call = ir.TupleExpr((_REQUEST, name, arguments, no, no))
-        head = make_atom(serving_name("new_query"), _REQUEST, call, _TOKEN, fields[0])
+        head = make_atom(protocol_collection_name("new_query"), _REQUEST, call, _TOKEN, fields[0])
     else:
         call = ir.TupleExpr((fields[0], name, arguments, *fields[1:3]))
-        head = make_atom(serving_name("new_request"), _REQUEST, call, _TOKEN)
+        head = make_atom(protocol_collection_name("new_request"), _REQUEST, call, _TOKEN)
     inputs = (ir.Column("request", STR), ir.Column("session", column_type(Token)), options)
     columns = (*inputs, *parameters, *more)
     # Without a key, all rows with a lattice column would merge, or conflict.
@@ -288,21 +290,24 @@ def add_snapshots(out: ProgramBuilder, service: Written, protocol: type) -> None
     """Add the rules that save the service's tables in the log's snapshots, and restore them."""
     parts = ir.Var("parts")
     saved = ir.Var("saved")
-    for table in (*service.tables, *map(serving_name, base_tables(protocol))):
+    for table in (*service.tables, *map(protocol_collection_name, base_tables(protocol))):
         columns = out.collections[table].columns
         stored = make_atom(table, *fresh_variables("v", len(columns)))
         name = ir.Const(table)
         out.add_rule(
-            make_atom(serving_name("order.part"), ir.TupleExpr((name, *stored.args))),
-            make_atom(serving_name("order.imaged"), WILD),
+            make_atom(protocol_collection_name("order.part"), ir.TupleExpr((name, *stored.args))),
+            make_atom(protocol_collection_name("order.imaged"), WILD),
             stored,
         )
         out.add_rule(
-            stored, make_atom(serving_name("order.installed"), WILD, WILD), stored, op="<-"
+            stored,
+            make_atom(protocol_collection_name("order.installed"), WILD, WILD),
+            stored,
+            op="<-",
         )
         out.add_rule(
             make_atom(table, *tuple_fields(saved, columns, 1)),
-            make_atom(serving_name("order.installed"), WILD, parts),
+            make_atom(protocol_collection_name("order.installed"), WILD, parts),
             ir.Each((saved,), parts),
             make_comparison("==", ir.Field(saved, 0, STR), name),
             op="<+",

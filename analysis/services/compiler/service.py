@@ -33,7 +33,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     ProgramBuilder,
     fresh_variables,
     make_atom,
-    serving_name,
+    protocol_collection_name,
 )
 from bloomish.analysis.services.compiler.slow_operations import may_take_long
 from bloomish.analysis.services.compiler.untyped_sets import AS_SENT
@@ -55,8 +55,8 @@ from bloomish.lattices.values import Values
 from bloomish.notation.elaborate import Compiled
 from bloomish.programs.serving.records import AUDIT, EDIT
 
-LOGGED = serving_name("logged")
-LOCAL = serving_name("local")
+LOGGED = protocol_collection_name("logged")
+LOCAL = protocol_collection_name("local")
 
 
 def compile_service(
@@ -203,7 +203,7 @@ class _ServiceCompiler:
             self.indexed,
             self.indexed_views,
             state,
-            serving_name(path),
+            protocol_collection_name(path),
             f"{evaluation}.now",
         )
 
@@ -237,8 +237,10 @@ class _ServiceCompiler:
         add_edits(self.body_rewriter(self.base, f"ordered.{EDIT}", LOGGED))
         out.state("early_table", *((table,) for table in tables_used_by(service, self.free)))
         for table, kinds in self.pending.items():
-            path = serving_name(f"admitting.{table}")
-            changes = net_changes(out, service, table, kinds, serving_name("admitted_write"), path)
+            path = protocol_collection_name(f"admitting.{table}")
+            changes = net_changes(
+                out, service, table, kinds, protocol_collection_name("admitted_write"), path
+            )
             add_apply_rules(out, service, table, changes, ALL)
         if self.free:
             for name in service.invariants:
@@ -249,7 +251,9 @@ class _ServiceCompiler:
         final = {rule.name for rule in _refusals_of_arguments(self.service, name)}
         for rule, refused in calls.refusals:
             if rule.name in final:
-                self.out.add_rule(make_atom(serving_name("hopeless_call"), CALL), refused)
+                self.out.add_rule(
+                    make_atom(protocol_collection_name("hopeless_call"), CALL), refused
+                )
 
     def reads_pending(self, query: str) -> bool:
         return any(
@@ -262,7 +266,7 @@ class _ServiceCompiler:
         """Add the rule with which the leader finds the due rows of a timer or a task."""
         due = part_name(name, DUE)
         row, body = view_scan_body(self.body_rewriter(self.base, f"scan.{name}", LOCAL), due, due)
-        self.out.add_rule(make_atom(serving_name("due"), ir.Const(name), row), *body)
+        self.out.add_rule(make_atom(protocol_collection_name("due"), ir.Const(name), row), *body)
         self.out.state("schedule", (due, name))
 
     def add_audit_rule(self, invariant: str) -> None:

@@ -121,7 +121,7 @@ class ViewProperties:
             rule, self._service.collections, own
         )
 
-    def is_safe(self, name: str) -> bool:
+    def view_never_fails(self, name: str) -> bool:
         """Return whether a view depends only on tables, and can never fail a tick."""
         if name not in self._safe:
             together = self.recursive_component(name) or [name]
@@ -131,7 +131,9 @@ class ViewProperties:
                 all(map(self._keeps_its_key, together))
                 and not any(self.can_fail(rule) or mentions(rule, ir.Now) for rule in rules)
                 and all(
-                    self.is_safe(lower_name) for lower_name in below if self.is_view(lower_name)
+                    self.view_never_fails(lower_name)
+                    for lower_name in below
+                    if self.is_view(lower_name)
                 )
             )
         return self._safe[name]
@@ -168,7 +170,7 @@ class ViewProperties:
             and self._columns(name)[place].type in _SUMMED
             and self._keeps_its_key(name)
             and all(
-                self.is_safe(atom.collection)
+                self.view_never_fails(atom.collection)
                 for atom in atoms_of(rule)
                 if self.is_view(atom.collection)
             )
@@ -181,7 +183,7 @@ class ViewProperties:
         rules = self.rules(name)
         if not rules or not all(map(aggregate_names, rules)) or any(map(_joins_by_range, rules)):
             return False
-        is_kept = self.is_safe(name) and self.is_worth_materializing(name)
+        is_kept = self.view_never_fails(name) and self.is_worth_materializing(name)
         return is_kept or self.fallible_sum_column(name) is not None
 
     def is_worth_materializing(self, name: str) -> bool:
@@ -192,7 +194,7 @@ class ViewProperties:
         is_incremental = names <= _INCREMENTAL and not any(map(_joins_by_range, self.rules(name)))
         return bool(self.recursive_component(name)) or (bool(names) and is_incremental)
 
-    def is_small(self, name: str) -> bool:
+    def is_join_free_view(self, name: str) -> bool:
         """Return whether each row of a view comes from one stored row, without a join."""
 
         def selects(rule: ir.Rule) -> bool:
@@ -203,7 +205,7 @@ class ViewProperties:
             ]
             match sources:
                 case [ir.Atom(read)] if not aggregate_names(rule):
-                    return not self.is_view(read) or self.is_small(read)
+                    return not self.is_view(read) or self.is_join_free_view(read)
             return False
 
         return not self.recursive_component(name) and all(map(selects, self.rules(name)))

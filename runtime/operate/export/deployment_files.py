@@ -10,7 +10,7 @@ from pathlib import Path
 from secrets import token_hex
 from tempfile import TemporaryDirectory
 
-from bloomish.analysis.services.plan import shipped_plans
+from bloomish.analysis.services.plan import lock_files_of_services
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.text_decoding import read_text
 from bloomish.runtime.network.certificates import add_certificates
@@ -40,7 +40,7 @@ def program_files(target: str) -> tuple[str, dict[str, str]]:
             cure="install your package everywhere, and name the program as a module of it",
         )
     texts = {file.name: file.read_text("utf-8") for file in sorted(found)}
-    for file, text in shipped_plans(load(target).programs).items():
+    for file, text in lock_files_of_services(load(target).programs).items():
         if file.resolve().parent == folder:
             texts[file.name] = text
     return f"{program.name}{colon}{name}", texts

@@ -270,7 +270,7 @@ class ServiceExplainer:
         self, prover: Prover, question: PairQuestion
     ) -> Iterator[ConflictExample]:
         """Yield the examples of the solver and of the tour, the cheaper ones first."""
-        if prover.is_hard(question):
+        if prover.survives_quick_solve(question):
             yield from filter(None, [self._on_tour(question)])
         solved = prover.examples(question, lambda type_: self.elements.small_elements(type_)[-1])
         yield from example_variants(self.machine, islice(solved, 1))

@@ -11,7 +11,7 @@ import pytest
 
 from bloomish import compile, coordinate
 from bloomish.analysis.report.service_report import render_text
-from bloomish.analysis.services.plan import free_operations, shipped_plans
+from bloomish.analysis.services.plan import free_operations, lock_files_of_services
 from bloomish.cli.main import run as main
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.explain.service_report import explain_service
@@ -175,7 +175,7 @@ def test_coordinate_writes_the_program_that_the_replicas_run(bank):
 
 
 def test_a_plan_is_shipped_although_nobody_saved_it(bank):
-    ((file, shipped),) = shipped_plans(load(str(bank)).programs).items()
+    ((file, shipped),) = lock_files_of_services(load(str(bank)).programs).items()
     run("coordinate", bank, "--save-plan")
     assert file.read_text() == shipped
 

@@ -79,7 +79,9 @@ def test_no_view_that_can_fail_on_one_machine_is_kept(rule):
     for source, head in product(SOURCES, HEADS):
         with suppress(ProgramError):
             cls = service(source, head, rule)
-            safe[source, head] = ViewProperties(Written(compile(cls).program)).is_safe("view")
+            safe[source, head] = ViewProperties(Written(compile(cls).program)).view_never_fails(
+                "view"
+            )
             assert not (safe[source, head] and can_fail(cls)), (source, head)
     assert safe
 
