@@ -245,7 +245,11 @@ class SqlProject:
         if not builder.gaps:  # otherwise it is a table about which nothing is known
             found = stored if what == "table" else found
             self._relations[name] = reduce(builder.with_key, self._keys.get(name, ()), found)
-        gone = what == "view" and name in self.schema.dropped and not self.schema.is_read(name)
+        gone = (
+            what == "view"
+            and name in self.schema.dropped
+            and not self.schema.is_used_outside_views(name)
+        )
         self.dropped += [name] * gone
         item = JudgedStatement(name, what, statement.span, builder.view, made, tuple(builder.gaps))
         self._add_item(statement, replace(item, shown=not gone))

@@ -104,7 +104,7 @@ class SqlSchema:
             old, rest = split_leading_name(pair)
             self._apply_rename(self.names.resolve_name(old), split_leading_name(rest[1:])[0])
 
-    def is_read(self, name: str) -> bool:
+    def is_used_outside_views(self, name: str) -> bool:
         """Return whether `name` has been used by any statement other than a view's definition."""
         return any(not view for _, view in self._references_to(name))
 
@@ -139,7 +139,7 @@ class SqlSchema:
         if old is None:
             return
         is_view = isinstance(old, SqlStatement) and old.tree.args.get("kind") == "VIEW"
-        if replaces and is_view and not self.is_read(name):
+        if replaces and is_view and not self.is_used_outside_views(name):
             self.replaced.add(id(self.views.pop(name)))
         else:
             self._rename_with_uses(
@@ -225,11 +225,13 @@ class SqlSchema:
                 primary = action[1].key == "PRIMARY"
                 self._filter_keys(name, lambda key, primary=primary: key.primary != primary)  # type: ignore[misc]
             elif gone := words_after(action, "DROP COLUMN", "DROP"):
-                self._change_column(name, split_leading_name(skip_phrases(gone, *IF))[0], "")
+                self._rename_or_drop_column(
+                    name, split_leading_name(skip_phrases(gone, *IF))[0], ""
+                )
             elif (both := words_after(action, "RENAME COLUMN", "RENAME")) and both[2:]:
-                self._change_column(name, both[0].name, both[2].name)
+                self._rename_or_drop_column(name, both[0].name, both[2].name)
             elif (both := words_after(action, "CHANGE COLUMN", "CHANGE")) and both[1:]:
-                self._change_column(name, both[0].name, both[1].name)
+                self._rename_or_drop_column(name, both[0].name, both[1].name)
         if (table := self.tables.get(name)) is not None:
             self.tables[name] = with_added_definitions(
                 table, statement.tree, statement.words, statement.places
@@ -257,7 +259,7 @@ class SqlSchema:
         ]  # fmt: skip
         self._filter_keys(table, lambda key: key not in (fitting or unnamed))
 
-    def _change_column(self, name: str, old: str, new: str) -> None:
+    def _rename_or_drop_column(self, name: str, old: str, new: str) -> None:
         """Rename a column, or drop it if it gets no name.
 
         Earlier statements that read the column keep it.
