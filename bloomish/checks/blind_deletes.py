@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.checks.range_restriction import is_safe, order_body
+from bloomish.checks.range_restriction import binds_all_variables, order_body
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_narrowing import check_rule_narrowing
 from bloomish.ir.errors import ProgramError
@@ -20,7 +20,7 @@ from bloomish.ir.walk import walk
 def blind_delete_body(service: Written, rule: ir.Rule) -> tuple[ir.Literal, ...] | None:
     """Return the body of a blind drop without its table; None if the drop is not blind."""
     keys = _as_rule_over_keys(service, rule)
-    if keys is not None and derives_keys(service.program, keys):
+    if keys is not None and is_valid_key_only_head(service.program, keys):
         return keys.body
     return None if rule.args[service.key_size(rule.head) :] else rule.body
 
@@ -28,7 +28,11 @@ def blind_delete_body(service: Written, rule: ir.Rule) -> tuple[ir.Literal, ...]
 def filters_its_keys(service: Written, rule: ir.Rule) -> bool:
     """Return whether a drop is not blind only because its table filters out invalid keys."""
     keys = _as_rule_over_keys(service, rule)
-    return keys is not None and is_safe(keys) and not derives_keys(service.program, keys)
+    return (
+        keys is not None
+        and binds_all_variables(keys)
+        and not is_valid_key_only_head(service.program, keys)
+    )
 
 
 def _as_rule_over_keys(service: Written, rule: ir.Rule) -> ir.Rule | None:
@@ -46,7 +50,7 @@ def _as_rule_over_keys(service: Written, rule: ir.Rule) -> ir.Rule | None:
     return None
 
 
-def derives_keys(program: ir.Program, rule: ir.Rule) -> bool:
+def is_valid_key_only_head(program: ir.Program, rule: ir.Rule) -> bool:
     """Return whether a rule with only the key columns in its head is well formed.
 
     If it is not well formed, the drop needs its table: to bind a variable, or to filter out values

@@ -15,7 +15,7 @@ from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.walk import atoms_of
 
 
-def conflicting_inserts(program: ir.Program) -> Iterator[Diagnostic]:
+def conflicting_insert_warnings(program: ir.Program) -> Iterator[Diagnostic]:
     """Yield a warning for each rule that inserts a second row under a key that it has read."""
     tables = {table.name: table for table in program.collections if table.kind == "table"}
     for rule in program.rules:

@@ -19,7 +19,7 @@ Row = tuple[str, dict[str, str]]
 """A collection in a rule, and the variable in each column that holds one."""
 
 
-def crossed_columns(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterator[Diagnostic]:
+def crossed_column_warnings(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterator[Diagnostic]:
     """Yield a warning for each such pair in these rules, unless the rules use both directions."""
     declared = {collection.name: collection for collection in program.collections}
     for rule in rules:
@@ -32,8 +32,10 @@ def crossed_columns(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterator[D
                 if declared[name].kind == "input"
             ]
         for (name, variables), expected, source in suspects:
-            pair = _crossed_pair(variables, expected)
-            if pair and not _is_meant(program, rule, name, {key: expected[key] for key in pair}):
+            pair = _find_swapped_columns(variables, expected)
+            if pair and not _is_intentional_swap(
+                program, rule, name, {key: expected[key] for key in pair}
+            ):
                 first, second = pair
                 columns = ", ".join(column.name for column in declared[name].columns)
                 yield Diagnostic(
@@ -51,7 +53,9 @@ def _named_after_columns(row: Row) -> dict[str, str]:
     return {column: column for column in row[1] if len(column) > 1}
 
 
-def _crossed_pair(variables: Mapping[str, str], expected: Mapping[str, str]) -> tuple[str, ...]:
+def _find_swapped_columns(
+    variables: Mapping[str, str], expected: Mapping[str, str]
+) -> tuple[str, ...]:
     """Return two columns of which each holds the variable that is expected in the other, or ()."""
     for first, second in combinations([column for column in variables if column in expected], 2):
         actual = (variables[first], variables[second])
@@ -75,7 +79,9 @@ def _head_and_atoms(rule: ir.Rule, declared: Mapping[str, ir.Collection]) -> Ite
         )
 
 
-def _is_meant(program: ir.Program, rule: ir.Rule, name: str, expected: Mapping[str, str]) -> bool:
+def _is_intentional_swap(
+    program: ir.Program, rule: ir.Rule, name: str, expected: Mapping[str, str]
+) -> bool:
     """Return whether a rule answers a message, or treats a relation as symmetric.
 
     The relation is symmetric if it also has the `expected` variables: in this rule, or in a twin.

@@ -16,13 +16,15 @@ from bloomish.lattices.composed_types import item_of
 from bloomish.lattices.plain_methods import ENUMERATED
 
 
-def merged_items(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterable[Diagnostic]:
+def merged_list_item_warnings(
+    program: ir.Program, rules: Iterable[ir.Rule]
+) -> Iterable[Diagnostic]:
     """Return a warning for each of these rules that totals a list without its positions."""
     counters = program.service.counters if program.service else ()
     adds = {part_name(counter.name, ADD) for counter in counters}
     found: dict[tuple[str, int], Diagnostic] = {}
     for rule in rules:
-        if total := "`add`" if rule.head in adds else _counting_aggregate(rule):
+        if total := "`add`" if rule.head in adds else _multiplicity_sensitive_aggregate(rule):
             for range_ in _list_iterations(program, rule):
                 found.setdefault(
                     (rule.span.file, rule.span.line), _duplicate_items_warning(total, rule, range_)
@@ -30,7 +32,7 @@ def merged_items(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterable[Diag
     return found.values()
 
 
-def _counting_aggregate(rule: ir.Rule) -> str:
+def _multiplicity_sensitive_aggregate(rule: ir.Rule) -> str:
     """Return the aggregate of a rule to which each match contributes, or ""."""
     for arg in rule.args:
         match arg:

@@ -10,7 +10,7 @@ from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.walk import mentions
 
 
-def duplicate_rules(rules: Iterable[ir.Rule]) -> Iterator[Diagnostic]:
+def duplicate_rule_warnings(rules: Iterable[ir.Rule]) -> Iterator[Diagnostic]:
     """Yield a warning for each rule with the text and the meaning of one in an earlier line.
 
     A loop or a helper function may state a rule twice in one line.  Two rules with `random()` draw

@@ -151,7 +151,8 @@ class ExpressionChecker:
         text = expr_text(ir.Binary(op, left, right))  # type: ignore[arg-type]
         if op in COMPARISONS:
             if not (
-                are_comparable(side_type, two) or self._literal_fits(left, side_type, right, two)
+                are_comparable(side_type, two)
+                or self._constant_fits_lattice(left, side_type, right, two)
             ):
                 fix = "compare values of the same type; convert in a function marked @function"
                 fix = _conversion_hint(side_type, two) or fix
@@ -227,7 +228,9 @@ class ExpressionChecker:
             fix,
         )
 
-    def _literal_fits(self, left: ir.Expr, first: ir.Type, right: ir.Expr, second: ir.Type) -> bool:
+    def _constant_fits_lattice(
+        self, left: ir.Expr, first: ir.Type, right: ir.Expr, second: ir.Type
+    ) -> bool:
         """Return whether a constant is compared with a lattice value, as in `voters == {"a"}`."""
         for expr, type_ in ((left, second), (right, first)):
             if isinstance(type_, ir.Lattice) and self.mismatched_type_text(expr, type_, {}) is None:

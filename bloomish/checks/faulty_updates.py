@@ -19,7 +19,7 @@ from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.walk import atoms_of, mentions, variables_of, walk
 
 
-def reset_columns(
+def reset_column_warnings(
     rule: ir.Rule, table: ir.Collection, omitted: Container[str]
 ) -> Iterator[Diagnostic]:
     """Yield a warning if a rule replaces a row that it has read, and resets `omitted` columns."""
@@ -49,7 +49,7 @@ def reset_columns(
         )
 
 
-def open_keys(rule: ir.Rule, table: ir.Collection) -> Iterator[Diagnostic]:
+def unbound_key_warnings(rule: ir.Rule, table: ir.Collection) -> Iterator[Diagnostic]:
     """Yield a warning if a rule computes the new value of one row from every row of its table."""
     key = _written_key(rule, table)
     key_variables = {name for arg in key for name in variables_of(arg)}

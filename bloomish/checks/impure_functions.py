@@ -79,7 +79,7 @@ def impure_reads(function: Any, seen: set[object]) -> Iterator[tuple[Source, ir.
     def node_span(node: ast.expr | ast.stmt) -> ir.Span:
         return ir.Span(function.__code__.co_filename, node.lineno)
 
-    names = Names.in_function(function, tree)
+    names = Names.names_used_by_function(function, tree)
     calls = {
         node: names.qualified_name(node.func)
         for node in ast.walk(tree)
@@ -91,7 +91,7 @@ def impure_reads(function: Any, seen: set[object]) -> Iterator[tuple[Source, ir.
             yield source, node_span(call)
         elif package_of(called := inspect.unwrap(names.value(call.func))) == package_of(function):
             yield from impure_reads(called, seen)
-    if not any(_last_name(call.func) in ("sorted", "sort") for call in calls):
+    if not any(_last_name_component(call.func) in ("sorted", "sort") for call in calls):
         yield from (
             (ORDER, node_span(node))
             for node in _SetExpressionFinder(tree).order_dependent_nodes(tree)
@@ -112,13 +112,13 @@ def source_of_call(call: ast.Call, name: str, is_seeded: bool) -> Source | None:
     return _ALWAYS.get(name)
 
 
-def _last_name(node: ast.AST | None) -> str:
+def _last_name_component(node: ast.AST | None) -> str:
     """Return `b` for `b`, `a.b` and `b[int]`."""
     match node:
         case ast.Name(name) | ast.Attribute(_, name):
             return name
         case ast.Subscript(inner) | ast.Call(inner):
-            return _last_name(inner)
+            return _last_name_component(inner)
     return ""
 
 
@@ -132,7 +132,7 @@ class Names:
         self._imported = imported or {}
 
     @staticmethod
-    def in_function(function: Any, tree: ast.AST) -> Names:
+    def names_used_by_function(function: Any, tree: ast.AST) -> Names:
         """Return the global and enclosed names that a function uses."""
         code = function.__code__
         values = dict(function.__globals__)
@@ -179,7 +179,9 @@ class _SetExpressionFinder:
     def __init__(self, tree: ast.AST) -> None:
         parameters = (node for node in ast.walk(tree) if isinstance(node, ast.arg))
         self._names = {
-            parameter.arg for parameter in parameters if _last_name(parameter.annotation) in _SETS
+            parameter.arg
+            for parameter in parameters
+            if _last_name_component(parameter.annotation) in _SETS
         }
         others: set[str] = set()
         for node in ast.walk(tree):
@@ -203,11 +205,11 @@ class _SetExpressionFinder:
     def order_dependent_nodes(self, node: ast.AST) -> Iterator[ast.expr | ast.stmt]:
         """Yield the places whose value depends on the order of a set."""
         match node:
-            case ast.Call(function) if _last_name(function) in _IN_ANY_ORDER:
+            case ast.Call(function) if _last_name_component(function) in _IN_ANY_ORDER:
                 return
             case ast.Call(ast.Attribute(inner, "pop"), []) if self._is_set(inner):
                 yield node
-            case ast.Call(function, arguments) if _last_name(function) in _IN_ORDER:
+            case ast.Call(function, arguments) if _last_name_component(function) in _IN_ORDER:
                 yield from filter(self._is_set, arguments)
             case ast.ListComp(_, loops) | ast.GeneratorExp(_, loops):
                 yield from (loop.iter for loop in loops if self._is_set(loop.iter))
@@ -226,4 +228,4 @@ def _exposes_iteration_order(node: ast.AST, item: str) -> bool:
     """Return whether a part of a loop appends to a list, or returns the item."""
     if isinstance(node, ast.Return):
         return any(isinstance(inner, ast.Name) and inner.id == item for inner in ast.walk(node))
-    return isinstance(node, ast.Call) and _last_name(node.func) == "append"
+    return isinstance(node, ast.Call) and _last_name_component(node.func) == "append"

@@ -48,7 +48,7 @@ def endless_rules(program: ir.Program) -> tuple[ir.Rule, ...]:
     ]
     copies: dict[str, list[ir.Rule]] = {}
     for rule in rules:
-        if (atom := only_atom(rule)) is not None:
+        if (atom := sole_unfiltered_atom(rule)) is not None:
             copies.setdefault(atom.collection, []).append(rule)
     return tuple(
         rule
@@ -69,7 +69,7 @@ def endless_warnings(program: ir.Program) -> Iterator[str]:
         )
 
 
-def only_atom(rule: ir.Rule) -> ir.Atom | None:
+def sole_unfiltered_atom(rule: ir.Rule) -> ir.Atom | None:
     """Return the body of a rule if it is one atom that matches every row."""
     match rule.body:
         case (ir.Atom(negated=False, at=None) as atom,):
@@ -84,7 +84,7 @@ def _is_on_shifting_cycle(first: ir.Rule, copies: Mapping[str, Sequence[ir.Rule]
 
     To shift a column is to add a constant to it in each round.
     """
-    start = only_atom(first)
+    start = sole_unfiltered_atom(first)
     if start is None:
         return False
 
@@ -93,7 +93,7 @@ def _is_on_shifting_cycle(first: ir.Rule, copies: Mapping[str, Sequence[ir.Rule]
         pending = [(first, columns, frozenset([start.collection]))]
         while pending:
             rule, row, seen = pending.pop()
-            atom = only_atom(rule)
+            atom = sole_unfiltered_atom(rule)
             assert atom is not None
             values = _variable_bindings(atom, row)
             row = [_shifted_value(arg, values) for arg in rule.args]

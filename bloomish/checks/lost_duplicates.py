@@ -16,7 +16,7 @@ from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of
 
 
-def merged_rows(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterable[Diagnostic]:
+def lost_duplicate_warnings(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterable[Diagnostic]:
     """Return a warning for each of these rules that adds up a scratch whose rule drops a column."""
     counters = program.service.counters if program.service else ()
     adds = {part_name(counter.name, ADD) for counter in counters}

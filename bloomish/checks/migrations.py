@@ -35,7 +35,9 @@ def without_migrations(
     for place, migration in enumerate(found):
         _MigrationChecker(declared, service, migration, found[:place], found[place + 1 :]).run()
     own = {
-        name for migration in found for name in _own_collections(program, service, migration.name)
+        name
+        for migration in found
+        for name in _old_tables_and_dependents(program, service, migration.name)
     }
     rules = (
         rule for rule in program.rules if own.isdisjoint((rule.head, *_collections_read_by(rule)))
@@ -54,7 +56,7 @@ def _collections_read_by(rule: ir.Rule) -> list[str]:
     return [atom.collection for atom in atoms_of(rule)]
 
 
-def _own_collections(program: ir.Program, service: ir.Service, name: str) -> list[str]:
+def _old_tables_and_dependents(program: ir.Program, service: ir.Service, name: str) -> list[str]:
     """Return the old tables of a migration, and the scratches that depend on them."""
     scratches = {
         collection.name for collection in program.collections if collection.kind == "scratch"
@@ -78,10 +80,12 @@ def _extract_migration(
     program: ir.Program, service: ir.Service, declared: ir.Collection, names: Sequence[str]
 ) -> ir.Migration:
     """Return a migration with its own rules, and with the rules of the scratches that it reads."""
-    own = set(_own_collections(program, service, declared.name))
+    own = set(_old_tables_and_dependents(program, service, declared.name))
     kinds = {collection.name: collection.kind for collection in program.collections}
     others = {
-        own_name for name in names for own_name in _own_collections(program, service, name)
+        own_name
+        for name in names
+        for own_name in _old_tables_and_dependents(program, service, name)
     } - own
     rules = [
         rule

@@ -9,16 +9,18 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from bloomish import ir
-from bloomish.checks.infinite_recursion import only_atom
+from bloomish.checks.infinite_recursion import sole_unfiltered_atom
 from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.service import REFUSE, part_name
 
 
-def missing_conditions(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterator[Diagnostic]:
+def unconditional_refusal_warnings(
+    program: ir.Program, rules: Iterable[ir.Rule]
+) -> Iterator[Diagnostic]:
     """Yield a warning for each of these rules of a service that refuses whatever it reads."""
     kinds = {collection.name: collection.kind for collection in program.collections}
     for rule in rules:
-        if (atom := only_atom(rule)) is None:
+        if (atom := sole_unfiltered_atom(rule)) is None:
             continue
         if rule.head == part_name(atom.collection, REFUSE):
             what = f"this rule refuses every call of `{atom.collection}`"

@@ -296,7 +296,7 @@ class MonotonicityChecker:
 
     def _trend_in_type(self, expr: ir.Expr, type_: ir.Type) -> ValueTrend:
         """Return how a value moves in the order of a type.  In a plain type, it must not change."""
-        if self._is_fixed(expr):
+        if self._is_independent_of_cells(expr):
             return ValueTrend()
         if not isinstance(type_, ir.Lattice):
             return self._unknown_trend(expr)
@@ -323,7 +323,7 @@ class MonotonicityChecker:
 
     def _expression_trend(self, expr: ir.Expr) -> ValueTrend:
         """Return how the value of an expression moves."""
-        if self._is_fixed(expr):
+        if self._is_independent_of_cells(expr):
             return ValueTrend()
         match expr:
             case ir.Var(name):
@@ -438,7 +438,7 @@ class MonotonicityChecker:
 
     def _argument_trend(self, arg: ir.Expr, parameter: ir.Type) -> ValueTrend:
         """Return how an argument moves: in the lattice of its parameter, or as a plain value."""
-        if isinstance(parameter, ir.Lattice) or self._is_fixed(arg):
+        if isinstance(parameter, ir.Lattice) or self._is_independent_of_cells(arg):
             return self._trend_in_type(arg, parameter)
         return _as_plain(self._expression_trend(arg))
 
@@ -447,7 +447,7 @@ class MonotonicityChecker:
         moving = (self._moving[name] for name in variables_of(expr) & self._moving.keys())
         return _derived_trend(UNKNOWN, None, [*moving])
 
-    def _is_fixed(self, expr: ir.Expr) -> bool:
+    def _is_independent_of_cells(self, expr: ir.Expr) -> bool:
         """Return whether an expression depends on no cell."""
         return variables_of(expr).isdisjoint(self._moving)
 

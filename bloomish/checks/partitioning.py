@@ -318,7 +318,7 @@ class Partitioning:
         return ProgramError(rule.span, what, fix, code=code)
 
 
-def rerouted_retries(old: ir.Program, new: ir.Program) -> Iterator[str]:
+def operations_with_rerouted_retries(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield the operations whose repeated calls would go to a group that does not know them.
 
     Only the lowest group of a call's keys remembers its answer.

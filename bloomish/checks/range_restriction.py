@@ -20,7 +20,7 @@ from bloomish.ir.variable_binding import (
 from bloomish.ir.walk import variables_of
 
 
-def is_safe(rule: ir.Rule) -> bool:
+def binds_all_variables(rule: ir.Rule) -> bool:
     """Return whether the body of a rule binds every variable that the rule uses."""
     try:
         order_body(rule)

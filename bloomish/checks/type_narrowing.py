@@ -47,11 +47,13 @@ def check_rule_narrowing(checker: RuleChecker, rule: ir.Rule) -> None:
         raise clash.at(rule.span) from None
 
 
-def has_choices(type_: ir.Type) -> bool:
+def contains_enum_or_literal(type_: ir.Type) -> bool:
     """Return whether a type is an Enum or a Literal, or has one in it."""
     if isinstance(type_, ir.Plain):
-        return bool(type_.choices) or (type_.of is not None and has_choices(type_.of))
-    return any(map(has_choices, type_.items if isinstance(type_, ir.TupleOf) else type_.args))
+        return bool(type_.choices) or (type_.of is not None and contains_enum_or_literal(type_.of))
+    return any(
+        map(contains_enum_or_literal, type_.items if isinstance(type_, ir.TupleOf) else type_.args)
+    )
 
 
 def _is_narrowed(type_: ir.Type) -> bool:
@@ -60,7 +62,7 @@ def _is_narrowed(type_: ir.Type) -> bool:
     return any(map(_is_narrowed, type_.items if isinstance(type_, ir.TupleOf) else type_.args))
 
 
-def _parts_fit(value: ir.Type, column: ir.Type) -> bool:
+def _item_types_fit_column(value: ir.Type, column: ir.Type) -> bool:
     """Return whether each item of a tuple or list type fits the matching item of `column`.
 
     An item does not fit if it may be None, or a value outside an Enum, where the column forbids
@@ -73,7 +75,9 @@ def _parts_fit(value: ir.Type, column: ir.Type) -> bool:
         choices = set(enum_choices(other))
         if is_optional(type_) and not takes_none(other):
             return False
-        if (choices and not (own and choices.issuperset(own))) or not _parts_fit(type_, other):
+        if (choices and not (own and choices.issuperset(own))) or not _item_types_fit_column(
+            type_, other
+        ):
             return False
     return True
 
@@ -201,13 +205,17 @@ class _NarrowingChecker:
                 if element := inner.args[0] if is_set else item_of(inner):  # type: ignore[union-attr]
                     for item in items:
                         self.check_assignable(item, element, known, f"an item of {where}")
-            case _ if enum_choices(type_) and not self.is_among(expr, set(enum_choices(type_))):
+            case _ if enum_choices(type_) and not self.is_none_or_among_values(
+                expr, set(enum_choices(type_))
+            ):
                 raise TypeMismatch(
                     "TYP18",
                     f"{where} is {type_text(type_)}, but `{text}` may be another value",
                     f"declare the column that it comes from as {type_text(type_)}",
                 )
-            case _ if expr in self.columns and not _parts_fit(self.type_of(expr), type_):
+            case _ if expr in self.columns and not _item_types_fit_column(
+                self.type_of(expr), type_
+            ):
                 raise TypeMismatch(
                     "TYP18",
                     f"{where} is {type_text(type_)}, but `{text}` may have other items",
@@ -233,14 +241,16 @@ class _NarrowingChecker:
                 return isinstance(expr, ir.Field) or self.type_of(expr) != BOOL
         return is_optional(self.type_of(expr))
 
-    def is_among(self, expr: ir.Expr, choices: set[object]) -> bool:
+    def is_none_or_among_values(self, expr: ir.Expr, choices: set[object]) -> bool:
         """Return whether an expression is None or one of these values."""
         if isinstance(expr, ir.Const):
             return expr.value is None or expr.value in choices
         if isinstance(expr, ir.When):
-            return self.is_among(expr.then, choices) and self.is_among(expr.otherwise, choices)
+            return self.is_none_or_among_values(
+                expr.then, choices
+            ) and self.is_none_or_among_values(expr.otherwise, choices)
         own = (enum_choices(type_) for type_ in (*self.columns.get(expr, ()), self.type_of(expr)))
         if any(own_choices and choices.issuperset(own_choices) for own_choices in own):
             return True
         value = self.assigned.get(expr)
-        return value is not None and self.is_among(value, choices)
+        return value is not None and self.is_none_or_among_values(value, choices)

@@ -12,7 +12,7 @@ from bloomish import ir
 from bloomish.ir.diagnostics import CODES, Diagnostic, ignore_comments, ignored_codes
 
 
-def unknown_codes(program: ir.Program) -> Iterator[Diagnostic]:
+def unknown_code_warnings(program: ir.Program) -> Iterator[Diagnostic]:
     """Yield a warning for each such code in the files of a program."""
     for file, number, line in ignore_comments(program):
         for code in ignored_codes(line):

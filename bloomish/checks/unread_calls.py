@@ -18,7 +18,7 @@ from bloomish.ir.service import ANSWER, REFUSE, SECRET, part_name
 from bloomish.ir.walk import atoms_of, variables_of
 
 
-def unread_calls(
+def unread_call_warnings(
     program: ir.Program, service: ir.Service, rules: Iterable[ir.Rule]
 ) -> Iterator[Diagnostic]:
     """Yield a warning for each of these rules that answers, refuses or writes in that way."""
@@ -42,7 +42,7 @@ def unread_calls(
         joined = (atom.collection for atom in atoms_of(rule) if not atom.negated)
         if owner is None or not is_result or not with_arguments.isdisjoint(joined):
             continue
-        names = _free_names(rule, declared, owners.keys(), rule.head in answers_of_queries)
+        names = _variables_by_name(rule, declared, owners.keys(), rule.head in answers_of_queries)
         parameters = [column.name for column in declared[owner].columns]
         if lookalikes := [name for name in parameters if name.rstrip("_") in names]:
             given = ", ".join(f"{name}={names[name.rstrip('_')]}" for name in lookalikes)
@@ -71,7 +71,7 @@ def _with_arguments(program: ir.Program, service: ir.Service) -> set[str]:
     return names
 
 
-def _free_names(
+def _variables_by_name(
     rule: ir.Rule, declared: Mapping[str, ir.Collection], of_calls: Set[str], with_blanks: bool
 ) -> dict[str, str]:
     """Map the names of a rule's variables and columns to the variable that each stands for.

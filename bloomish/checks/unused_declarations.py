@@ -24,7 +24,7 @@ def unused_in_service(service: Written) -> Iterator[Diagnostic]:
         if lack := _describe_missing_rules(service, operation, rules, derived):
             yield Diagnostic("no-rules", declared.span, *lack)
         elif operation.kind == "timer":
-            yield from _stays_due(service, operation.name)
+            yield from _always_due_timer_warnings(service, operation.name)
         elif operation.kind in ("operation", "query"):  # a timer's columns tell due rows apart
             partition = service.service.partition
             parameters = declared.columns[: len(declared.columns) - operation.has_caller]
@@ -74,7 +74,7 @@ def _describe_missing_rules(
     return None
 
 
-def _stays_due(service: Written, timer: str) -> Iterator[Diagnostic]:
+def _always_due_timer_warnings(service: Written, timer: str) -> Iterator[Diagnostic]:
     """Yield a warning if a timer writes no table on which its due rows depend.
 
     A task may do so, because the service does not run the same row of a task again.
@@ -96,7 +96,7 @@ def _stays_due(service: Written, timer: str) -> Iterator[Diagnostic]:
         )
 
 
-def unused_inputs(program: ir.Program, own: Iterable[str]) -> Iterator[Diagnostic]:
+def unused_input_warnings(program: ir.Program, own: Iterable[str]) -> Iterator[Diagnostic]:
     """Yield the warnings about the inputs of a program.
 
     Several roles may share the declarations of a base class.  So only an input that the class

@@ -12,17 +12,17 @@ from types import FrameType
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.conflicting_inserts import conflicting_inserts
-from bloomish.checks.crossed_columns import crossed_columns
+from bloomish.checks.conflicting_inserts import conflicting_insert_warnings
+from bloomish.checks.crossed_columns import crossed_column_warnings
 from bloomish.checks.dicts_in_any import dicts_in_any
-from bloomish.checks.duplicate_list_items import merged_items
-from bloomish.checks.duplicate_rules import duplicate_rules
-from bloomish.checks.faulty_updates import open_keys, reset_columns
-from bloomish.checks.lost_duplicates import merged_rows
-from bloomish.checks.missing_conditions import missing_conditions
-from bloomish.checks.unknown_codes import unknown_codes
-from bloomish.checks.unread_calls import unread_calls
-from bloomish.checks.unused_declarations import unused_in_service, unused_inputs
+from bloomish.checks.duplicate_list_items import merged_list_item_warnings
+from bloomish.checks.duplicate_rules import duplicate_rule_warnings
+from bloomish.checks.faulty_updates import reset_column_warnings, unbound_key_warnings
+from bloomish.checks.lost_duplicates import lost_duplicate_warnings
+from bloomish.checks.missing_conditions import unconditional_refusal_warnings
+from bloomish.checks.unknown_codes import unknown_code_warnings
+from bloomish.checks.unread_calls import unread_call_warnings
+from bloomish.checks.unused_declarations import unused_in_service, unused_input_warnings
 from bloomish.ir.diagnostics import Diagnostic, emit, not_ignored
 from bloomish.ir.service import Written
 from bloomish.notation.class_body_records import DeclaredCollection
@@ -59,16 +59,19 @@ def lint_rules(
         return
     spans = {rule.span for rule in new}
     rewritten = [rule for rule in program.rules if rule.span in spans]
-    found = [*merged_items(program, rewritten), *merged_rows(program, rewritten)]
+    found = [
+        *merged_list_item_warnings(program, rewritten),
+        *lost_duplicate_warnings(program, rewritten),
+    ]
     own_spans = {rule.span for rule in scope_of(cls).statements.rules}
     own = [rule for rule in new if rule.span in own_spans]
-    found += crossed_columns(stated, own)
+    found += crossed_column_warnings(stated, own)
     found += dicts_in_any(stated, own)
-    found += duplicate_rules(own)
+    found += duplicate_rule_warnings(own)
     found += _faulty_updates(cls, stated)
     if program.service is not None:
-        found += unread_calls(stated, program.service, own)
-        found += missing_conditions(stated, own)
+        found += unread_call_warnings(stated, program.service, own)
+        found += unconditional_refusal_warnings(stated, own)
     _record_warnings(cls, found)
 
 
@@ -103,8 +106,8 @@ def _faulty_updates(cls: type[Any], program: ir.Program) -> Iterator[Diagnostic]
     for statement in scope_of(cls).statements.rules:
         rule = statement.rule
         if rule is not None and (table := collections.get(rule.head)):
-            yield from reset_columns(rule, table, statement.omitted)
-            yield from open_keys(rule, table)
+            yield from reset_column_warnings(rule, table, statement.omitted)
+            yield from unbound_key_warnings(rule, table)
 
 
 def _record_warnings(cls: type[Any], found: Iterable[Diagnostic]) -> None:
@@ -135,5 +138,5 @@ def _whole_class_warnings(cls: type[Any]) -> Iterable[Diagnostic]:
     else:
         declared = scope_of(cls).statements.declared
         own_names = (own.name for own in declared if isinstance(own, DeclaredCollection))
-        found = [*unused_inputs(program, own_names)]
-    return [*found, *conflicting_inserts(program), *unknown_codes(program)]
+        found = [*unused_input_warnings(program, own_names)]
+    return [*found, *conflicting_insert_warnings(program), *unknown_code_warnings(program)]

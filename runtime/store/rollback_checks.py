@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.checks.partitioning import rerouted_retries
+from bloomish.checks.partitioning import operations_with_rerouted_retries
 from bloomish.ir.call_compatibility import answer_columns, call_incompatibilities
 from bloomish.ir.migrations import PAST, new_migrations, service_rules_digest
 from bloomish.ir.operation_signatures import Parameters
@@ -69,7 +69,11 @@ def rollback_obstacles(earlier: ir.Program, later: ir.Program) -> Iterator[str]:
         yield from _table_obstacles(earlier, later, services)
     yield from _foreign_key_obstacles(*services)
     yield from _call_obstacles(*services)
-    for problems in (call_incompatibilities, repartitioning_errors, rerouted_retries):
+    for problems in (
+        call_incompatibilities,
+        repartitioning_errors,
+        operations_with_rerouted_retries,
+    ):
         yield from reasons_without_help(problems(earlier, later))
 
 

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any, cast
 
 from bloomish import ir
-from bloomish.checks.partitioning import rerouted_retries
+from bloomish.checks.partitioning import operations_with_rerouted_retries
 from bloomish.ir.call_compatibility import call_incompatibilities, state_incompatibilities
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.ir.json import parse_stored_program, serialize_program
@@ -404,7 +404,7 @@ def _check_schemas(old: ir.Program, new: ir.Program, path: Path) -> None:
             "  help: first upgrade to this release without the migration, and then add it"
         )
         _refuse_if_any([why], path)
-    calls = [*call_incompatibilities(old, new), *rerouted_retries(old, new)]
+    calls = [*call_incompatibilities(old, new), *operations_with_rerouted_retries(old, new)]
     calls += [*edited_migrations(old, new), *misleading_migrations(old, new)]
     try:
         old = migrated_program(old, new)
@@ -477,7 +477,7 @@ def check_restore(old: ir.Program, new: ir.Program, tables: Tables) -> None:
     ]
     old = with_tables_of(new, old) if goes_back else old
     problems += state_incompatibilities(old, new, _has_idempotency_keys(tables))
-    problems += rerouted_retries(old, new) if _has_idempotency_keys(tables) else ()
+    problems += operations_with_rerouted_retries(old, new) if _has_idempotency_keys(tables) else ()
     try:
         problems += repartitioning_errors(migrated_program(old, new, is_backup=True), new)
     except UpgradeRefused as refusal:

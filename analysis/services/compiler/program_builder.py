@@ -10,7 +10,7 @@ from itertools import chain
 from bloomish import ir
 from bloomish.checks import call_footprints
 from bloomish.checks.rule_types import RuleChecker
-from bloomish.checks.type_narrowing import check_rule_narrowing, has_choices
+from bloomish.checks.type_narrowing import check_rule_narrowing, contains_enum_or_literal
 from bloomish.ir.early_termination import ordered_atom_indices, with_head
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.schema import Schema
@@ -172,7 +172,7 @@ class ProgramBuilder:
             self._checker.check_rule(rule)
             # A None would only derive no row, but a text that is not among the choices would fail
             # the tick.
-            if has_choices(column.type):
+            if contains_enum_or_literal(column.type):
                 check_rule_narrowing(self._checker, rule)
         except ProgramError:
             return False

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.checks.range_restriction import is_safe
+from bloomish.checks.range_restriction import binds_all_variables
 from bloomish.ir.variable_binding import UnboundVariables, evaluation_order
 from bloomish.ir.walk import variables_of
 from bloomish.readers.pydatalog.clause_overriding import override_guards, recursive_components
@@ -129,7 +129,7 @@ def _break_negation_cycles(rules: list[ir.Rule], calls: Iterable[int]) -> None:
                             [other for other in rule.body if other is not literal]
                         ),
                     )
-                    rule = fewer if is_safe(fewer) and fewer.body else rule
+                    rule = fewer if binds_all_variables(fewer) and fewer.body else rule
         rules[place] = rule
 
 
@@ -207,7 +207,7 @@ def _can_run(rule: ir.Rule, given: Iterable[int], needed: Needed) -> bool:
             others = (arg for place, arg in enumerate(literal.args) if place not in columns)
             literal = ir.Each((*others,), call, literal.span)
         body.append(literal)
-    return is_safe(replace(rule, body=tuple(body)))
+    return binds_all_variables(replace(rule, body=tuple(body)))
 
 
 def _key_arguments(places: Iterable[int], args: Sequence[ir.HeadArg]) -> tuple[ir.Expr, ...]:

@@ -15,7 +15,7 @@ from itertools import pairwise, product
 from typing import Any, Literal, NamedTuple, cast
 
 from bloomish import ir
-from bloomish.checks.blind_deletes import derives_keys
+from bloomish.checks.blind_deletes import is_valid_key_only_head
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.stratification import compute_strata
 from bloomish.ir.externals import Externals
@@ -477,7 +477,11 @@ class Machine:
         )
         elsewhere = set(walk(keys))
         fetched = {arg for arg in rest if isinstance(arg, ir.Var)} - elsewhere
-        if fetch in rule.body and len(fetched) == len(rest) and derives_keys(self.program, keys):
+        if (
+            fetch in rule.body
+            and len(fetched) == len(rest)
+            and is_valid_key_only_head(self.program, keys)
+        ):
             return keys
         return None if rest else rule
 
