@@ -170,7 +170,7 @@ def restore(
     if send == (data is not None):
         raise click.UsageError("Give either --data or --send.")
     # The other files of a store lie beside the file that a link leads to.
-    source = _chosen_source(destination(backup), until, before)
+    source = _backup_to_restore(destination(backup), until, before)
     file = ClusterFile.read(cluster_file)
     if isinstance(source, Path) and is_cluster_backup(source):
         if new_salt:
@@ -251,7 +251,9 @@ def _destination_stores(
         yield stores, deliver
 
 
-def _chosen_source(backup: Path, until: float | None, before: int | None) -> Path | RestorePoint:
+def _backup_to_restore(
+    backup: Path, until: float | None, before: int | None
+) -> Path | RestorePoint:
     """Return what to restore: a backup file, or a moment of a continuous backup.
 
     If `backup` is a full copy inside such a folder, the moment is replayed from that copy.

@@ -147,8 +147,8 @@ def _write_csv(answer: QueryResult, exact: bool, heading: bool = True) -> None:
     """Write lines of CSV.  Unless they must be `exact`, a spreadsheet can open them safely."""
     rows: list[Sequence[Any]] = [answer.columns] * heading
     if exact:
-        writers = [*map(_exact_writer, answer.declared)] or [
-            _exact_writer(ir.Column("", JSON)) if type_ == DOCUMENT else _exact_cell
+        writers = [*map(_round_trip_cell_writer, answer.declared)] or [
+            _round_trip_cell_writer(ir.Column("", JSON)) if type_ == DOCUMENT else _exact_cell
             for type_ in answer.types or [None] * len(answer.columns)
         ]
         for row in answer.rows:
@@ -172,7 +172,7 @@ def _write_for_postgresql(answer: QueryResult) -> None:
         write_data(",".join(map(_csv_cell, cells)) + "\n")
 
 
-def _exact_writer(column: ir.Column) -> Callable[[Any], Any]:
+def _round_trip_cell_writer(column: ir.Column) -> Callable[[Any], Any]:
     """Return the function that writes a cell so that it is read back as the same value."""
     if not holds_json(column):
         return _exact_cell

@@ -100,7 +100,7 @@ def explain_row(
     if sim is None and seed is not None:
         raise BloomishError("a seed names a simulated run", cure="add `--sim TARGET`")
     if is_node:
-        with _open_state(place) as state:
+        with _open_node_or_store(place) as state:
             found = answer_question(parse_question(row, state.rules), [state], RowExplainer())
             _print_explanation(found, limit, form)
     else:
@@ -129,7 +129,7 @@ def _print_explanation(found: WhyAnswer, limit: int, form: str) -> None:
 
 
 @contextmanager
-def _open_state(place: ReadTarget) -> Iterator[DerivableState]:
+def _open_node_or_store(place: ReadTarget) -> Iterator[DerivableState]:
     """Open a node or a store.  The event loop runs only while rows are fetched."""
     with asyncio.Runner() as runner:
         stack = AsyncExitStack()

@@ -34,7 +34,7 @@ def new(folder: Path) -> None:
     """
     name = _module_name_for(folder)
     files = _project_files(name)
-    if folder.exists() and not _is_unfinished(folder, files):
+    if folder.exists() and not _is_partly_created_folder(folder, files):
         raise BloomishError(f"{folder} is not empty", cure="choose a new name, or an empty folder")
     make_folder(folder)
     replace_files(NewFile(folder / file, content) for file, content in files.items())
@@ -56,7 +56,7 @@ def _project_files(name: str) -> dict[str, bytes]:
     return files
 
 
-def _is_unfinished(folder: Path, files: Mapping[str, bytes]) -> bool:
+def _is_partly_created_folder(folder: Path, files: Mapping[str, bytes]) -> bool:
     """Return whether a folder has only some of these files, as an interrupted command leaves it."""
     there = [path for path in folder.iterdir() if not path.name.startswith(DRAFT)]
     return len(there) < len(files) and all(
