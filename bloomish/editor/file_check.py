@@ -34,7 +34,7 @@ from bloomish.targets.roles import unfilled_roster_warnings
 
 def check_file(path: Path) -> Iterator[Findings]:
     """Yield the findings of loading a file.  If it has programs, then also yield their verdicts."""
-    _enter_project(path)
+    _set_up_project_environment(path)
     preloaded = set(sys.modules)
     try:
         module = run_file(path)
@@ -66,7 +66,7 @@ def check_file(path: Path) -> Iterator[Findings]:
     )
 
 
-def _enter_project(path: Path) -> None:
+def _set_up_project_environment(path: Path) -> None:
     """Set this process up as for `bloomish check` in the project of a file."""
     projects = (folder for folder in path.parents if (folder / "pyproject.toml").is_file())
     project = next(filter(is_trusted, projects), path.parent)

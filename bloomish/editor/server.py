@@ -54,7 +54,7 @@ class OpenFile:
         is_unknown = self.findings.has_errors or (is_running and not self.findings.imported_files)
         return is_unknown or str(path) in self.findings.imported_files
 
-    def current_lines(self, document: TextDocument) -> dict[int, int]:
+    def map_saved_lines_to_buffer(self, document: TextDocument) -> dict[int, int]:
         """Return where each saved line is in the editor, unless it was changed since."""
         edited = [line.rstrip("\r\n") for line in document.lines]
         blocks = SequenceMatcher(None, self.saved_lines, edited).get_matching_blocks()
@@ -126,7 +126,7 @@ class Server(LanguageServer):
         file.findings = findings
         file.schema = findings.schema or file.schema
         document = self.workspace.get_text_document(file.uri)
-        moved = file.current_lines(document)
+        moved = file.map_saved_lines_to_buffer(document)
         diagnostics = [
             lsp.Diagnostic(
                 _statement_range(document, problem.lines, moved),
@@ -147,7 +147,7 @@ class Server(LanguageServer):
         if uri not in self.files:
             return {}
         file = self.files[uri]
-        moved = file.current_lines(self.workspace.get_text_document(uri))
+        moved = file.map_saved_lines_to_buffer(self.workspace.get_text_document(uri))
         by_line: dict[int, list[Explanation]] = {}
         for explanation in file.findings.explanations:
             lines = [moved[line] for line in explanation.lines if line in moved]
