@@ -66,7 +66,7 @@ class Parameters(NamedTuple):
         """Return whether a call's old arguments can be recovered from its present arguments."""
         types = dict(zip(former_names(old.columns, self.columns), self.columns, strict=True))
         return all(
-            _is_reversible(column.type, types[column.name].type)
+            _is_conversion_reversible(column.type, types[column.name].type)
             if column.name in types
             else column.name == self.parameter_replaced_by_caller(old)
             for column in old.columns
@@ -174,7 +174,7 @@ def _is_default(value: object, column: ir.Column) -> bool:
     return isinstance(column.type, ir.Lattice) or value == column.default[0]
 
 
-def _is_reversible(old: ir.Type, new: ir.Type) -> bool:
+def _is_conversion_reversible(old: ir.Type, new: ir.Type) -> bool:
     """Return whether `_convert_to_old_type` undoes what a new type does to an old argument."""
     if not converts_ints_differently(old, new):
         return is_widening(old, new) or is_widening(new, old)
