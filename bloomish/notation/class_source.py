@@ -9,7 +9,11 @@ from types import FrameType
 from bloomish import ir
 from bloomish.checks.impure_functions import Names
 from bloomish.notation.scope import Scope
-from bloomish.notation.source_locations import blocks_around, source_lines_of_frame, statement_span
+from bloomish.notation.source_locations import (
+    enclosing_bodies,
+    source_lines_of_frame,
+    statement_span,
+)
 
 _DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
 
@@ -26,7 +30,7 @@ class ClassSource:
         self.nodes = {statement: _evaluated_nodes(statement) for statement in self.statements}
         """The expressions of each statement, without those of the statements inside it."""
         self.outer_statements = [
-            statement for block in blocks_around(frame) for statement in statements_in(block)
+            statement for block in enclosing_bodies(frame) for statement in statements_in(block)
         ]
         """The statements of the module, and of the functions that the class is in."""
         self._lines = source_lines_of_frame(frame)

@@ -30,7 +30,7 @@ from bloomish.notation.class_body_records import (
 from bloomish.notation.collections import Collection
 from bloomish.notation.columns import lattice_classes
 from bloomish.notation.embedding import Embedding
-from bloomish.notation.field_access import needs_types, resolve_field_names
+from bloomish.notation.field_access import needs_type_resolution, resolve_field_names
 from bloomish.notation.functions import Function
 from bloomish.notation.or_zero import expand_or_zero
 from bloomish.notation.partial_heads import with_row_lookup
@@ -271,7 +271,7 @@ class _Elaborator:
         rule = replace(rule, sets=stated.sets, status=stated.status)
         rule = with_row_lookup(rule, stated.head.columns)
         functions = tuple(decl for decl, _ in self.functions.values())
-        if not needs_types(rule, self.collections, functions):
+        if not needs_type_resolution(rule, self.collections, functions):
             return rule
         declarations = ir.Program(
             "",

@@ -25,15 +25,15 @@ from bloomish.ir.walk import walk
 from bloomish.lattices.plain_methods import ENUMERATED, JSON_BUILDERS, plain_methods
 from bloomish.notation.columns import column_type
 from bloomish.notation.json_type import (
-    converted_comparison,
-    converted_each,
+    convert_json_comparison,
+    convert_json_each,
     insert_json_conversions,
 )
 from bloomish.notation.terms import INDEX, index_error
 from bloomish.notation.tuple_patterns import Records
 
 
-def needs_types(
+def needs_type_resolution(
     rule: ir.Rule, collections: Mapping[str, ir.Collection], functions: Sequence[ir.FunctionDecl]
 ) -> bool:
     """Return whether a rule reads a field by its name, or may have a value of type `Json`."""
@@ -96,7 +96,7 @@ def resolve_field_names(rule: ir.Rule, declarations: ir.Program, records: Record
         if isinstance(literal, ir.Atom):
             literal = replace(literal, args=arguments(literal.collection, literal.args))
         elif isinstance(literal, ir.Each) and checker.uses_json:
-            literal = converted_each(literal, type_of)
+            literal = convert_json_each(literal, type_of)
         return transform.transform_literal(literal, change)
 
     try:
@@ -146,7 +146,7 @@ class _FieldNameChecker(RuleChecker):
             case _ if not self.uses_json:
                 return expr
             case ir.Binary(op) if op in COMPARISONS:
-                return converted_comparison(expr, type_of)
+                return convert_json_comparison(expr, type_of)
             case ir.When(_, then, otherwise):
                 if DOCUMENT in (plain_type(type_of(then)), plain_type(type_of(otherwise))):
                     then = insert_json_conversions(then, JSON, type_of)

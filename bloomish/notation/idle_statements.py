@@ -16,13 +16,13 @@ _TERM_BUILDERS = {f"bloomish.notation.{name}" for name in ("builtins", "everyday
 """The modules whose functions return a value or a condition."""
 
 
-def dropped_conditions(source: ClassSource) -> Iterator[Diagnostic]:
+def stray_condition_warnings(source: ClassSource) -> Iterator[Diagnostic]:
     """Yield a warning for each condition that is a statement of its own."""
     stated = source.scope.statements
     places = {(rule.span.line, rule.span.column) for rule in stated.rules}
     places |= {(facts.span.line, facts.span.column) for facts in stated.facts}
     for statement in source.statements:
-        if isinstance(statement, ast.Expr) and _is_term(source, statement.value):
+        if isinstance(statement, ast.Expr) and _is_condition_or_value(source, statement.value):
             span = source.span(statement)
             if (span.line, span.column) not in places:
                 yield Diagnostic(
@@ -33,29 +33,33 @@ def dropped_conditions(source: ClassSource) -> Iterator[Diagnostic]:
                 )
 
 
-def _is_term(source: ClassSource, node: ast.expr) -> bool:
+def _is_condition_or_value(source: ClassSource, node: ast.expr) -> bool:
     """Return whether an expression is a condition or a value, and so neither a rule nor a fact."""
     match node:
         case ast.Compare(left, [ast.Lt() | ast.LtE()], [right]):
             may_be_a_head = isinstance(left, ast.Call)
-            return _is_term(source, left) or not may_be_a_head and _is_term(source, right)
+            return (
+                _is_condition_or_value(source, left)
+                or not may_be_a_head
+                and _is_condition_or_value(source, right)
+            )
         case ast.Compare(left, _, others):
-            return any(_is_term(source, operand) for operand in (left, *others))
+            return any(_is_condition_or_value(source, operand) for operand in (left, *others))
         case ast.BinOp(left, ast.BitAnd(), right):
-            return _is_term(source, left) and _is_term(source, right)
+            return _is_condition_or_value(source, left) and _is_condition_or_value(source, right)
         case ast.BinOp(left, _, right):
-            return _is_term(source, left) or _is_term(source, right)
+            return _is_condition_or_value(source, left) or _is_condition_or_value(source, right)
         case ast.Tuple(items):
-            return any(_is_term(source, item) for item in items)
+            return any(_is_condition_or_value(source, item) for item in items)
         case ast.UnaryOp(_, inner) | ast.Attribute(inner):
-            return _is_term(source, inner)
+            return _is_condition_or_value(source, inner)
         case ast.Call(function, arguments):
             value = source.names.value(function)
             if inspect.isfunction(value):
                 return value.__module__ in _TERM_BUILDERS
             if source.names.qualified_name(function) in ("builtins.abs", "builtins.round"):
-                return any(_is_term(source, argument) for argument in arguments)
-            return isinstance(value, Function) or _is_term(source, function)
+                return any(_is_condition_or_value(source, argument) for argument in arguments)
+            return isinstance(value, Function) or _is_condition_or_value(source, function)
     return isinstance(source.names.value(node), (Term, Body))
 
 

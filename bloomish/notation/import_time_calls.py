@@ -48,7 +48,7 @@ def _is_part_of_the_program(source: ClassSource, statement: ast.stmt) -> bool:
     """Return whether a statement states a rule or a fact, or declares a collection."""
     match statement:
         case ast.Expr(ast.Call(function)):
-            return _is_helper(source, function)
+            return _names_user_function(source, function)
         case ast.Assign([target, *_]) | ast.AnnAssign(target):
             names = ast.walk(target)
             values = (source.names.value(name) for name in names if isinstance(name, ast.Name))
@@ -56,7 +56,7 @@ def _is_part_of_the_program(source: ClassSource, statement: ast.stmt) -> bool:
     return isinstance(statement, ast.Expr)
 
 
-def _is_helper(source: ClassSource, function: ast.expr) -> bool:
+def _names_user_function(source: ClassSource, function: ast.expr) -> bool:
     """Return whether an expression names a plain Python function of the user's own project."""
     value = source.names.value(function)
     if not inspect.isfunction(value) or (value.__module__ or "").startswith("bloomish."):
@@ -125,6 +125,6 @@ class _Finder:
         if isinstance(names.value(call.func), DeclaredCollection):
             return None
         reads = [source_of_call(call, names.qualified_name(call.func), self._is_seeded)]
-        if _is_helper(self._source, call.func):
+        if _names_user_function(self._source, call.func):
             reads += [read for read, _ in impure_reads(names.value(call.func), set())]
         return next((read for read in reads if read in (CLOCK, CHANCE)), None)

@@ -14,7 +14,7 @@ from bloomish.notation.class_source import ClassSource
 from bloomish.notation.terms import Var
 
 
-def identity_tests(source: ClassSource) -> Iterator[Diagnostic]:
+def identity_test_warnings(source: ClassSource) -> Iterator[Diagnostic]:
     """Yield a warning for each such test in a class."""
     looped: set[str] = set()
     tests: list[tuple[ast.stmt, ast.AST]] = []

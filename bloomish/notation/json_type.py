@@ -112,7 +112,7 @@ def insert_json_conversions(expr: ir.Expr, wanted: ir.Type, type_of: TypeOf) -> 
     return expr
 
 
-def converted_comparison(test: ir.Binary, type_of: TypeOf) -> ir.Expr:
+def convert_json_comparison(test: ir.Binary, type_of: TypeOf) -> ir.Expr:
     """Return a comparison of `Json` with another type as one within a type; raise TypeMismatch."""
     is_left = _is_json(type_of(test.left))
     document = test.left if is_left else test.right
@@ -138,7 +138,7 @@ def converted_comparison(test: ir.Binary, type_of: TypeOf) -> ir.Expr:
     raise TypeMismatch("TYP04", what, READ_JSON)
 
 
-def converted_each(each: ir.Each, type_of: TypeOf) -> ir.Each:
+def convert_json_each(each: ir.Each, type_of: TypeOf) -> ir.Each:
     """Let `each` range over the items of an array or, with two variables, over an object."""
     source = each.source
     if isinstance(source, ir.Method) and source.name == ENUMERATED:

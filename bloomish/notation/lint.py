@@ -29,14 +29,19 @@ from bloomish.notation.class_body_records import DeclaredCollection
 from bloomish.notation.class_source import ClassSource
 from bloomish.notation.elaborate import compiled, scope_of
 from bloomish.notation.embedding import Embedding
-from bloomish.notation.idle_statements import dropped_conditions, method_warnings
+from bloomish.notation.idle_statements import method_warnings, stray_condition_warnings
 from bloomish.notation.import_time_calls import import_time_calls
-from bloomish.notation.is_none_warnings import identity_tests
+from bloomish.notation.is_none_warnings import identity_test_warnings
 from bloomish.notation.source_locations import statement_of_frame
 
 OURS = "bloomish."
 """The modules of bloomish itself, whose classes need no warnings for beginners."""
-SOURCE_CHECKS = (import_time_calls, dropped_conditions, method_warnings, identity_tests)
+SOURCE_CHECKS = (
+    import_time_calls,
+    stray_condition_warnings,
+    method_warnings,
+    identity_test_warnings,
+)
 """The checks that read the text of a class."""
 
 
@@ -68,7 +73,7 @@ def lint_rules(
     found += crossed_column_warnings(stated, own)
     found += dicts_in_any(stated, own)
     found += duplicate_rule_warnings(own)
-    found += _faulty_updates(cls, stated)
+    found += _faulty_update_warnings(cls, stated)
     if program.service is not None:
         found += unread_call_warnings(stated, program.service, own)
         found += unconditional_refusal_warnings(stated, own)
@@ -100,7 +105,7 @@ def warnings_by_program(classes: Iterable[type[Any]]) -> dict[str, tuple[Diagnos
     return by_program
 
 
-def _faulty_updates(cls: type[Any], program: ir.Program) -> Iterator[Diagnostic]:
+def _faulty_update_warnings(cls: type[Any], program: ir.Program) -> Iterator[Diagnostic]:
     """Yield the warnings about the updates that a class states itself."""
     collections = {collection.name: collection for collection in program.collections}
     for statement in scope_of(cls).statements.rules:

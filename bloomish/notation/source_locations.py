@@ -120,7 +120,7 @@ def source_lines_of_frame(frame: FrameType) -> list[str]:
     return _statement_index_for(frame).lines
 
 
-def blocks_around(frame: FrameType) -> list[list[ast.stmt]]:
+def enclosing_bodies(frame: FrameType) -> list[list[ast.stmt]]:
     """Return the body of a frame's module, and those of the functions around its statement."""
     file = _statement_index_for(frame)
     around = file.by_line.get(frame.f_lineno, ())

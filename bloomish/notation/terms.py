@@ -67,7 +67,7 @@ class Term(Operand, _AnyValue):
         return self
 
     def _as_body(self) -> Body:
-        if self._is_test():
+        if self._can_be_condition():
             return Conditions(
                 (ir.Condition(self._expr, expression_span(user_frame())),), self._uses
             )
@@ -79,7 +79,7 @@ class Term(Operand, _AnyValue):
             f"to test a bool write `({self!r} == True)`",
         )
 
-    def _is_test(self) -> bool:
+    def _can_be_condition(self) -> bool:
         """Return whether the expression may be a condition by itself."""
         if isinstance(self._expr, ir.Const):  # only a printed program has `lift(False)`
             return isinstance(self._expr.value, bool)
@@ -195,10 +195,10 @@ class Term(Operand, _AnyValue):
         return as_body(other) & self
 
     def __pos__(self) -> NoReturn:
-        syntax_errors.reject_misplaced_mark("+", repr(self), self._is_test())
+        syntax_errors.reject_misplaced_mark("+", repr(self), self._can_be_condition())
 
     def __invert__(self) -> NoReturn:
-        syntax_errors.reject_misplaced_mark("~", repr(self), self._is_test())
+        syntax_errors.reject_misplaced_mark("~", repr(self), self._can_be_condition())
 
     # Python operations that have no meaning in a rule. They raise a helpful error.
 
@@ -317,7 +317,7 @@ class Condition(Term):
 
     __slots__ = ()
 
-    def _is_test(self) -> bool:
+    def _can_be_condition(self) -> bool:
         return True
 
 

@@ -27,7 +27,7 @@ from bloomish.ir.walk import walk
 from bloomish.notation import aggregates, builtins, helper_functions, json_type, or_zero, terms
 from bloomish.notation.class_body_records import StatedRule
 from bloomish.notation.collections import Collection
-from bloomish.notation.field_access import needs_types, resolve_field_names
+from bloomish.notation.field_access import needs_type_resolution, resolve_field_names
 from bloomish.notation.literals import Atom, Operand, as_body
 from bloomish.notation.scope import Scope
 from bloomish.notation.tuple_patterns import without_patterns
@@ -154,7 +154,7 @@ def _desugar_rule(program: ir.Program, rule: ir.Rule) -> ir.Rule:
     check_rule_size(rule)
     collections = {collection.name: collection for collection in program.collections}
     rule = without_patterns(rule, collections, {})
-    if needs_types(rule, collections, program.functions):
+    if needs_type_resolution(rule, collections, program.functions):
         return resolve_field_names(rule, program, {})
     return rule
 
