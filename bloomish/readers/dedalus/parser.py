@@ -109,7 +109,7 @@ class _DedalusParser:
         if not self.consume_if(word):
             raise self.unexpected_token_error(f"`{word}`")
 
-    def span_since(self, first: int) -> ir.Span:
+    def span_from_token(self, first: int) -> ir.Span:
         """Return the span from the token at the index `first` to the last consumed token."""
         last = max(min(self._at, len(self._tokens)) - 1, first)
         return self._places.span_between(self._tokens[first].start(), self._tokens[last].end())
@@ -132,10 +132,10 @@ class _DedalusParser:
             self.consume_token()
             path = self.consume_token()[1:-1]
             self.expect_token(";")
-            return Include(path, self.span_since(first))
+            return Include(path, self.span_from_token(first))
         name, args, time = self.parse_predicate(head=True)
         if self.consume_if(";"):
-            span = self.span_since(first)
+            span = self.span_from_token(first)
             if not time.isdigit():
                 fix = f"write the only tick at which it holds, such as `{name}(...)@1;`"
                 raise refusal(span, "this fact has no tick", fix)
@@ -149,7 +149,7 @@ class _DedalusParser:
         while self.consume_if(","):
             body.append(self.parse_literal())
         self.expect_token(";")
-        span = self.span_since(first)
+        span = self.span_from_token(first)
         if time not in _TIMES:
             fix = "write `@next`, `@async`, or no time for the same tick"
             raise refusal(span, "the head of a rule cannot have a fixed tick", fix)
@@ -168,12 +168,14 @@ class _DedalusParser:
             test = self.parse_expression()
             if not isinstance(test, ir.Binary) or test.op not in _OPERATORS[0]:
                 raise self.unexpected_token_error("a comparison such as `X > 1`")
-            return ir.Condition(test, self.span_since(first))
+            return ir.Condition(test, self.span_from_token(first))
         name, args, time = self.parse_predicate(head=False)
         if time in ("next", "async"):
             fix = "in a body, write no time, or a fixed tick such as `@1`"
-            raise refusal(self.span_since(first), f"only a head can have `@{time}`", fix)
-        return ir.Atom(name, args, negated, int(time) if time else None, self.span_since(first))
+            raise refusal(self.span_from_token(first), f"only a head can have `@{time}`", fix)
+        return ir.Atom(
+            name, args, negated, int(time) if time else None, self.span_from_token(first)
+        )
 
     def parse_predicate(self, head: bool) -> tuple[str, tuple[Any, ...], str]:
         """Return name, columns and time of a predicate."""

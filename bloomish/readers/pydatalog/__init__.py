@@ -22,7 +22,7 @@ from bloomish.readers.generated_names import name_rules_by_head, program_name, u
 from bloomish.readers.pydatalog.exact_integers import with_column_types
 from bloomish.readers.pydatalog.functions import LIBRARY
 from bloomish.readers.pydatalog.literals import ORIGIN, is_function
-from bloomish.readers.pydatalog.magic_sets import facts_table_name, with_demand
+from bloomish.readers.pydatalog.magic_sets import add_demand_rules, facts_table_name
 from bloomish.readers.pydatalog.parsing import ParsedText
 from bloomish.readers.pydatalog.statements import StatementReader
 from bloomish.readers.source_positions import pydatalog_refusal as refusal
@@ -39,11 +39,13 @@ def read(text: str, filename: str = "") -> Compiled:
     source = StatementReader(parsed)
     for statement in parsed.statements:
         source.read_statement(statement)
-    source.check_order()
-    source.check_names()
+    source.check_statement_order()
+    source.check_names_are_defined()
     if not source.rules and not source.facts:
         raise refusal(ir.Span(filename, 1), "this text has no fact and no clause")
-    rules, facts = _separate_facts_from_rules(*with_demand(source.rules, [*source.facts.values()]))
+    rules, facts = _separate_facts_from_rules(
+        *add_demand_rules(source.rules, [*source.facts.values()])
+    )
     called = dict.fromkeys(
         expr.function for rule in rules for expr in walk(rule) if isinstance(expr, ir.Call)
     )

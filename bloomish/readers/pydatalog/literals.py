@@ -137,13 +137,13 @@ class BodyTranslator:
         args = [*atom.args]
         tests = list[ir.Literal]()
         for place, arg in enumerate(atom.args):
-            if self._is_pattern(arg):
+            if self._is_unbound_tuple_pattern(arg):
                 args[place] = whole = self.fresh_variable("tuple")
                 self.literals.append(ir.Condition(ir.Binary("==", whole, arg), atom.span))
                 tests += pattern_conditions(arg, whole, atom.span)
         self.literals += [replace(atom, args=tuple(args)), *tests]
 
-    def _is_pattern(self, term: ir.Expr) -> bool:
+    def _is_unbound_tuple_pattern(self, term: ir.Expr) -> bool:
         """Return whether a term is a tuple with variables that are not bound yet."""
         return isinstance(term, ir.TupleExpr) and not variables_of(term) <= self._bound
 
@@ -153,7 +153,7 @@ class BodyTranslator:
         Depending on the side that is known, it builds a tuple or takes one apart.
         """
         for pattern, whole in ((left, right), (right, left)):
-            if self._is_pattern(pattern):
+            if self._is_unbound_tuple_pattern(pattern):
                 self.literals += pattern_conditions(pattern, whole, span)
                 if variables_of(whole) <= self._bound:
                     return
@@ -178,7 +178,7 @@ class BodyTranslator:
         if negated:
             found = ir.Call("has", (source, expr))
             self.literals.append(ir.Condition(ir.Unary("not", found), span))
-        elif self._is_pattern(expr):
+        elif self._is_unbound_tuple_pattern(expr):
             whole = self.fresh_variable("tuple")
             self.literals += [
                 ir.Each((whole,), source, span),

@@ -23,7 +23,7 @@ Needed = Mapping[str, tuple[int, ...]]
 """Maps each relation to the columns whose values its callers must give."""
 
 
-def with_demand(
+def add_demand_rules(
     rules: Sequence[ir.Rule], facts: Sequence[ir.Facts]
 ) -> tuple[list[ir.Rule], list[ir.Facts]]:
     """Add the rules and facts that say for which values each clause is needed.
@@ -148,7 +148,7 @@ def _required_input_columns(rules: Sequence[ir.Rule]) -> Needed:
     while pending:
         rule = pending.popleft()
         known = needed.get(rule.head, ())
-        if (rule.head, 0) not in offers or _can_run(rule, known, needed):
+        if (rule.head, 0) not in offers or _binds_all_variables(rule, known, needed):
             continue
         free = [
             position
@@ -158,7 +158,7 @@ def _required_input_columns(rules: Sequence[ir.Rule]) -> Needed:
         columns = [*known]
         if is_function(rule.head):
             columns = [*range(len(rule.args) - 1)]
-        elif _can_run(rule, {*known, *free}, needed):
+        elif _binds_all_variables(rule, {*known, *free}, needed):
             columns = sorted({*known, *free})
             for _, place in sorted(
                 (offers[rule.head, position], -position)
@@ -166,7 +166,7 @@ def _required_input_columns(rules: Sequence[ir.Rule]) -> Needed:
                 if position not in known
             ):
                 fewer = [position for position in columns if position != -place]
-                columns = fewer if _can_run(rule, fewer, needed) else columns
+                columns = fewer if _binds_all_variables(rule, fewer, needed) else columns
         if tuple(columns) != known:  # a clause may pass on what it needs to its own callers
             needed[rule.head] = tuple(columns)
             pending += callers[rule.head]
@@ -197,7 +197,7 @@ def _binding_strengths(rules: Sequence[ir.Rule]) -> dict[tuple[str, int], int]:
     return found
 
 
-def _can_run(rule: ir.Rule, given: Iterable[int], needed: Needed) -> bool:
+def _binds_all_variables(rule: ir.Rule, given: Iterable[int], needed: Needed) -> bool:
     """Return whether a rule gives a value to all of its variables, if some columns are given."""
     body = _demand_literals(rule.head, _key_arguments(given, rule.args), rule.span)
     for literal in rule.body:

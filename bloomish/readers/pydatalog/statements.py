@@ -88,7 +88,7 @@ class StatementReader:
         if queries == self.queries:
             self.late += [(rule.head, queries, node) for rule in self.rules[rules:]]
 
-    def check_order(self) -> None:
+    def check_statement_order(self) -> None:
         """Reject statements that change the answer of a query above them."""
         reads: dict[str, set[str]] = {}
         for rule in self.rules:
@@ -106,7 +106,7 @@ class StatementReader:
                 what = "this line follows a query, but the query would already use it"
                 raise refusal(self.text.node_span(node), what, "move the queries to the end")
 
-    def check_names(self) -> None:
+    def check_names_are_defined(self) -> None:
         """Reject a negation or a query of something that nothing defines, as pyDatalog does."""
         known = self.defined | {rule.head for rule in self.rules}
         for rule in self.rules:

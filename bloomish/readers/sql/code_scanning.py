@@ -55,7 +55,7 @@ def replace_with_blanks(text: str) -> str:
     return "\n".join(" " * len(line) for line in text.split("\n"))
 
 
-def is_template(text: str, dialect: str) -> bool:
+def has_jinja_tag(text: str, dialect: str) -> bool:
     """Return whether a Jinja tag occurs in the code, or in a literal like `'{{ var('day') }}'`."""
     if not _TAG.search(text):
         return False
@@ -66,7 +66,7 @@ def is_template(text: str, dialect: str) -> bool:
     )
 
 
-def without_variables(text: str, dialect: str) -> str:
+def replace_dollar_variables(text: str, dialect: str) -> str:
     """Return SQL in which each `${name}` of the code is a parameter or a part of a table's name."""
     if "${" not in text:
         return text

@@ -33,11 +33,13 @@ def apply_filter(
     for part in and_parts:
         if len(kept) > max(MOST_FRAMES, len(frames)):
             kept = [builder.merge_frames(kept, "kept")]
-        kept = [branch for frame in kept for branch in frames_where(part, frame, builder)]
+        kept = [
+            branch for frame in kept for branch in frames_with_truth_value(part, frame, builder)
+        ]
     return kept or [frames[0].with_literals(ir.Condition(ir.Const(False)))]
 
 
-def frames_where(
+def frames_with_truth_value(
     node: exp.Expr, frame: FromScope, builder: RuleBuilder, want: bool = True
 ) -> list[FromScope]:
     """Return the frames in which a condition has the truth value `want`.  NULL has neither."""
@@ -45,21 +47,25 @@ def frames_where(
         node = node.this
     match node:
         case exp.Not():
-            return frames_where(node.this, frame, builder, not want)
+            return frames_with_truth_value(node.this, frame, builder, not want)
         case exp.And() | exp.Or() if isinstance(node, exp.And) is want:
-            left = frames_where(node.this, frame, builder, want)
+            left = frames_with_truth_value(node.this, frame, builder, want)
             return [
                 both
                 for branch in left
-                for both in frames_where(node.expression, branch, builder, want)
+                for both in frames_with_truth_value(node.expression, branch, builder, want)
             ]
         case exp.And() | exp.Or() if any(map(_is_subquery, node.walk())):
             sides = (node.this, node.expression)
-            return [branch for side in sides for branch in frames_where(side, frame, builder, want)]
+            return [
+                branch
+                for side in sides
+                for branch in frames_with_truth_value(side, frame, builder, want)
+            ]
         case exp.Between() if not builder.exact:
             low = exp.GTE(this=node.this, expression=node.args["low"])
             high = exp.LTE(this=node.this, expression=node.args["high"])
-            return frames_where(exp.and_(low, high), frame, builder, want)
+            return frames_with_truth_value(exp.and_(low, high), frame, builder, want)
         case exp.Exists() | exp.In() | exp.Binary() if (
             asked := _subquery_and_comparison(node)
         ) is not None:
@@ -159,7 +165,9 @@ def _subquery_literal(
         if builder.exact and not exists:  # a comparison with NULL also decides
             test = exp.Is(this=exp.paren(test), expression=exp.Boolean(this=every))
             answer = False
-        rows += [(branch.body, ()) for branch in frames_where(test, inner, builder, answer)]
+        rows += [
+            (branch.body, ()) for branch in frames_with_truth_value(test, inner, builder, answer)
+        ]
     name, compared = builder.add_helper_collection(
         builder.helper_name("match" if exists else "excluded"), rows, (), frame
     )

@@ -8,7 +8,7 @@ from sqlglot import exp
 
 from bloomish import ir
 from bloomish.readers.sql.clause_effects import BlamedClause
-from bloomish.readers.sql.conditions import MOST_FRAMES, frames_where, sql_equality
+from bloomish.readers.sql.conditions import MOST_FRAMES, frames_with_truth_value, sql_equality
 from bloomish.readers.sql.expressions import translate_expression
 from bloomish.readers.sql.query_model import (
     NULL,
@@ -288,7 +288,7 @@ def _matching_frames(
                 ir.Condition(test or ir.Const(False), builder.places.node_span(join.this))
             )
         on = join.args.get("on")
-        found += [inner] if on is None else frames_where(on, inner, builder)
+        found += [inner] if on is None else frames_with_truth_value(on, inner, builder)
     return [replace(frame, outer=row.outer) for frame in found]
 
 

@@ -21,7 +21,7 @@ from bloomish.readers.sql.clause_effects import (
     determination_test,
     truncated_sql,
 )
-from bloomish.readers.sql.conditions import frames_where
+from bloomish.readers.sql.conditions import frames_with_truth_value
 from bloomish.readers.sql.expressions import (
     AGGREGATES,
     find_aggregates,
@@ -65,7 +65,7 @@ class AggregateCall:
     picks: bool = False  # takes or lists values in the order of their rows
 
 
-def is_grouped(select: exp.Select) -> bool:
+def select_aggregates(select: exp.Select) -> bool:
     """Return whether a SELECT aggregates its rows."""
     return bool(select.args.get("group") or select.args.get("having") or _aggregate_nodes(select))
 
@@ -183,13 +183,17 @@ def _aggregated_frames(
 ) -> list[FromScope]:
     """Return the frames of the rows that count: FILTER holds, and the value is not NULL."""
     frames = (
-        [frame.with_literals()] if asked.test is None else frames_where(asked.test, frame, builder)
+        [frame.with_literals()]
+        if asked.test is None
+        else frames_with_truth_value(asked.test, frame, builder)
     )
     argument = asked.argument if asked.how != "collect" else None
     if argument is None or not translate_expression(argument, frame.with_literals(), builder).null:
         return frames
     null = exp.Is(this=argument, expression=exp.null())
-    return [kept for branch in frames for kept in frames_where(null, branch, builder, False)]
+    return [
+        kept for branch in frames for kept in frames_with_truth_value(null, branch, builder, False)
+    ]
 
 
 def _translate_aggregate(

@@ -12,7 +12,11 @@ from bloomish.readers.sql.clause_effects import BlamedClause
 from bloomish.readers.sql.conditions import apply_filter
 from bloomish.readers.sql.expressions import alias_matches, translate_expression
 from bloomish.readers.sql.from_clause import report_unknown_clauses, translate_from
-from bloomish.readers.sql.group_by import is_grouped, resolve_select_reference, translate_group_by
+from bloomish.readers.sql.group_by import (
+    resolve_select_reference,
+    select_aggregates,
+    translate_group_by,
+)
 from bloomish.readers.sql.query_model import (
     OTHERS,
     FromScope,
@@ -152,7 +156,7 @@ def _translate_select(
     items = _select_items(node, frames[0], builder)
     frames = [replace(frame, items=items) for frame in frames]
     frames = apply_filter(frames, node.args.get("where"), builder)
-    if is_grouped(node):
+    if select_aggregates(node):
         frames = apply_filter(
             translate_group_by(node, frames, builder), node.args.get("having"), builder
         )
@@ -234,7 +238,7 @@ def _apply_limit(
         and count.unnest().name == "100"
     ):
         return frames  # SQL Server writes this before an ORDER BY in a view
-    if not by and is_grouped(select) and not select.args.get("group"):
+    if not by and select_aggregates(select) and not select.args.get("group"):
         return frames  # there is one row
     ordered = select.args.get("order") or exp.Order(expressions=[])
     order = {

@@ -12,7 +12,7 @@ from bloomish import ir
 from bloomish.ir.externals import Externals
 from bloomish.readers.generated_names import program_name
 from bloomish.readers.source_positions import sql_refusal as refusal
-from bloomish.readers.sql.code_scanning import is_template
+from bloomish.readers.sql.code_scanning import has_jinja_tag
 from bloomish.readers.sql.create_table import declare_table
 from bloomish.readers.sql.expressions import translate_expression
 from bloomish.readers.sql.from_clause import translate_values
@@ -122,7 +122,7 @@ class _SqlProgramReader:
 
     def __init__(self, text: str, filename: str, dialect: str, first_line: int = 1) -> None:
         model = None
-        if is_template(text, dialect):
+        if has_jinja_tag(text, dialect):
             from bloomish.readers.sql.dbt.render_subprocess import render_templates
 
             name = f"{PurePath(filename).stem}.sql"

@@ -20,11 +20,11 @@ from bloomish.ir import Span
 from bloomish.ir.errors import BloomishError, ProgramError
 from bloomish.readers.source_positions import sql_refusal as refusal
 from bloomish.readers.sql.clause_positions import TokenizedSql
-from bloomish.readers.sql.code_scanning import without_variables
+from bloomish.readers.sql.code_scanning import replace_dollar_variables
 from bloomish.readers.sql.dbt.rendered_model import DbtModel
 from bloomish.readers.sql.dump_scripts import guess_dialect, keep_only_statements
 from bloomish.readers.sql.parsing import defining_query_index, object_kind_index, parse_statement
-from bloomish.readers.sql.streaming_extensions import is_continuous
+from bloomish.readers.sql.streaming_extensions import is_streaming_table
 from bloomish.readers.sql.table_definitions import Table, split_create_table, with_added_definitions
 from bloomish.readers.sql.token_tree import Words, keyword_index, parse_words
 
@@ -104,7 +104,7 @@ def read_script(
         likely = "" if runs else model.dialect if model else guess_dialect(text)
         first = [likely] if likely and likely in {member.value for member in Dialects} else []
         dialects = [*dict.fromkeys((*first, *dialects, *OTHER_DIALECTS))]
-    text = without_variables(text, dialects[0])
+    text = replace_dollar_variables(text, dialects[0])
     if model is None or not model.in_project:
         text = keep_only_statements(text, dialects[0], runs)
     places = TokenizedSql(text, filename, first_line, origins=model.lines if model else ())
@@ -126,7 +126,7 @@ def _read_statement(
     tree, error = parse_statement(span, chunk, found, places, dialects)
     table = None
     if (made := split_create_table(found)) is not None:
-        table = Table(made[0], (), said=said, span=span, continuous=is_continuous(span.text))
+        table = Table(made[0], (), said=said, span=span, continuous=is_streaming_table(span.text))
         table = with_added_definitions(table, tree, found, places)
     elif said in ("const", "changing"):
         fix = "put it on the line before a CREATE TABLE, or inside it"

@@ -65,7 +65,7 @@ def _without_types(found: re.Match[str]) -> str:
     return f"{found[1]}{found[2]}({columns})"
 
 
-def is_continuous(text: str) -> bool:
+def is_streaming_table(text: str) -> bool:
     """Return whether CREATE TABLE connects a table to a stream, which its INSERTs feed forever."""
     connects = r"\bWITH\s*\((.*\bconnector\b'?\s*=|\s*\$\w+\s*\))"
     return re.search(connects, text, re.I | re.S) is not None

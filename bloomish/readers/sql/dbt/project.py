@@ -118,7 +118,7 @@ def _declared_unique_keys(entry: dict[str, Any], column: Any = None) -> Iterator
             given = test
         given = as_mapping(given)
         given = given | as_mapping(given.get("config")) | as_mapping(given.get("arguments"))
-        if key := tested_key(str(name), {"column_name": column} | given):
+        if key := unique_columns_of_test(str(name), {"column_name": column} | given):
             yield key
     for constraint in map(as_mapping, as_list(entry.get("constraints"))):
         if constraint.get("type") in ("primary_key", "unique"):
@@ -128,7 +128,7 @@ def _declared_unique_keys(entry: dict[str, Any], column: Any = None) -> Iterator
         yield from _declared_unique_keys(column_entry, str(column_entry.get("name")))
 
 
-def tested_key(test: str, given: dict[str, Any]) -> list[str]:
+def unique_columns_of_test(test: str, given: dict[str, Any]) -> list[str]:
     """Return the columns that are unique if a test passes.
 
     Return none for a lenient test, which may pass despite duplicates.
@@ -193,7 +193,7 @@ class DbtProject:
         return [*_declared_unique_keys(self.table_properties(name))] or [
             key
             for test, given in self.manifest.tests.get(name, ())
-            if (key := tested_key(test, given))
+            if (key := unique_columns_of_test(test, given))
         ]
 
 

@@ -186,9 +186,9 @@ class _ModelRenderer:
                 self._resolve_setting("materialized") == "incremental",
             ):
                 break
-        return self._without_marks("".join(parts))
+        return self._replace_unknowns_by_variables("".join(parts))
 
-    def _without_marks(self, sql: str) -> str:
+    def _replace_unknowns_by_variables(self, sql: str) -> str:
         """Return SQL with a variable in the place of each unknown value."""
         sandbox = self.context.sandbox
         dialect = self.model.dialect

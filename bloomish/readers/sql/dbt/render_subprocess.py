@@ -16,7 +16,7 @@ from dataclasses import asdict
 from pathlib import PurePath
 
 from bloomish.ir.errors import BloomishError
-from bloomish.readers.sql.code_scanning import is_template
+from bloomish.readers.sql.code_scanning import has_jinja_tag
 from bloomish.readers.sql.dbt.project_layout import ProjectLayoutCache, absolute_path
 from bloomish.readers.sql.dbt.rendered_model import DbtModel, Materialization
 from bloomish.readers.sql.limits import TEMPLATE_MEMORY, TEMPLATE_SECONDS
@@ -54,7 +54,7 @@ def _select_templates(texts: Iterable[tuple[str, str]], dialect: str) -> Texts:
         name: text
         for name, text in texts
         if ((layout := layouts.find_project_layout(name)) and layout.place(absolute_path(name)))
-        or is_template(text, dialect)
+        or has_jinja_tag(text, dialect)
     }
 
 
