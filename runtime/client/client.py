@@ -226,7 +226,7 @@ class RemoteNode(SharedState):
         This applies only if the node runs a program.  The calls of a service take another path.
         """
         session = self._session
-        self._has_taught = session.takes_batches
+        self._has_taught = session.can_send_batch
         if self._has_taught and REPLY not in self.collections and is_engine_built():
             from bloomish.runtime.client.fast_path import FastPathQuestions  # it needs the engine
 

@@ -84,7 +84,7 @@ class Dialer:
             raise _connect_error(self._address, fault) from fault
         if directory is None or names == [self._address]:
             return await self._open_connection(directory, self._address, receiver, self.timeout)
-        self._last = await self._open_any(directory, names, receiver)
+        self._last = await self._connect_to_any_replica(directory, names, receiver)
         if self.has_groups and GROUPS not in self._last.welcome.result()["collections"]:
             self._last.close()  # the role names look like groups, but are none
             self.hopeless = True
@@ -122,7 +122,7 @@ class Dialer:
         members = [name for name in directory.nodes if role_name(role_name(name)) in wanted]
         return named or members or [self._address]
 
-    async def _open_any(
+    async def _connect_to_any_replica(
         self, directory: Directory, names: list[str], receiver: Receiver
     ) -> NodeConnection:
         """Connect to a replica that is ready, or else to one that answers.

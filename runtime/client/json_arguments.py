@@ -24,7 +24,7 @@ def with_encoded_json(value: Any, type_: ir.Type) -> Any:
         return Values().lift(value, type_)
     if isinstance(type_, ir.Plain) and type_.of and is_optional(type_):
         return with_encoded_json(value, type_.of)
-    parts = _typed_parts(value, type_)
+    parts = _items_with_types(value, type_)
     return tuple(with_encoded_json(*part) for part in parts) if parts else value
 
 
@@ -34,10 +34,10 @@ def puts_dict_into_any(value: Any, type_: ir.Type) -> bool:
         return puts_dict_into_any(value, type_.of)
     if type_ == ir.Plain("Any") and isinstance(value, dict):
         return True
-    return any(puts_dict_into_any(*part) for part in _typed_parts(value, type_))
+    return any(puts_dict_into_any(*part) for part in _items_with_types(value, type_))
 
 
-def _typed_parts(value: Any, type_: ir.Type) -> list[tuple[Any, ir.Type]]:
+def _items_with_types(value: Any, type_: ir.Type) -> list[tuple[Any, ir.Type]]:
     """Return the items of a tuple, a list or a record, each with its type; [] if they misfit."""
     items = bare(value)
     if not isinstance(items, tuple):

@@ -41,7 +41,7 @@ async def best_connection(
     next_wave = loop.time()
     chosen = None
     try:
-        while (chosen := _first_ready(attempts, preferred, avoided)) is None:
+        while (chosen := _unbeatable_connection(attempts, preferred, avoided)) is None:
             running = [attempt for attempt in attempts.values() if not attempt.done()]
             if waiting and (not running or loop.time() >= next_wave):
                 for _ in range(min(wave_size, len(waiting))):
@@ -76,7 +76,7 @@ def _welcomed_connections(attempts: Mapping[str, Attempt]) -> dict[str, NodeConn
     return {name: connection for name, connection in results.items() if connection is not None}
 
 
-def _first_ready(
+def _unbeatable_connection(
     attempts: Mapping[str, Attempt], preferred: str, avoided: str
 ) -> NodeConnection | None:
     """Return a connection that no later answer can beat, if there is one."""

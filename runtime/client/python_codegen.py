@@ -18,7 +18,7 @@ from bloomish.ir.text import plain_type_text, value_text
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.composed_types import expand_fully, is_optional
-from bloomish.runtime.client.service.call_encoding import cursor_option
+from bloomish.runtime.client.service.call_encoding import unshadowed_option_name
 from bloomish.runtime.client.shadowed_names import alias_shadowed_types
 from bloomish.runtime.network.framing import REQUEST
 
@@ -407,7 +407,7 @@ class _TypeWriter:
 
         An option is left out if one of the `parameters` has its name.  Those of pages are renamed.
         """
-        renamed = {name: cursor_option(parameters, name) for name in ("cursor", "limit")}
+        renamed = {name: unshadowed_option_name(parameters, name) for name in ("cursor", "limit")}
         options = {renamed.get(name, name): type_ for name, type_ in _OPTIONS[usual].items()}
         options = {name: type_ for name, type_ in options.items() if name not in parameters}
         key = (usual, *options)

@@ -162,7 +162,7 @@ class Session:
         return self._closed
 
     @property
-    def takes_batches(self) -> bool:
+    def can_send_batch(self) -> bool:
         """Whether this process can send a batch now."""
         return self._ready and self._takes_batches and self._process == _ProcessIdCache.id
 
@@ -171,7 +171,7 @@ class Session:
     async def open(self) -> None:
         """Connect for the first time.  Raise NodeUnavailable if that fails."""
         connection = await self._dial(self)
-        self._is_foreign(connection)
+        self._leads_to_other_cluster(connection)
         self._send_session_name(connection)
         self._on_connected(connection)
         if self.welcome.get("founding"):
@@ -197,7 +197,7 @@ class Session:
         if self._watching is not None:
             self._watching.cancel()
         self._watching = asyncio.get_running_loop().create_task(
-            monitor_connection(connection, self._ping, self._is_waiting, self._busy_seconds)
+            monitor_connection(connection, self._ping, self._is_waiting, self._longest_busy_seconds)
         )
         if not connection.open:
             self.on_disconnect(connection)
@@ -212,7 +212,7 @@ class Session:
             return True
         return any(not request.answer.done() for request in self._requests.values())
 
-    def _busy_seconds(self) -> float:
+    def _longest_busy_seconds(self) -> float:
         """Return for how long a question of this client may keep the node from answering."""
         self._take_over_from_engine()
         limits = self.welcome.get("long_calls", {})
@@ -220,7 +220,7 @@ class Session:
         asked = {request.arguments[0] for request in waiting if request.verb == "ask"}
         return max((limits[name] or self.timeout or 0 for name in asked & limits.keys()), default=0)
 
-    def _is_foreign(self, connection: NodeConnection) -> bool:
+    def _leads_to_other_cluster(self, connection: NodeConnection) -> bool:
         """Return whether a connection leads to another cluster than the earlier ones."""
         origin = Origin.from_handshake(connection.welcome.result())
         is_foreign = origin.is_foreign_to(self._origin)
@@ -277,7 +277,7 @@ class Session:
                 if welcome.get("founding") and self._origin.identity is not None:
                     connection.close()  # the node does not know its cluster yet
                     raise NodeUnavailable(f"{connection.node}: {welcome['why_not_ready']}")
-                if self._is_foreign(connection):
+                if self._leads_to_other_cluster(connection):
                     connection.close()
                     self._end_session(
                         f"{connection.node} belongs to another cluster now, which was founded anew "
@@ -441,7 +441,7 @@ class Session:
         plain = self.plain
         if connection is None:
             return
-        bodies = self._take_batch() if self._batch else []
+        bodies = self._pack_waiting_questions() if self._batch else []
         if plain is not None and plain.unsent and self._loop is not None:
             first = self._last_number + 1
             deadline = self._loop.time() + USUAL
@@ -459,7 +459,7 @@ class Session:
     def _unanswered_count(self) -> int:
         return len(self._requests) + (0 if self.plain is None else self.plain.unanswered)
 
-    def _take_batch(self) -> list[bytes]:
+    def _pack_waiting_questions(self) -> list[bytes]:
         """Return the messages for the questions that Python packs."""
         batch, self._batch = self._batch, []
         first = self._last_number + 1 - len(batch)

@@ -238,7 +238,7 @@ class Operator:
                 signature, signature.canonical_arguments(values, {}, caller), NEW
             )
             call.attempts.caller = caller
-            call.attempts.use_key(key)
+            call.attempts.use_idempotency_key(key)
         machine.insert("pay", call.attempts.row(request))
 
     def _give_up(self, request: str) -> None:

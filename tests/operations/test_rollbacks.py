@@ -250,7 +250,7 @@ class Operator:
             if call.attempts is None:
                 arguments = signature.canonical_arguments(step.arguments, {})
                 call.attempts = CallAttempts(signature, arguments, self.tokens[step.user])
-                call.attempts.use_key(step.key)
+                call.attempts.use_idempotency_key(step.key)
             elif call.attempts.signature is not signature:
                 call.attempts.upgrade(signature)
         except RequestFailed:

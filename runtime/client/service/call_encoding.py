@@ -99,8 +99,8 @@ class Signature:
         self._pages = (
             PageCursors(name, self.parameters, collections, _normalize_value) if has_pages else None
         )
-        self.cursor_option = cursor_option(self._names) if has_pages else ""
-        self.limit_option = cursor_option(self._names, "limit") if has_pages else ""
+        self.cursor_option = unshadowed_option_name(self._names) if has_pages else ""
+        self.limit_option = unshadowed_option_name(self._names, "limit") if has_pages else ""
         """The names of the options that take a cursor and a page size, if there are pages."""
         self._forms = [Values().conform(parameter.type) for parameter in self.parameters]
         data = [type_data(Values(), parameter.type) for parameter in self.parameters]
@@ -293,9 +293,9 @@ class Signature:
         return self._pages.start(cursor, arguments) if self._pages and cursor is not None else None
 
 
-def cursor_option(parameters: Sequence[str], name: str = "cursor") -> str:
+def unshadowed_option_name(parameters: Sequence[str], name: str = "cursor") -> str:
     """Return the name of an option of pages, with `_` appended while a parameter has that name."""
-    return cursor_option(parameters, f"{name}_") if name in parameters else name
+    return unshadowed_option_name(parameters, f"{name}_") if name in parameters else name
 
 
 def callable_inputs(collections: Mapping[str, CollectionInfo]) -> list[str]:
@@ -391,7 +391,7 @@ class CallAttempts:
         self.goes_on = False
         """Whether the last reply says what to try next, so that no pause is needed before that."""
 
-    def use_key(self, key: str, in_order: Sequence[object] | None = None) -> None:
+    def use_idempotency_key(self, key: str, in_order: Sequence[object] | None = None) -> None:
         """Derive the call's id from an idempotency key.  `in_order` is the option `SORTED`."""
         self._key = _IdempotencyKey(key, in_order)
         self._given = True
@@ -450,7 +450,7 @@ class CallAttempts:
         self.signature, self.arguments = signature, rebind_arguments(self.arguments)
         if self._key is not None:
             in_order = self._key.in_order
-            self.use_key(self._key.key, in_order and rebind_arguments(in_order))
+            self.use_idempotency_key(self._key.key, in_order and rebind_arguments(in_order))
 
     def row(self, request: str = "") -> list[object]:
         """Return the row of the next attempt."""

@@ -109,14 +109,16 @@ class ServiceCaller:
         attempts.unanswered = is_repeated
         attempts.limit = limit
         if key is not None:
-            attempts.use_key(key, in_order and signature.canonical_arguments(in_order, {}, caller))
+            attempts.use_idempotency_key(
+                key, in_order and signature.canonical_arguments(in_order, {}, caller)
+            )
         return await self._finish_call(attempts, timeout or LONGEST, own)
 
     def _prepare_plain_calls(self, signature: Signature) -> None:
         """Let the engine make the next plain calls of an operation."""
         session = self._session
         session.announce_timeout(USUAL)
-        if session.takes_batches and is_engine_built():
+        if session.can_send_batch and is_engine_built():
             from bloomish.runtime.client.service.fast_path_calls import (
                 FastPathCalls,  # it needs the engine
             )
@@ -165,7 +167,7 @@ class ServiceCaller:
         while True:
             session = self._session
             if first is None:
-                self._follow_upgrade(attempts)
+                self._switch_to_current_signature(attempts)
             if self._groups is not None:
                 session = await self._groups.session_for_call(attempts, left)
                 left = max(round(end - time(), 2), left / 2)
@@ -181,7 +183,7 @@ class ServiceCaller:
                     attempts.record_no_reply()
                 problem = fault
             except RequestFailed:
-                if not self._follow_upgrade(attempts):
+                if not self._switch_to_current_signature(attempts):
                     raise
                 problem = NodeUnavailable(f"{name}: the service has been upgraded")
             else:
@@ -200,7 +202,7 @@ class ServiceCaller:
                 raise problem
             await asyncio.sleep(PAUSE)
 
-    def _follow_upgrade(self, attempts: CallAttempts) -> bool:
+    def _switch_to_current_signature(self, attempts: CallAttempts) -> bool:
         """Switch a call to the signature that the node has now.
 
         Return whether that is a change.

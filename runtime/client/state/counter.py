@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bloomish.runtime.client.state.node_interface import QueryableNode, checked_name
+from bloomish.runtime.client.state.node_interface import QueryableNode, validate_object_name
 
 
 class Counter:
@@ -10,7 +10,7 @@ class Counter:
 
     def __init__(self, node: QueryableNode, name: str) -> None:
         self._node = node
-        self.name = checked_name(name)
+        self.name = validate_object_name(name)
 
     async def add(self, amount: int = 1) -> None:
         """Add a number, which may be negative."""

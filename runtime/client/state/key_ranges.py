@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from bloomish.ir.order import order_key
 from bloomish.runtime.client.errors import RequestFailed
-from bloomish.runtime.client.state.value_encoding import checked_key
+from bloomish.runtime.client.state.value_encoding import validate_key
 
 GREATEST_INT = (1 << 63) - 1
 SURROGATES = range(0xD800, 0xE000)
@@ -32,7 +32,7 @@ class KeyRange(NamedTuple):
         """Return the keys that meet all conditions that are given."""
         for bound in (key, prefix, start, end, after):
             if bound is not None:
-                checked_key(bound)
+                validate_key(bound)
         starts = [bound for bound in (key, prefix, start, _next_key(after)) if bound is not None]
         ends = [
             bound

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from bloomish.runtime.client.state.map_base import Entries
-from bloomish.runtime.client.state.value_encoding import checked_key, checked_value
+from bloomish.runtime.client.state.value_encoding import validate_key, validate_value
 
 
 class Latest(Entries):
@@ -15,7 +15,7 @@ class Latest(Entries):
 
     async def put(self, key: Any, value: Any) -> None:
         """Give a key a value.  None deletes the key."""
-        await self._node.ask("latest.put", self.name, checked_key(key), checked_value(value))
+        await self._node.ask("latest.put", self.name, validate_key(key), validate_value(value))
 
     async def delete(self, key: Any) -> None:
         """Delete a key, if it is there."""

@@ -5,7 +5,11 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from bloomish.runtime.client.state.key_ranges import GREATEST_INT
-from bloomish.runtime.client.state.node_interface import QueryableNode, checked_count, checked_name
+from bloomish.runtime.client.state.node_interface import (
+    QueryableNode,
+    validate_count,
+    validate_object_name,
+)
 
 
 class Place(NamedTuple):
@@ -21,16 +25,16 @@ class Leaderboard:
 
     def __init__(self, node: QueryableNode, name: str) -> None:
         self._node = node
-        self.name = checked_name(name)
+        self.name = validate_object_name(name)
 
     async def report(self, player: str, score: int) -> None:
         """Report a score.  It is kept if it is the best of this player."""
         # The rules negate the score.
-        score = checked_count("score", score, -GREATEST_INT, GREATEST_INT)
+        score = validate_count("score", score, -GREATEST_INT, GREATEST_INT)
         await self._node.ask("leaderboard.report", self.name, player, score, repeatable=True)
 
     async def top(self, count: int) -> list[Place]:
         """Return the `count` best players, beginning with the best."""
-        count = checked_count("count", count, 0, most=GREATEST_INT)
+        count = validate_count("count", count, 0, most=GREATEST_INT)
         answer = await self._node.ask("leaderboard.read", self.name, count, read_only=True)
         return [Place(rank, *place) for rank, place in enumerate(answer.places, start=1)]

@@ -15,7 +15,7 @@ from math import inf
 from typing import TypeVar
 
 from bloomish.runtime.client.errors import LeaseLost, NodeUnavailable, RequestFailed, TimedOut
-from bloomish.runtime.client.state.node_interface import checked_seconds
+from bloomish.runtime.client.state.node_interface import validate_duration
 
 log = logging.getLogger("bloomish.client")
 
@@ -114,7 +114,7 @@ async def hold_lease(
     end = inf
     if timeout is not None:
         assert ask_once is not None
-        end = loop.time() + checked_seconds("timeout", timeout, endless=True)
+        end = loop.time() + validate_duration("timeout", timeout, endless=True)
         first_end = max(end, loop.time() + (FIRST if timeout else PATIENCE))
         while answer is None and (left := first_end - loop.time()) > 0:
             answer = await try_acquire(ask_once, min(pause, left))

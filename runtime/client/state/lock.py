@@ -11,7 +11,11 @@ from typing import Any, NamedTuple
 
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.client.state.lease import GOODBYE, Leased, hold_lease
-from bloomish.runtime.client.state.node_interface import QueryableNode, checked_name, require_input
+from bloomish.runtime.client.state.node_interface import (
+    QueryableNode,
+    require_input,
+    validate_object_name,
+)
 from bloomish.runtime.client.state.object_view import ObjectView
 
 
@@ -46,7 +50,7 @@ class Lock:
         timeout: float | None = None,
     ) -> None:
         self._node = node
-        self.name = checked_name(name)
+        self.name = validate_object_name(name)
         self.ttl = ttl
         self.timeout = timeout
         self.owner = owner or node.address

@@ -7,8 +7,8 @@ from typing import Any
 
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.client.state.map_base import Entries
-from bloomish.runtime.client.state.node_interface import checked_seconds, require_input
-from bloomish.runtime.client.state.value_encoding import checked_key, checked_value
+from bloomish.runtime.client.state.node_interface import require_input, validate_duration
+from bloomish.runtime.client.state.value_encoding import validate_key, validate_value
 
 
 class Map(Entries):
@@ -25,8 +25,8 @@ class Map(Entries):
 
         With `ttl`, the key is deleted after that many seconds, unless it is changed before.
         """
-        key = checked_key(key)
-        value = checked_value(value)
+        key = validate_key(key)
+        value = validate_value(value)
         if ttl is None and "unextended" in self._node.collections:
             await self._node.ask("map.put_item", self.name, key, value)
         else:
@@ -65,7 +65,7 @@ class Map(Entries):
         if ttl is None:
             return self._node.ask("map.change", self.name, before, after)
         question = require_input(self._node, "map.change_for", "a key that expires")
-        ttl = checked_seconds("ttl", ttl, zero=False)
+        ttl = validate_duration("ttl", ttl, zero=False)
         return self._node.ask(question, self.name, ttl, before, after)
 
 
@@ -74,4 +74,4 @@ def _encode_items(name: str, items: Mapping[Any, Any]) -> tuple[tuple[Any, Any],
         raise RequestFailed(
             f"`{name}` cannot be a {type(items).__name__}", cure="give a dict from keys to values"
         )
-    return tuple((checked_key(key), checked_value(value)) for key, value in items.items())
+    return tuple((validate_key(key), validate_value(value)) for key, value in items.items())

@@ -7,9 +7,13 @@ from contextlib import aclosing
 from typing import Any, NamedTuple
 
 from bloomish.runtime.client.state.key_ranges import KeyRange
-from bloomish.runtime.client.state.node_interface import QueryableNode, checked_count, checked_name
+from bloomish.runtime.client.state.node_interface import (
+    QueryableNode,
+    validate_count,
+    validate_object_name,
+)
 from bloomish.runtime.client.state.object_view import Changes, ObjectView
-from bloomish.runtime.client.state.value_encoding import checked_key, decode_value
+from bloomish.runtime.client.state.value_encoding import decode_value, validate_key
 
 
 class Item(NamedTuple):
@@ -33,12 +37,12 @@ class Entries:
 
     def __init__(self, node: QueryableNode, name: str) -> None:
         self._node = node
-        self.name = checked_name(name)
+        self.name = validate_object_name(name)
 
     async def get(self, key: Any, default: Any = None) -> Any:
         """Return the value of a key."""
         answer = await self._node.ask(
-            f"{self.program}.read", self.name, (checked_key(key),), read_only=True
+            f"{self.program}.read", self.name, (validate_key(key),), read_only=True
         )
         for _, value in answer.items:
             return decode_value(value)
@@ -63,7 +67,7 @@ class Entries:
             "item", KeyRange.of(prefix=prefix, start=start, end=end, after=after)
         )
         found: dict[Any, Any] = {}
-        async for rows in view.rows(limit if limit is None else checked_count("limit", limit, 0)):
+        async for rows in view.rows(limit if limit is None else validate_count("limit", limit, 0)):
             found.update((key, decode_value(value)) for key, value in rows)
         return found
 
@@ -71,7 +75,7 @@ class Entries:
         self, size: int = 1000, *, prefix: Any = None, start: Any = None, end: Any = None
     ) -> AsyncIterator[dict[Any, Any]]:
         """Yield the items in pages.  Each page is read at a moment of its own."""
-        size = checked_count("size", size)
+        size = validate_count("size", size)
         after = None
         while page := await self.items(
             prefix=prefix, start=start, end=end, after=after, limit=size

@@ -60,14 +60,14 @@ def require_input(node: QueryableNode, question: str, what: str) -> str:
     return question
 
 
-def checked_name(name: str) -> str:
+def validate_object_name(name: str) -> str:
     """Return the name of an object, or raise RequestFailed."""
     if not isinstance(name, str):
         raise RequestFailed(f"{name!r} cannot be a name", cure=f"use text, such as {str(name)!r}")
     return name
 
 
-def checked_seconds(name: str, seconds: float, zero: bool = True, endless: bool = False) -> float:
+def validate_duration(name: str, seconds: float, zero: bool = True, endless: bool = False) -> float:
     """Return a duration, or raise RequestFailed."""
     is_number = isinstance(seconds, (int, float)) and not isinstance(seconds, bool)
     if not is_number or not 0 <= seconds <= (inf if endless else LONGEST) or not (zero or seconds):
@@ -78,7 +78,7 @@ def checked_seconds(name: str, seconds: float, zero: bool = True, endless: bool 
     return float(seconds)
 
 
-def checked_count(name: str, count: int, least: int = 1, most: int = (1 << 62) - 1) -> int:
+def validate_count(name: str, count: int, least: int = 1, most: int = (1 << 62) - 1) -> int:
     """Return an integer, or raise RequestFailed."""
     if isinstance(count, bool) or not isinstance(count, int) or not least <= count <= most:
         raise RequestFailed(

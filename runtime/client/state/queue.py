@@ -12,12 +12,12 @@ from bloomish.runtime.client.errors import LeaseLost, NodeUnavailable
 from bloomish.runtime.client.state.lease import GOODBYE, Leased, hold_lease
 from bloomish.runtime.client.state.node_interface import (
     QueryableNode,
-    checked_count,
-    checked_name,
-    checked_seconds,
     require_input,
+    validate_count,
+    validate_duration,
+    validate_object_name,
 )
-from bloomish.runtime.client.state.value_encoding import checked_value, decode_value
+from bloomish.runtime.client.state.value_encoding import decode_value, validate_value
 
 NO_JOB = 0
 DEAD = "/dead letters"
@@ -49,18 +49,18 @@ class Queue:
 
     def __init__(self, node: QueryableNode, name: str) -> None:
         self._node = node
-        self.name = checked_name(name)
+        self.name = validate_object_name(name)
 
     async def put(self, job: Any, *, delay: float = 0.0) -> None:
         """Add a job, which can be any value that a map can hold.
 
         It joins the queue after `delay` seconds.
         """
-        if delay := checked_seconds("delay", delay):
+        if delay := validate_duration("delay", delay):
             question = require_input(self._node, "queue.put_later", "a delay")
-            await self._node.ask(question, self.name, checked_value(job), delay)
+            await self._node.ask(question, self.name, validate_value(job), delay)
         else:
-            await self._node.ask("queue.put", self.name, checked_value(job))
+            await self._node.ask("queue.put", self.name, validate_value(job))
 
     async def len(self) -> int:
         """Return how many jobs wait for a worker.  Running and delayed jobs are not counted."""
@@ -88,7 +88,7 @@ class Queue:
 
         After `timeout` seconds without a job, `TimedOut` is raised.  With 0, `take` does not wait.
         """
-        most = 0 if max_attempts is None else checked_count("max_attempts", max_attempts)
+        most = 0 if max_attempts is None else validate_count("max_attempts", max_attempts)
         if most or timeout is not None:
             require_input(self._node, "queue.fetch", "`max_attempts`" if most else "a timeout")
         worker = token_hex(8)

@@ -10,11 +10,11 @@ from typing import Any
 from bloomish.runtime.client.errors import TimedOut
 from bloomish.runtime.client.state.node_interface import (
     QueryableNode,
-    checked_count,
-    checked_seconds,
     require_input,
+    validate_count,
+    validate_duration,
 )
-from bloomish.runtime.client.state.value_encoding import checked_key
+from bloomish.runtime.client.state.value_encoding import validate_key
 
 
 @dataclass(frozen=True)
@@ -38,13 +38,15 @@ class Limiter:
     def __init__(self, node: QueryableNode, name: str, limit: int, per: float) -> None:
         self._node = node
         self.name = name
-        self.limit = checked_count("limit", limit)
-        self.per = checked_seconds("per", per, zero=False)
+        self.limit = validate_count("limit", limit)
+        self.per = validate_duration("per", per, zero=False)
 
     async def allow(self, key: Any = "") -> Permit:
         """Count a request if the limit allows it: `if await limiter.allow(user)`."""
         question = require_input(self._node, "limiter.take", "a limiter")
-        answer = await self._node.ask(question, (self.name, checked_key(key)), self.limit, self.per)
+        answer = await self._node.ask(
+            question, (self.name, validate_key(key)), self.limit, self.per
+        )
         return (
             Permit(True) if answer.collection.endswith("allowed") else Permit(False, answer.seconds)
         )
@@ -52,7 +54,7 @@ class Limiter:
     async def wait(self, key: Any = "", *, timeout: float | None = None) -> None:
         """Wait until a request is allowed.  Raise `TimedOut` if that would take too long."""
         clock = asyncio.get_running_loop().time
-        seconds = inf if timeout is None else checked_seconds("timeout", timeout, endless=True)
+        seconds = inf if timeout is None else validate_duration("timeout", timeout, endless=True)
         end = clock() + seconds
         while not (permit := await self.allow(key)):
             if clock() + permit.retry_after > end:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from bloomish.runtime.client.state.node_interface import QueryableNode, checked_name
-from bloomish.runtime.client.state.value_encoding import checked_key
+from bloomish.runtime.client.state.node_interface import QueryableNode, validate_object_name
+from bloomish.runtime.client.state.value_encoding import validate_key
 
 
 class Set:
@@ -13,15 +13,15 @@ class Set:
 
     def __init__(self, node: QueryableNode, name: str) -> None:
         self._node = node
-        self.name = checked_name(name)
+        self.name = validate_object_name(name)
 
     async def add(self, item: Any) -> None:
         """Add an item."""
-        await self._node.ask("set.add", self.name, checked_key(item), repeatable=True)
+        await self._node.ask("set.add", self.name, validate_key(item), repeatable=True)
 
     async def remove(self, item: Any) -> None:
         """Remove an item, if this replica has heard of it."""
-        await self._node.ask("set.remove", self.name, checked_key(item), repeatable=True)
+        await self._node.ask("set.remove", self.name, validate_key(item), repeatable=True)
 
     async def items(self) -> frozenset[Any]:
         """Return all items that this replica has heard of."""

@@ -14,14 +14,14 @@ JSON = "\0json"
 """A dict or a list is stored as a pair of this tag and its JSON text."""
 
 
-def checked_key(key: Any) -> Any:
+def validate_key(key: Any) -> Any:
     """Return a key or an item of a set, or raise RequestFailed.
 
     Replicas treat 1, True and 1.0 as three values, but Python's `dict` and `set` treat them as one.
     So bools and floats cannot be keys.
     """
     if isinstance(key, tuple):
-        return tuple(map(checked_key, key))
+        return tuple(map(validate_key, key))
     if isinstance(key, bool) or not isinstance(key, (str, bytes, int)):
         raise RequestFailed(
             f"{key!r} ({type(key).__name__}) cannot be a key",
@@ -30,14 +30,14 @@ def checked_key(key: Any) -> Any:
     return key
 
 
-def checked_value(value: Any) -> Any:
+def validate_value(value: Any) -> Any:
     """Return a value as it is stored, or raise RequestFailed.  A set would come back as a tuple."""
     if value is None or isinstance(value, (str, bytes, int, float)):
         return value
     if isinstance(value, tuple) and value[:1] != (JSON,):
-        return tuple(map(checked_value, value))
+        return tuple(map(validate_value, value))
     if isinstance(value, (dict, list)):
-        return JSON, _json_text(value)
+        return JSON, _canonical_json_text(value)
     raise RequestFailed(
         f"{value!r} ({type(value).__name__}) cannot be shared",
         cure="use text, bytes, numbers, bools, tuples, or dicts and lists; "
@@ -45,7 +45,7 @@ def checked_value(value: Any) -> Any:
     )
 
 
-def _json_text(value: Any) -> str:
+def _canonical_json_text(value: Any) -> str:
     """Return the same text for dicts with the same items, so that replicas can compare them."""
     try:
         text = json.dumps(

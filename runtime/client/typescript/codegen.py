@@ -15,7 +15,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.service import ANSWER, REFUSE, Written, part_name
 from bloomish.lattices.composed_types import is_optional
-from bloomish.runtime.client.service.call_encoding import cursor_option
+from bloomish.runtime.client.service.call_encoding import unshadowed_option_name
 from bloomish.runtime.evaluate.reference.call_effects import REPEATED
 from bloomish.runtime.input.json_values import json_shape
 
@@ -141,7 +141,9 @@ class _CallWriter:
         call |= {"takes": _record_shape(self._parameters), "row": _record_shape(self._columns)}
         if self._has_pages:
             names = [column.name for column in self._parameters]
-            call |= {option: cursor_option(names, option) for option in ("cursor", "limit")}
+            call |= {
+                option: unshadowed_option_name(names, option) for option in ("cursor", "limit")
+            }
         yield f"const {self._shape}: CallShape = {json.dumps(call)};"
 
     def method_lines(self, name: str, members: _UniqueNames) -> Iterator[str]:
