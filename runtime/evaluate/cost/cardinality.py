@@ -68,7 +68,9 @@ def table_facts(program: ir.Program) -> TableFacts:
         dropping = set[str]().union(*drops)
         if any(rule.op == "<+-" or _joined_collections(rule) & dropping for rule in puts):
             found.updated.add(collection.name)
-        is_register = collection.kind == "table" and _is_register(writing[collection.name])
+        is_register = collection.kind == "table" and _holds_only_latest_row(
+            writing[collection.name]
+        )
         for place, column in enumerate(collection.columns):
             values = [rule.args[place] for rule in puts] if collection.kind == "table" else []
             is_constant = bool(values) and all(
@@ -94,7 +96,7 @@ def _joined_collections(rule: ir.Rule) -> set[str]:
     return {atom.collection for atom in filter(is_positive, rule.body)} - {rule.head}
 
 
-def _is_register(rules: Sequence[ir.Rule]) -> bool:
+def _holds_only_latest_row(rules: Sequence[ir.Rule]) -> bool:
     """Return whether each event that adds a row to a table also deletes all its older rows."""
 
     def clears(rule: ir.Rule) -> bool:
@@ -141,7 +143,7 @@ def registers_read(data: object) -> set[int]:
     return set()
 
 
-def step_cells(step: AtomStep) -> Iterator[tuple[int, Data]]:
+def step_column_values(step: AtomStep) -> Iterator[tuple[int, Data]]:
     """Yield the columns that a step looks up, checks or binds, each with its value."""
     yield from zip(step.columns, step.key, strict=True)
     yield from step.checks
@@ -258,16 +260,16 @@ class Cardinalities:
             for delta in rule_plan.deltas
         )
 
-    def has_totals(self, relation: int) -> bool:
+    def depends_on_aggregate(self, relation: int) -> bool:
         """Return whether the rows of a relation follow from an aggregate."""
         rules = (rule for source in self._below(relation) for rule in self.filling.get(source, ()))
         return any(rule.aggregate is not None for rule in rules)
 
-    def is_updated(self, relation: int) -> bool:
+    def may_replace_rows(self, relation: int) -> bool:
         """Return whether one change may replace a row of a relation by another."""
         specs = (self.plan.relations[source] for source in self._below(relation))
         is_replaced = any(spec.merges or spec.name in self.tables.updated for spec in specs)
-        return is_replaced or self.has_totals(relation)
+        return is_replaced or self.depends_on_aggregate(relation)
 
     def _narrow_columns(self, relation: int) -> set[int]:
         name = self.plan.relations[relation].name
@@ -308,7 +310,7 @@ class Cardinalities:
                 known = self.bounded_values(rule.full, (*given, values[-1])).registers
         return registers_read(values) <= known
 
-    def is_cut(self, relation: int, column: int) -> bool:
+    def has_rank_limit(self, relation: int, column: int) -> bool:
         """Return whether a column has ranks, of which the engine derives only the first."""
         cuts = (cut for cut in self.plan.cuts if cut.relation == relation)
         return any(
@@ -327,7 +329,7 @@ class Cardinalities:
         ]
         return [*values[: len(rule.aggregate.plain)], *ranked]
 
-    def short_range(self, step: AtomStep, steps: Sequence[Step]) -> Data | None:
+    def short_range_anchor(self, step: AtomStep, steps: Sequence[Step]) -> Data | None:
         """If a step reads a range of few ints, return the value on which that range depends."""
         order = step.order
         if order is None or self.order_column_type(step) != _INT:
@@ -363,15 +365,21 @@ class Cardinalities:
             for place in atoms.keys() - found.places:
                 step = atoms[place]
                 columns = {
-                    column for column, value in step_cells(step) if registers_read(value) <= known
+                    column
+                    for column, value in step_column_values(step)
+                    if registers_read(value) <= known
                 }
                 columns |= self._narrow_columns(step.relation)
-                if step.order and (base := self.short_range(step, steps)):
+                if step.order and (base := self.short_range_anchor(step, steps)):
                     columns |= {step.order.column} if registers_read(base) <= known else set()
                 stops = bool(step.order and step.order.first) and registers_read(step.key) <= known
                 if is_few := stops or self.has_few_rows(step.relation, columns):
                     found.places.add(place)
                 known |= registers_read(
-                    [value for column, value in step_cells(step) if is_few or column in columns]
+                    [
+                        value
+                        for column, value in step_column_values(step)
+                        if is_few or column in columns
+                    ]
                 )
         return found

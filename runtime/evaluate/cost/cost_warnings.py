@@ -30,7 +30,7 @@ from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.cost.cardinality import (
     Cardinalities,
     TableFacts,
-    step_cells,
+    step_column_values,
     table_facts,
 )
 from bloomish.runtime.evaluate.cost.rule_locations import source_rule_names
@@ -273,7 +273,7 @@ class _CostNoteWriter:
     def _reads_an_event(self, rule: ir.Rule) -> bool:
         return any(atom.collection in self._events for atom in filter(is_positive, rule.body))
 
-    def is_result(self, relation: int) -> bool:
+    def is_wanted_by_user(self, relation: int) -> bool:
         name = self._plan.relations[relation].name
         return self._kinds.get(name) != "scratch" or name not in self._read
 
@@ -335,7 +335,7 @@ class _CostNoteWriter:
             text = f"{{head}} reads {self._rows_read_text(waste, waste.step)} {{when}}, "
             text = text + READS[reason][0]
             fix = self._suggested_fix(waste, reason)
-            is_likely = self._is_likely(waste, waste.step, reason)
+            is_likely = self._is_likely_waste(waste, waste.step, reason)
         names = {
             "head": (head := self._head_name(rule)),
             "table": table,
@@ -365,12 +365,14 @@ class _CostNoteWriter:
         *others, last = (columns[column].name for column in step.columns)
         return f"all rows of {{table}} with one {', '.join(others)}{' and ' * bool(others)}{last}"
 
-    def _is_likely(self, waste: WastedRead, step: AtomStep, reason: str) -> bool:
+    def _is_likely_waste(self, waste: WastedRead, step: AtomStep, reason: str) -> bool:
         """Return whether a read is a scan of a whole table, or a search that an event starts."""
         if waste.has_fork:
             return False
         if reason == "unchanged" and waste.driver is not None:
-            return self._sizes.has_totals(waste.driver)  # each row of a group replaces its total
+            return self._sizes.depends_on_aggregate(
+                waste.driver
+            )  # each row of a group replaces its total
         if reason == "repeats" and (len(step.binds) > 1 or not waste.rule.each_tick):
             return False  # rows seldom agree in several columns
         if not step.columns and step.order is None:
@@ -387,7 +389,7 @@ def _takes_only_extremes(rule: RulePlan, step: AtomStep) -> bool:
     """Return whether a rule only takes extremes by the column in whose order a step reads."""
     if rule.aggregate is None or step.order is None:
         return False
-    ordered = [value for column, value in step_cells(step) if column == step.order.column]
+    ordered = [value for column, value in step_column_values(step) if column == step.order.column]
     return all(
         column.name in ("min", "max", "argmin", "argmax")
         and rule.args[column.by if column.name.startswith("arg") else column.value].value in ordered
@@ -407,7 +409,7 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         super().__init__(made, table_facts(source.program), own)
         self._stopping = {rule.span for rule in self._rules.values() if rule.stop_after}
 
-    def _split_name(self, name: str) -> tuple[str, str]:
+    def _split_operation_prefix(self, name: str) -> tuple[str, str]:
         """Return the operation that a compiled collection belongs to, and the rest of its name."""
         for path in filter(name.startswith, (*METERED, TIMED, SCANNING)):
             owners = (
@@ -421,8 +423,8 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
             return owner, rest if is_declared else re.sub(r"_\d+$", "", rest)
         return "", name
 
-    def is_result(self, relation: int) -> bool:
-        owner, rest = self._split_name(self._plan.relations[relation].name)
+    def is_wanted_by_user(self, relation: int) -> bool:
+        owner, rest = self._split_operation_prefix(self._plan.relations[relation].name)
         if rest == ANSWER and owner:
             return not self._service.operations[owner].first
         table, _, write = rest.partition(".")
@@ -451,13 +453,17 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
 
     def _source_name(self, relation: int) -> str:
         """Return the name of a relation without the path of its operation."""
-        return self._split_name(self._plan.relations[relation].name)[1].removeprefix(f"{AFTER}.")
+        return self._split_operation_prefix(self._plan.relations[relation].name)[1].removeprefix(
+            f"{AFTER}."
+        )
 
     def _affected_operations(self, waste: WastedRead) -> tuple[str, ...]:
         service = self._service
         if waste.rule.each_tick:
-            return (*filter(None, self._split_name(self._source_rule(waste).head)[:1]),)
-        if owner := self._split_name(self._source_rule(waste).head)[0]:  # the rule keeps totals
+            return (*filter(None, self._split_operation_prefix(self._source_rule(waste).head)[:1]),)
+        if owner := self._split_operation_prefix(self._source_rule(waste).head)[
+            0
+        ]:  # the rule keeps totals
             return (owner,)
         cause = waste.relation if waste.driver is None else waste.driver
         changed = service.base_tables(self._user_facing_name(cause))
@@ -477,7 +483,7 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         return name if is_copy else rule.head
 
     def _user_facing_name(self, relation: int) -> str:
-        owner, rest = self._split_name(self._plan.relations[relation].name)
+        owner, rest = self._split_operation_prefix(self._plan.relations[relation].name)
         name = rest.removeprefix(f"{AFTER}.").removeprefix(f"{BEFORE}.").partition(".")[0]
         return (
             name
@@ -498,7 +504,7 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
 
     def _reads_state(self, head: str, state: str) -> bool:
         """Return whether an invariant derives a collection from the state `AFTER` or `BEFORE`."""
-        return self._split_name(head)[1].startswith(f"{state}.")
+        return self._split_operation_prefix(head)[1].startswith(f"{state}.")
 
     def _describe_waste(self, waste: WastedRead) -> str:
         rule = self._source_rule(waste)
@@ -515,7 +521,7 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         if is_ordered and rule.span in self._stopping and rule.stop_after is None:
             return "unstopped"
         for relation in (waste.rule.head, *waste.reached):
-            owner, rest = self._split_name(self._plan.relations[relation].name)
+            owner, rest = self._split_operation_prefix(self._plan.relations[relation].name)
             if (
                 owner
                 and self._service.operations[owner].first
@@ -545,10 +551,12 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
             return "store the rows of the answer in one table, and sort by a column of that table"
         return READS[reason][1]
 
-    def _is_likely(self, waste: WastedRead, step: AtomStep, reason: str) -> bool:
+    def _is_likely_waste(self, waste: WastedRead, step: AtomStep, reason: str) -> bool:
         rule = self._source_rule(waste)
         if reason == "first" and rule.span not in self._stopping:
             return True
         if reason in ("unstopped", "invariant", "nearest"):
             return True
-        return not self._reads_state(rule.head, BEFORE) and super()._is_likely(waste, step, reason)
+        return not self._reads_state(rule.head, BEFORE) and super()._is_likely_waste(
+            waste, step, reason
+        )

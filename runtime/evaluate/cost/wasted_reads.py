@@ -18,7 +18,7 @@ from bloomish.runtime.evaluate.cost.cardinality import (
     Cardinalities,
     implied_registers,
     registers_read,
-    step_cells,
+    step_column_values,
 )
 from bloomish.runtime.evaluate.plan.plan_types import (
     DELTA,
@@ -94,7 +94,7 @@ class _WideStep:
 class EventRoles(Protocol):
     """Says what the events of a plan are for."""
 
-    def is_result(self, relation: int) -> bool:
+    def is_wanted_by_user(self, relation: int) -> bool:
         """Return whether the user asks for its rows."""
 
     def is_demanded(self, relation: int) -> bool:
@@ -114,13 +114,13 @@ def find_wasted_reads(sizes: Cardinalities, roles: EventRoles) -> Iterator[Waste
             if any(delta.same for delta in rule.deltas):
                 yield from _recursion_waste(sizes, rule)
             if not rule.each_tick:
-                yield from _view_waste(sizes, rule, stratum.recursive)
+                yield from _wasted_reads_of_view(sizes, rule, stratum.recursive)
             elif rule.copies is None or plan.relations[rule.copies].ephemeral:
                 events.trace_rule(rule)
             elif not sizes.has_few_rows(rule.copies, ()):
                 yield WastedRead(rule, rule.copies, why="copy")
     for waste in events.wastes:
-        is_result_row = waste.why != "bound" and any(map(roles.is_result, waste.reached))
+        is_result_row = waste.why != "bound" and any(map(roles.is_wanted_by_user, waste.reached))
         waste.is_needed = is_result_row or (waste.stops_early and waste.why == "unused")
         yield waste
 
@@ -140,11 +140,13 @@ def _recursion_waste(sizes: Cardinalities, rule: RulePlan) -> Iterator[WastedRea
         yield WastedRead(rule, read, why="traversal" if rule.each_tick else of_view)
 
 
-def _view_waste(sizes: Cardinalities, rule: RulePlan, is_recursive: bool) -> Iterator[WastedRead]:
+def _wasted_reads_of_view(
+    sizes: Cardinalities, rule: RulePlan, is_recursive: bool
+) -> Iterator[WastedRead]:
     """Yield the waste of a rule that follows the changes of its body."""
     deltas = [delta for delta in rule.deltas if sizes.can_change(delta.relation)]
     names = {column.name for column in rule.aggregate.columns} if rule.aggregate else set()
-    joins = [_delta_waste(sizes, rule, delta, names) for delta in deltas]
+    joins = [_wasted_reads_of_delta_join(sizes, rule, delta, names) for delta in deltas]
     yield from (waste for join in joins for waste in join.wastes if waste.why != "unused")
     if rule.bound is None or not deltas:
         return
@@ -174,7 +176,7 @@ def _view_waste(sizes: Cardinalities, rule: RulePlan, is_recursive: bool) -> Ite
                     yield WastedRead(rule, waste.relation, waste.step, why="search")
 
 
-def _delta_waste(
+def _wasted_reads_of_delta_join(
     sizes: Cardinalities, rule: RulePlan, delta: DeltaPlan, aggregates: set[str]
 ) -> _JoinAnalysis:
     """Return the join for a change of one literal, with the reasons for its waste."""
@@ -184,7 +186,7 @@ def _delta_waste(
         (index, step) for index, step in enumerate(delta.steps) if isinstance(step, AtomStep)
     )
     if aggregates:
-        given += (value for _, value in step_cells(change))
+        given += (value for _, value in step_column_values(change))
     places = sizes.bounded_values(delta.steps, given).places
     # A match may derive a row that the view has already, or leave an extreme as it was.
     counts = aggregates & {"count", "sum", "avg", "index"}
@@ -194,12 +196,14 @@ def _delta_waste(
     for many in join.open:
         if not changes_results or many.place not in places:
             many.record_drop("aggregate" if aggregates else "repeats")
-        elif is_covered or _may_cancel(sizes, rule, delta, change, delta.steps[many.place]):
+        elif is_covered or _update_may_cancel_out(
+            sizes, rule, delta, change, delta.steps[many.place]
+        ):
             many.record_drop("unchanged", delta.relation)
     return join
 
 
-def _may_cancel(
+def _update_may_cancel_out(
     sizes: Cardinalities, rule: RulePlan, delta: DeltaPlan, change: AtomStep, step: Step
 ) -> bool:
     """Return whether a row may be replaced by one that differs neither for a step nor the head.
@@ -210,13 +214,15 @@ def _may_cancel(
     hashed = step.order.equal if step.order else ()
     values = [*(arg.value for arg in rule.args), *step.key, *hashed]
     shown = set[int]().union(*(implied_registers(value, set()) for value in values))
-    seen = {column for column, value in step_cells(change) if registers_read(value) <= shown}
+    seen = {
+        column for column, value in step_column_values(change) if registers_read(value) <= shown
+    }
     needed = {*range(sizes.plan.relations[change.relation].arity)}
     if delta.negated:
-        needed = {column for column, _ in step_cells(change)}
+        needed = {column for column, _ in step_column_values(change)}
     elif delta.twins:
         needed = {*delta.twins.columns}
-    return not needed <= seen and sizes.is_updated(change.relation)
+    return not needed <= seen and sizes.may_replace_rows(change.relation)
 
 
 class _EventFlow:
@@ -244,12 +250,12 @@ class _EventFlow:
         return {
             source
             for step in atoms
-            for column, cell in step_cells(step)
+            for column, cell in step_column_values(step)
             if cell == value and relations[step.relation].ephemeral
             for source in self.column_sources(step.relation, column)
         }
 
-    def is_narrowed(self, relation: int) -> bool:
+    def is_narrowed_to_range(self, relation: int) -> bool:
         """Return whether an event has only the stored rows in the range that its reader wants."""
         reads = (waste.step for waste in self.carried.get(relation, ()))
         return self.roles.is_changed_table(relation) and all(read and read.order for read in reads)
@@ -332,7 +338,9 @@ class _JoinAnalysis:
             if not isinstance(step, AtomStep) or not sizes.plan.relations[step.relation].ephemeral:
                 return step
             return (
-                step if events and events.is_narrowed(step.relation) else step._replace(order=None)
+                step
+                if events and events.is_narrowed_to_range(step.relation)
+                else step._replace(order=None)
             )
 
         steps = [*map(as_it_counts, steps)]
@@ -350,8 +358,8 @@ class _JoinAnalysis:
             match step:
                 case AtomStep():
                     self._visit_atom(place, step)
-                case TestStep(literal=source) | ValueStep(source=source) if self._is_solved(
-                    source, place
+                case TestStep(literal=source) | ValueStep(source=source) if (
+                    self._is_range_already_applied(source, place)
                 ):
                     self._has_filtered = True
                 case TestStep():
@@ -367,7 +375,7 @@ class _JoinAnalysis:
                     if step.same or step.equal:
                         self._visit_test(("each", step.source, step.same))
 
-    def _is_solved(self, source: Source | None, place: int) -> bool:
+    def _is_range_already_applied(self, source: Source | None, place: int) -> bool:
         """Return whether an earlier step has read only the range in which a comparison holds."""
         orders = (step.order for step in self._steps[:place] if isinstance(step, AtomStep))
         return any(order and source in order.solves for order in orders)
@@ -402,7 +410,9 @@ class _JoinAnalysis:
             return False
         _, op, left, right = test
         ranks = [
-            value for column, value in step_cells(step) if self._sizes.is_cut(step.relation, column)
+            value
+            for column, value in step_column_values(step)
+            if self._sizes.has_rank_limit(step.relation, column)
         ]
         if registers_read(test) == registers_read(ranks):
             return True  # the relation has only the first ranks
@@ -418,7 +428,7 @@ class _JoinAnalysis:
             column = next(
                 (
                     position
-                    for position, value in step_cells(step)
+                    for position, value in step_column_values(step)
                     if value == _without_constant(own)
                 ),
                 None,
@@ -456,7 +466,7 @@ class _JoinAnalysis:
         if is_event and not any(many.varying & used for many in self.open):
             pass  # such as a lookup by the id of the call
         elif step.kind == "absent":
-            if not (is_event and self._blocks_few(step)):
+            if not (is_event and self._negation_drops_few_rows(step)):
                 self._note_filtering_step("negation", used, step.relation)
         elif (step.columns or step.checks or step.order) and not self._always_matches(place, step):
             self._note_filtering_step("join", used, step.relation)
@@ -471,14 +481,16 @@ class _JoinAnalysis:
         else:
             self._read_stored(place, step)
 
-    def _blocks_few(self, step: AtomStep) -> bool:
+    def _negation_drops_few_rows(self, step: AtomStep) -> bool:
         """Return whether a negated event has few rows, each of which drops few of the rows read."""
         used = registers_read([step.key, step.checks])
         for many in self.open:
             read = self._steps[many.place]
             assert isinstance(read, AtomStep)
             columns = {
-                column for column, value in step_cells(read) if registers_read(value) <= used
+                column
+                for column, value in step_column_values(read)
+                if registers_read(value) <= used
             }
             if not self._sizes.has_few_rows(read.relation, {*read.columns, *columns}):
                 return False
@@ -492,7 +504,7 @@ class _JoinAnalysis:
             return False
         for earlier in self._steps[:place]:
             if isinstance(earlier, AtomStep) and earlier.kind == "rows":
-                row = [*step_cells(earlier)]
+                row = [*step_column_values(earlier)]
                 names = (earlier.relation, step.relation)
                 if earlier.relation == step.relation and all(cell in row for cell in wanted):
                     return True
@@ -507,7 +519,7 @@ class _JoinAnalysis:
 
     def _matches_many(self, step: AtomStep) -> bool:
         columns = {*step.columns}
-        if step.order and self._sizes.short_range(step, self._steps):
+        if step.order and self._sizes.short_range_anchor(step, self._steps):
             columns.add(step.order.column)
         return not self._sizes.has_few_rows(step.relation, columns)
 

@@ -75,7 +75,7 @@ def _certainly_has_type(planned: PlannedRule, arg: ir.Expr, type_: ir.Type) -> b
     return False
 
 
-def never_converts(type_: ir.Type) -> bool:
+def column_never_converts(type_: ir.Type) -> bool:
     """Return whether a column takes values as they are.  Float and Decimal columns convert ints."""
     parts = leaf_types(type_)
     return all(

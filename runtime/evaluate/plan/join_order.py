@@ -48,7 +48,7 @@ def rank_literal(planned: PlannedRule, place: int, bound: Names) -> tuple[int | 
     if isinstance(literal, ir.Atom):
         if literal.order is not None and not bound >= set(literal.order.after):
             return (-2,)
-        if _is_guard(planned, literal):
+        if _is_existence_test(planned, literal):
             return (4,)
         if not (
             binding_patterns(literal)[0].needs <= bound or planned.relations[relation].ephemeral
@@ -57,7 +57,9 @@ def rank_literal(planned: PlannedRule, place: int, bound: Names) -> tuple[int | 
         return _rank_atom(planned, place, literal, bound)
     pair = as_assignment(literal, bound)
     return (
-        (3, *binding_priority(pair[1])) if pair is not None and _may_bind(planned, *pair) else (-1,)
+        (3, *binding_priority(pair[1]))
+        if pair is not None and _assignment_may_run_early(planned, *pair)
+        else (-1,)
     )
 
 
@@ -133,7 +135,7 @@ def known_bounds(planned: PlannedRule, arg: ir.Expr, bound: Names) -> list[Shift
     ]
 
 
-def _is_guard(planned: PlannedRule, atom: ir.Atom) -> bool:
+def _is_existence_test(planned: PlannedRule, atom: ir.Atom) -> bool:
     """Return whether an atom only asks if some row exists, whatever the other rows are."""
     if planned.rule.grouping is not None or planned.needs_all_values:
         return False
@@ -175,7 +177,7 @@ def _rank_atom(planned: PlannedRule, place: int, atom: ir.Atom, bound: Names) ->
     joins = bool(known) and (
         spec.ephemeral or any(_is_non_constant(planned, atom.args[position]) for position in known)
     )
-    is_early = bool(known) and (by_key or joins or not _awaits_event(planned, bound))
+    is_early = bool(known) and (by_key or joins or not _event_could_bind_variable(planned, bound))
     is_call = spec.ephemeral and not known
     ranges = () if by_key or spec.ephemeral else candidate_ranges(planned, place, bound, known)
     narrowness = _ONE_ROW if spec.key == 0 else max((range_.sides for range_ in ranges), default=0)
@@ -187,7 +189,7 @@ def _is_non_constant(planned: PlannedRule, arg: ir.Expr) -> bool:
     return not variables_of(arg) <= planned.constant_variables
 
 
-def _awaits_event(planned: PlannedRule, bound: Names) -> bool:
+def _event_could_bind_variable(planned: PlannedRule, bound: Names) -> bool:
     """Return whether an event could run now, and would bind a variable."""
     return any(
         is_positive(literal)
@@ -198,7 +200,7 @@ def _awaits_event(planned: PlannedRule, bound: Names) -> bool:
     )
 
 
-def _may_bind(planned: PlannedRule, name: str, expr: ir.Expr) -> bool:
+def _assignment_may_run_early(planned: PlannedRule, name: str, expr: ir.Expr) -> bool:
     """Return whether an assignment may run before the literals that range over its variable.
 
     It may if `==` on the variable's type means identical values, and the expression cannot fail.

@@ -46,7 +46,7 @@ def split_chain(
     parts = []
     while part := min(
         _candidate_pairs(rule, recursive),
-        key=lambda candidate: _rank_pair(rule, recursive, candidate),
+        key=lambda candidate: _rank_atom_pair(rule, recursive, candidate),
         default=None,
     ):
         name = PART_OF + rule.name
@@ -87,7 +87,7 @@ def _candidate_pairs(rule: RelationRule, recursive: Container[int]) -> Iterator[
             yield _AtomPair((first, second), tuple(map(ir.Var, sorted(needed))))
 
 
-def _rank_pair(
+def _rank_atom_pair(
     rule: RelationRule, recursive: Container[int], part: _AtomPair
 ) -> tuple[object, ...]:
     """Rank a part, whatever the order of the literals is; the least rank is the best.

@@ -22,14 +22,21 @@ from bloomish.runtime.evaluate.plan.expressions import (
     has_exact_equality,
     is_lookup_argument,
 )
-from bloomish.runtime.evaluate.plan.head_values import columns_without_conversion, never_converts
+from bloomish.runtime.evaluate.plan.head_values import (
+    column_never_converts,
+    columns_without_conversion,
+)
 from bloomish.runtime.evaluate.plan.join_order import (
     alternative_atoms,
     equated_expression,
     known_bounds,
     rank_literal,
 )
-from bloomish.runtime.evaluate.plan.linear_comparisons import EXACT, ShiftedComparison, safe_range
+from bloomish.runtime.evaluate.plan.linear_comparisons import (
+    EXACT,
+    ShiftedComparison,
+    overflow_free_range,
+)
 from bloomish.runtime.evaluate.plan.plan_types import (
     DELTA,
     PRIMARY,
@@ -100,7 +107,7 @@ def twin_plan(planned: PlannedRule, driver: int, steps: Sequence[Step]) -> TwinP
     return TwinPlan(columns, _JoinPlanBuilder(planned).plan_filter(driver, tests))
 
 
-def bound_plan(planned: PlannedRule, width: int) -> BoundPlan:
+def head_lookup_plan(planned: PlannedRule, width: int) -> BoundPlan:
     """Return the plan that asks whether a head row is derived, given its first columns."""
     rule = planned.rule
     start = planned.allocate_registers(planned.relations[rule.head].arity)
@@ -110,7 +117,7 @@ def bound_plan(planned: PlannedRule, width: int) -> BoundPlan:
         assert not isinstance(arg, ir.Aggregate)
         if isinstance(arg, ir.Var) and (
             same_form[place]
-            or (arg.name in planned.ranged and never_converts(rule.head_types[place]))
+            or (arg.name in planned.ranged and column_never_converts(rule.head_types[place]))
         ):
             steps.bind_variable(arg, start + place)
         else:
@@ -118,7 +125,7 @@ def bound_plan(planned: PlannedRule, width: int) -> BoundPlan:
             type_ = None if rule.raw else rule.head_types[place]
             if name in planned.predicate_variables:
                 steps.bind_variable(ir.Var(name), start + place)
-            steps.compare_later(start + place, arg, type_, name)
+            steps.defer_comparison(start + place, arg, type_, name)
     return BoundPlan(width, start, steps.run())
 
 
@@ -295,7 +302,7 @@ class _JoinPlanBuilder:
         else:
             self._emit_let(variable.name, ("reg", register), [])
 
-    def compare_later(
+    def defer_comparison(
         self, register: int, expr: ir.Expr, type_: ir.Type | None, source: str | None = None
     ) -> None:
         """Compare a register with an expression as soon as the expression's variables are bound."""
@@ -371,14 +378,14 @@ class _JoinPlanBuilder:
                     if value is not None:
                         known[column] = self._argument_operand(value, types[column])
                     elif equation := solve_for_variable(planned, place, arg, self._bound):
-                        known[column] = self._hint_operand(equation)
+                        known[column] = self._known_side_operand(equation)
                 binds.append((column, planned.variable_register(arg.name)))
             elif is_lookup_argument(arg, self._bound):
                 known[column] = self._argument_operand(arg, types[column])
             else:
                 first[name := column_variable(place, column)] = column
                 binds.append((column, planned.variable_register(name)))
-                self.compare_later(planned.variable_register(name), arg, types[column], name)
+                self.defer_comparison(planned.variable_register(name), arg, types[column], name)
         # Reading the rows of an event once is quicker than building an index for them.
         read_once = planned.rule.each_tick and spec.ephemeral and not self._is_in_loop
         in_order = None
@@ -441,7 +448,9 @@ class _JoinPlanBuilder:
         comparisons = [limit.comparison for limit in limits]
         if is_hashed:
             return order._replace(
-                equal=tuple(self._hint_operand(comparison, lazy) for comparison in comparisons)
+                equal=tuple(
+                    self._known_side_operand(comparison, lazy) for comparison in comparisons
+                )
             )
         return self._add_bounds(order, comparisons, limits[0].type, lazy)
 
@@ -454,7 +463,7 @@ class _JoinPlanBuilder:
     ) -> Order:
         """Add the bounds that comparisons put on a value of this type.
 
-        For `lazy`, see `_hint_operand`.
+        For `lazy`, see `_known_side_operand`.
         """
         shifts = [comparison.shift for comparison in found if comparison.shift is not None]
         is_exact = without_none(type_) in EXACT and not shifts
@@ -463,7 +472,7 @@ class _JoinPlanBuilder:
             (
                 comparison.op,
                 Bound(
-                    self._hint_operand(comparison, lazy),
+                    self._known_side_operand(comparison, lazy),
                     is_exact and comparison.op in strict,
                     comparison.shift or 0.0,
                 ),
@@ -473,11 +482,11 @@ class _JoinPlanBuilder:
         return order._replace(
             least=tuple(end for op, end in ends if "<" not in op),
             most=tuple(end for op, end in ends if ">" not in op),
-            safe=safe_range(type_, shifts) if shifts else None,
+            safe=overflow_free_range(type_, shifts) if shifts else None,
             reads_ties=not is_exact and any(comparison.op in strict for comparison in found),
         )
 
-    def _hint_operand(self, comparison: ShiftedComparison, lazy: int | None = None) -> Data:
+    def _known_side_operand(self, comparison: ShiftedComparison, lazy: int | None = None) -> Data:
         """Return a register or constant with the known side of a comparison.
 
         If `lazy` names a relation, the engine skips the computation while that has few rows.
@@ -542,7 +551,7 @@ class _JoinPlanBuilder:
             else:
                 register = planned.allocate_registers()
                 binds.append((at, register))
-                self.compare_later(register, item, ANY)
+                self.defer_comparison(register, item, ANY)
         source = planned.compile(literal.source)
         uses = planned.registers_read(literal.source)
         width = len(literal.items)

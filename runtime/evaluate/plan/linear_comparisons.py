@@ -108,7 +108,7 @@ def _negate(number: ir.Expr) -> ir.Expr:
     return ir.Unary("-", number)
 
 
-def safe_range(type_: ir.Type, shifts: Iterable[float]) -> tuple[float, float]:
+def overflow_free_range(type_: ir.Type, shifts: Iterable[float]) -> tuple[float, float]:
     """Return the values of a type between which no comparison with these shifts can fail."""
     lowest, highest = SORTED[type_]
     margin = max(map(abs, shifts))
@@ -134,5 +134,5 @@ def _shift_amount(constant: ir.Expr, type_: ir.Type) -> float | None:
             amount = value / _MICROSECOND
         case _:
             return None
-    # `safe_range` takes the amount off both ends, and most of the range must remain.
+    # `overflow_free_range` takes the amount off both ends, and most of the range must remain.
     return amount if abs(amount) < SORTED[type_][1] / 8 else None

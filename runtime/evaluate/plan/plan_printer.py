@@ -17,7 +17,7 @@ from bloomish.analysis.report.text_formatting import is_line_of, on_one_line
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.text import value_text
 from bloomish.notation.elaborate import Compiled
-from bloomish.runtime.evaluate.cost.cardinality import step_cells
+from bloomish.runtime.evaluate.cost.cardinality import step_column_values
 from bloomish.runtime.evaluate.cost.cost_warnings import notes_on_program, rules_that_run
 from bloomish.runtime.evaluate.cost.rule_locations import source_location, source_rule_names
 from bloomish.runtime.evaluate.plan import plan_types
@@ -239,7 +239,9 @@ class _PlanPrinter:
         else:
             computed = relation.computed[order.column - relation.arity]
             names = self._names
-            self._names = {column: self._format_expr(value) for column, value in step_cells(step)}
+            self._names = {
+                column: self._format_expr(value) for column, value in step_column_values(step)
+            }
             text = f", with {self._format_exprs([value for value, _ in computed.values])}"
             self._names = names
         if order.equal:

@@ -88,7 +88,7 @@ class PlannedRule:
             if isinstance(literal, ir.Atom):
                 columns += computed_columns(place, literal, types[place])
         found = PredicateFinder(self.literals, columns, rule.types, expressions)
-        return [*map(found.for_atom, self.literals, types)]
+        return [*map(found.predicates_for_atom, self.literals, types)]
 
     def _head_columns(self) -> Iterator[ComputedArgument]:
         """Yield the columns that a backward query gives, and that no row of the body has."""

@@ -44,11 +44,11 @@ from bloomish.runtime.evaluate.plan.aggregates import (
 from bloomish.runtime.evaluate.plan.head_values import head_values
 from bloomish.runtime.evaluate.plan.join_splitting import split_chain
 from bloomish.runtime.evaluate.plan.joins import (
-    bound_plan,
     delta_steps,
     full_steps,
     has_exact_deltas,
     has_single_derivation,
+    head_lookup_plan,
     twin_plan,
 )
 from bloomish.runtime.evaluate.plan.maintained_totals import TOTALS_OF, totals_rules
@@ -142,7 +142,7 @@ class _Planner:
         self._plan = Plan()
 
     def run(self) -> Plan:
-        mirrors = self._mirror_outputs()
+        mirrors = self._table_copying_outputs()
         for collection in self._program.collections:
             if collection.name not in mirrors:
                 self._declare_relation(collection)
@@ -151,7 +151,7 @@ class _Planner:
             self._plan.outputs.append(OutputPlan(name, view=self._visible[table], shares=copy))
         names = list(self._collections)
         self._plan.outputs.sort(key=lambda output: names.index(output.name))
-        for name, at in self._absolute_times():
+        for name, at in self._absolute_tick_reads():
             self._add_history_relation(name, at)
         for facts in self._program.facts:
             self._add_facts(facts)
@@ -165,7 +165,7 @@ class _Planner:
         self._rules = inline_match_scratches(self._rules, self._plan.relations)
         self._add_totals()
         self._plan_strata()
-        self._link_totals()
+        self._plan_aggregate_helper_rules()
         self._list_top_k_cuts()
         return self._plan
 
@@ -227,7 +227,7 @@ class _Planner:
         self._visible[c.name] = relation
         self._plan.contents.append((c.name, relation))
 
-    def _mirror_outputs(self) -> dict[str, tuple[str, str]]:
+    def _table_copying_outputs(self) -> dict[str, tuple[str, str]]:
         """Return the outputs that only copy a table, each with its rule and that table.
 
         They need no relation of their own.
@@ -303,7 +303,7 @@ class _Planner:
             )
         )
 
-    def _absolute_times(self) -> list[tuple[str, int]]:
+    def _absolute_tick_reads(self) -> list[tuple[str, int]]:
         """Return each (collection, tick number) that rules read."""
         program = self._program
         atoms = [lit for rule in program.rules for lit in rule.body if isinstance(lit, ir.Atom)]
@@ -554,7 +554,7 @@ class _Planner:
                 self._totals[number] = len(self._rules), [found[1], *ended]
                 self._rules.append(found[0])
 
-    def _link_totals(self) -> None:
+    def _plan_aggregate_helper_rules(self) -> None:
         """Plan the rules that only run on behalf of an aggregate."""
         rules = self._plan.rules
 
@@ -621,7 +621,7 @@ class _Planner:
         bound = None
         # If a row has only one derivation, the engine need not look for another one.
         if not (rule.each_tick or (is_alone and is_plain_view and has_single_derivation(planned))):
-            bound = bound_plan(planned, self._key_width(rule))
+            bound = head_lookup_plan(planned, self._key_width(rule))
         aggregate = None
         if rule.grouping is not None:
             aggregate = aggregate_plan(

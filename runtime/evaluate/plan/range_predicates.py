@@ -126,7 +126,9 @@ class PredicateFinder:
         sources.update(name for literal in body for name in generated_variables(literal))
         self._assigned = {name: value for name, value in pairs if sources[name] == 1}
 
-    def for_atom(self, atom: ir.Literal, types: Sequence[ir.Type]) -> list[RangePredicate]:
+    def predicates_for_atom(
+        self, atom: ir.Literal, types: Sequence[ir.Type]
+    ) -> list[RangePredicate]:
         """Return the limits on the rows of an atom, whatever the order of the literals is."""
         if not self._given or not is_positive(atom):
             return []

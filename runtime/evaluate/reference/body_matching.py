@@ -128,10 +128,12 @@ class BodyPlan:
             return (2 if known else 0, known, self._is_ephemeral(literal))
         pair = as_assignment(literal, bound)
         return (
-            (3, *binding_priority(pair[1])) if pair is not None and self._may_bind(*pair) else (-1,)
+            (3, *binding_priority(pair[1]))
+            if pair is not None and self._assignment_may_run_early(*pair)
+            else (-1,)
         )
 
-    def _may_bind(self, name: str, expr: ir.Expr) -> bool:
+    def _assignment_may_run_early(self, name: str, expr: ir.Expr) -> bool:
         """Return whether an assignment may run before the literals that range over its variable.
 
         The quick order allows that if both sides have the same plain type, because `==` then means
@@ -208,7 +210,7 @@ class BodyPlan:
 
         return lambda matches, lookup: [bind(match) for match in matches]
 
-    def _is_known(self, arg: ir.Expr) -> bool:
+    def _is_expression_bound(self, arg: ir.Expr) -> bool:
         """Return whether the matches so far determine the value of an expression."""
         return variables_of(arg) <= self.layout.slots.keys() and not mentions(arg, ir.Random)
 
@@ -266,7 +268,7 @@ class BodyPlan:
 
     def _atom_step(self, i: int, atom: ir.Atom) -> Step:
         schema = self._schemas[atom.collection]
-        usable = self._is_known if self._quick else lambda arg: False
+        usable = self._is_expression_bound if self._quick else lambda arg: False
         keys, free, later = self._split_arguments(schema, atom.args, usable)
         start = self.layout.take(i, len(schema.types))
         repeated = []
@@ -277,7 +279,7 @@ class BodyPlan:
         tests = []
         for place in later:
             test = self._column_equality_test(start + place, atom.args[place], schema.types[place])
-            if self._quick and self._is_known(atom.args[place]):
+            if self._quick and self._is_expression_bound(atom.args[place]):
                 tests.append(test)
             else:
                 self._deferred.append(self._test_step(test))
@@ -352,7 +354,7 @@ class BodyPlan:
                 self.layout.slots[item.name] = slot
             elif isinstance(item, ir.Const):
                 tests.append(_equality_test(slot, self.compile(item)))
-            elif self._quick and self._is_known(item):
+            elif self._quick and self._is_expression_bound(item):
                 tests.append(_identity_test(slot, self.compile(item)))
             else:
                 self._deferred.append(

@@ -445,7 +445,7 @@ class TickRun:
         self._load_initial_rows()
         for rules, recursive in self._node._strata:
             self._run_to_fixpoint(rules, recursive)
-        tables = self._next_tables()
+        tables = self._tables_after_tick()
         staged = self._staged_rows()
         standing, sends = self._compute_sends()
         events, views = self._output_rows()
@@ -670,7 +670,7 @@ class TickRun:
                 self._stirred.add(rule.head)
             yield rule, rows
 
-    def _next_tables(self) -> dict[str, Relation]:
+    def _tables_after_tick(self) -> dict[str, Relation]:
         """Return the tables after `<-`, `<+-` and `<+`, in this order.
 
         Inserted rows and replacing rows with the same key are a conflict.
