@@ -22,7 +22,7 @@ UNLOGGED = Selection(f"{SERVING}.unlogged")
 """Selects the pending writes.  Each row is (number, (table, kind of write, values...))."""
 
 
-def pending_tables(service: Written) -> set[str]:
+def tables_of_free_operations(service: Written) -> set[str]:
     """Return the tables that free operations write."""
     rules = (rule for name in service.service.free for rule in service.rules_of(name))
     return {table for table, _ in filter(None, map(service.write_of, rules))}

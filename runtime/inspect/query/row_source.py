@@ -22,7 +22,7 @@ from bloomish.runtime.inspect.query.pending_writes import (
     apply_pending_writes,
     base_selection,
     pending_key_selection,
-    pending_tables,
+    tables_of_free_operations,
 )
 from bloomish.runtime.inspect.query.view_evaluation import ViewPlan
 from bloomish.targets.external_lookup import find_external
@@ -234,7 +234,7 @@ class RowSource:
     @cached_property
     def _pending_tables(self) -> set[str]:
         """The tables that may have pending writes."""
-        return pending_tables(self._service) if self._service else set()
+        return tables_of_free_operations(self._service) if self._service else set()
 
     def is_materialized(self, name: str) -> bool:
         """Return whether a collection's rows can be read directly, and need not be computed."""

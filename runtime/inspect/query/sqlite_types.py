@@ -188,7 +188,7 @@ def _cast(type_: str, cell: Any) -> Any:
     )
 
 
-def _time_bound(type_: str, cell: Any) -> Any:
+def _require_comparable_time_text(type_: str, cell: Any) -> Any:
     """Return a computed text, after checking that times can be compared with it."""
     if type_ != "timedelta" and PREFIX.fullmatch(str(cell)):
         return cell
@@ -217,7 +217,7 @@ def define_sqlite_functions(db: sqlite3.Connection) -> list[str]:
     """Add collations and functions.  Return a list that gets the errors of the functions."""
     for scalar in TABLE:
         db.create_collation(scalar.name, partial(_compare_collated, scalar))
-    functions = _time_arithmetic, _time_total, _time_bound, _time_shift
+    functions = _time_arithmetic, _time_total, _require_comparable_time_text, _time_shift
     return sqlite_decimals.register_decimal_functions(
         db, {function.__name__[1:]: function for function in functions} | {"cast_to": _cast}
     )

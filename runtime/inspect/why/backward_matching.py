@@ -182,7 +182,7 @@ class SourceRules:
             held[key] = tuple(values)
         return held
 
-    def key_places(self, name: str) -> Sequence[int]:
+    def key_column_positions(self, name: str) -> Sequence[int]:
         """Return the columns of the key.  The key of a counter may be empty."""
         schema = self.schemas[name]
         return range(len(schema.types) - 1) if name in self.counters else schema.key_places
@@ -260,7 +260,7 @@ class RuleMatcher:
         type_ = self.variable_types.get(arg.name) if isinstance(arg, ir.Var) else None
         return type_ == column or (type_ in TEXTS and column in TEXTS)
 
-    def crossed_protocol(self, atom: ir.Atom) -> str:
+    def foreign_protocol_of_atom(self, atom: ir.Atom) -> str:
         """Return the path of the protocol that the atom reads, if the rule is outside of it."""
         protocols = self.rules.protocols
         return "" if self.rule.head in protocols else protocols.get(atom.collection, "")

@@ -222,7 +222,7 @@ class _TablesAfterCall:
 
     def rows(self, name: str, pattern: Pattern) -> Iterator[Row]:
         changed = self.keys.get(name, {})
-        places = self._call.rules.key_places(name)
+        places = self._call.rules.key_column_positions(name)
         yield from (
             new for _, new in changed.values() if new is not None and matches_pattern(new, pattern)
         )
@@ -244,16 +244,16 @@ class StateAfterCall(DerivableState):
         self.conflicts: dict[str, tuple[Row | None, list[Derivation]]] = {}
         """For each table with a conflict: the row that is there, and the writes to its key."""
         keys: dict[tuple[str, Hashable], list[Derivation]] = {}
-        for way in (*call.writes, *self._blind_drops()):
+        for way in (*call.writes, *self._deletions_of_missing_rows()):
             table = self.rules.target_collection(way.matcher.rule)
             is_drop = way.matcher.rule.op == "<-"
             if not (is_drop and way.matches) or call.first_row(table, way.row) is not None:
-                key = pattern_key(project_pattern(way.row, self.rules.key_places(table)))
+                key = pattern_key(project_pattern(way.row, self.rules.key_column_positions(table)))
                 keys.setdefault((table, key), []).append(way)
         for (table, key), writes in keys.items():
             self._apply_writes(table, key, writes)
 
-    def _blind_drops(self) -> Iterator[Derivation]:
+    def _deletions_of_missing_rows(self) -> Iterator[Derivation]:
         """Yield the call's deletions by key for which the table has no row.
 
         They still matter, because an add or a merge to the same key conflicts with them.
@@ -272,7 +272,7 @@ class StateAfterCall(DerivableState):
     def _apply_writes(self, table: str, key: Hashable, writes: list[Derivation]) -> None:
         """Apply the writes to one key."""
         old = self._call.first_row(
-            table, project_pattern(writes[0].row, self.rules.key_places(table))
+            table, project_pattern(writes[0].row, self.rules.key_column_positions(table))
         )
         wanted = KeyWrites()
         for way in writes:

@@ -64,7 +64,7 @@ def previous_value(fact: Fact) -> Fact | None:
     before = state.previous_state(name)
     if before is None or not (state.rules.schemas[name].merged or name in state.rules.counters):
         return None
-    old = before.first_row(name, project_pattern(row, state.rules.key_places(name)))
+    old = before.first_row(name, project_pattern(row, state.rules.key_column_positions(name)))
     return None if old is None else row_as_fact(before, name, old)
 
 
@@ -177,7 +177,9 @@ def _all_derivations(fact: Fact) -> Iterator[Derivation]:
     rules = state.rules
     merges = bool(state.rules.schemas[name].merged)
     wanted = (
-        project_pattern(row, rules.key_places(name)) if merges or name in rules.counters else row
+        project_pattern(row, rules.key_column_positions(name))
+        if merges or name in rules.counters
+        else row
     )
     # A view with a single rule gets all its rows from that rule, so its aggregates need not be
     # recomputed.
@@ -207,7 +209,7 @@ def _minimal_derivations(fact: Fact, ways: Iterable[Derivation]) -> tuple[list[D
     state, name, row = fact
     if name in state.rules.counters:
         return list(ways), True
-    key = project_pattern(row, state.rules.key_places(name))
+    key = project_pattern(row, state.rules.key_column_positions(name))
     given = [stated for stated, _ in state.stated_facts(name) if matches_pattern(stated, key)]
     if not state.rules.schemas[name].merged:
         is_stated = any(matches_pattern(stated, row) for stated in given)

@@ -30,7 +30,7 @@ from bloomish.runtime.inspect.why.explanation_tree import ExplanationNode
 from bloomish.runtime.inspect.why.near_misses import (
     SHOWN,
     DerivationAttempt,
-    best_attempts,
+    furthest_derivation_attempts,
     nearest_rows,
 )
 from bloomish.runtime.inspect.why.row_patterns import (
@@ -67,7 +67,7 @@ class RowExplainer:
             if self._ways.explain_fact(fact) or previous_value(fact):
                 step.more = partial(self._explain_fact, fact)
             else:
-                key = project_pattern(row, state.rules.key_places(name))
+                key = project_pattern(row, state.rules.key_column_positions(name))
                 stated = [
                     span
                     for stated_row, span in fact.state.stated_facts(name)
@@ -147,13 +147,13 @@ class RowExplainer:
                 if (
                     deep
                     and state.rules.kind(name) == "scratch"
-                    and not matcher.crossed_protocol(literal)
+                    and not matcher.foreign_protocol_of_atom(literal)
                 ):
                     step.more = partial(
                         self._explain_missing_row, [there], name, pattern, near=False
                     )
                 yield step
-            elif deep and (protocol := matcher.crossed_protocol(literal)):
+            elif deep and (protocol := matcher.foreign_protocol_of_atom(literal)):
                 row = matcher.matched_row(place, match)
                 handed = partial(self._explain_submitted_command, there, row)
                 yield ExplanationNode(
@@ -215,7 +215,7 @@ class RowExplainer:
         def culprits() -> Iterator[ExplanationNode]:
             for state, matcher in loss.writers:
                 key = (
-                    state.rules.key_places(name)
+                    state.rules.key_column_positions(name)
                     if matcher.rule.op == "<+-"
                     else range(len(loss.row))
                 )
@@ -248,7 +248,7 @@ class RowExplainer:
 
         `is_cause` says that this step explains a failed call.  It then does not repeat that call.
         """
-        attempts = best_attempts(matcher, states, pattern)
+        attempts = furthest_derivation_attempts(matcher, states, pattern)
         if not attempts:
             return _rule_step(states[-1], matcher, "its head does not match", tuple)
         best = attempts[0]
@@ -344,7 +344,7 @@ class RowExplainer:
                     f"notin({state.rules.format_row(name, pattern)})", "FAILS: there is a row", rows
                 )
                 return
-            if protocol := matcher.crossed_protocol(literal):
+            if protocol := matcher.foreign_protocol_of_atom(literal):
                 yield ExplanationNode(
                     state.rules.format_row(name, pattern),
                     f"FAILS: not from the protocol {protocol}",

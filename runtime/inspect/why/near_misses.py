@@ -76,12 +76,12 @@ class DerivationAttempt:
             self.more_stops = True
 
 
-def best_attempts(
+def furthest_derivation_attempts(
     matcher: RuleMatcher, states: Sequence[DerivableState], pattern: Pattern
 ) -> list[DerivationAttempt]:
     """Return the attempts that get furthest, the latest first; none if the head cannot match."""
     if (table := matcher.rules.target_collection(matcher.rule)) != matcher.rule.head:
-        pattern = project_pattern(pattern, matcher.rules.key_places(table))
+        pattern = project_pattern(pattern, matcher.rules.key_column_positions(table))
     start = matcher.bind_head(pattern)
     here = [
         value for arg, value in zip(matcher.rule.args, pattern, strict=True) if arg == ir.Here()

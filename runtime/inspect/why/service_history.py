@@ -161,13 +161,13 @@ class ServiceTick(DerivableState):
         if self.recorded.starts:
             return "read from the disk"
         before = self.previous_state(name)
-        if before is not None and before._has_edited(name):
+        if before is not None and before._tick_edited_table(name):
             return "written by an operator, with `bloomish load` or `bloomish exec`"
         if before is not None and before._ran_another_version():
             return "written by another version; give `--program` the target that the run had"
         return "copied from another replica"
 
-    def _has_edited(self, table: str) -> bool:
+    def _tick_edited_table(self, table: str) -> bool:
         """Return whether this tick ran an edit of a table."""
         rows = self.protocol_rows(_EDITING) if _EDITING in self.recorded.rules.schemas else []
         return any(row[1] == table for row in rows)
