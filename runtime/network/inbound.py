@@ -324,7 +324,7 @@ class InboundConnection(FramedConnection):
             self._refuse_connection(f"this cluster has no node {claimed!r}")
         elif claimed and (wrong := self._certificate_mismatch(claimed, hello.get("member"))):
             self._refuse_connection(f"it claims to be {claimed}, but {wrong}")
-        elif self.is_foreign:
+        elif self.is_from_other_cluster:
             self._refuse_connection(
                 f"{claimed} and {context.address} have disks of different clusters\n"
                 "  help: `bloomish status` says which replica has the wrong one"
@@ -351,7 +351,7 @@ class InboundConnection(FramedConnection):
         self._handle_hello((MessageKind.HELLO, hello | {"to": ""}), body)
 
     @property
-    def is_foreign(self) -> bool:
+    def is_from_other_cluster(self) -> bool:
         """Whether the peer is a replica of another cluster."""
         return self.origin.is_foreign_to(self.context.origin)
 
@@ -449,14 +449,16 @@ class InboundConnection(FramedConnection):
         if self._timer is not None:
             self._timer.cancel()
         self._timer = asyncio.get_running_loop().call_later(
-            3 * self.context.limits.keepalive, self._check_progress, self._transfer_progress()
+            3 * self.context.limits.keepalive,
+            self._disconnect_if_stalled,
+            self._transfer_progress(),
         )
 
     def _transfer_progress(self) -> tuple[int, int]:
         """Return how much the client has read, and how much of its next frame has arrived."""
         return self._sent - self.transport.get_write_buffer_size(), self.unhandled_bytes
 
-    def _check_progress(self, before: tuple[int, int]) -> None:
+    def _disconnect_if_stalled(self, before: tuple[int, int]) -> None:
         """Disconnect a client that holds memory, and has neither read nor sent since `before`."""
         is_sending = self in self.inbound.sending
         if not self.open or not (is_sending or "answers" in self.holds):

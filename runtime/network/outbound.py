@@ -297,7 +297,7 @@ class Outbound:
             await self._back_off()
         while True:
             try:
-                connection, position = await self._open_any()
+                connection, position = await self._connect_to_peer_or_primary()
                 break
             except (OSError, ssl.SSLError, UnknownNode, TimeoutError) as fault:
                 failures += 1
@@ -345,7 +345,7 @@ class Outbound:
         self._is_resting = False
         self._backoff = min(self._backoff * 2, self.context.limits.backoff_last)
 
-    async def _open_any(self) -> tuple[OutboundConnection, int]:
+    async def _connect_to_peer_or_primary(self) -> tuple[OutboundConnection, int]:
         """Open a connection to the peer.  In a group, only the primary accepts it."""
         seconds = self.context.limits.handshake
         first = self.process

@@ -34,7 +34,7 @@ class ServerTls:
         self._warn = warn
         self._contexts = load_tls_contexts(credentials)
 
-    def context_for(self, first_message: bytes) -> ssl.SSLContext:
+    def context_for_connection(self, first_message: bytes) -> ssl.SSLContext:
         """Return the settings for a connection.  If new files cannot be used, keep the old ones."""
         try:
             self._contexts = load_tls_contexts(self._credentials)
@@ -139,7 +139,7 @@ class Transport:
                 if not (first := await _peek_first_bytes(connection, seconds)):
                     connection.close()  # only a probe of whether the port is open
                     return
-                settings = tls.context_for(first)
+                settings = tls.context_for_connection(first)
             await loop.connect_accepted_socket(
                 lambda: protocol,
                 connection,
@@ -163,7 +163,7 @@ class Transport:
     def refuse_foreign(self) -> None:
         """Close the connections of other clusters, now that this node knows its own identity."""
         for connection in tuple(self.inbound.connections):
-            if connection.is_foreign:
+            if connection.is_from_other_cluster:
                 connection.abort()
 
     def disconnect_peers(self) -> None:
