@@ -20,7 +20,7 @@ from bloomish.readers.text_decoding import input_lines
 from bloomish.runtime.input.record_splitting import json_records
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.standalone_store import is_member_store
-from bloomish.runtime.node.replica.program_versions import Version, adoption_rewrites
+from bloomish.runtime.node.replica.program_versions import Version, version_adoption_row_rewrites
 from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup_files import copy_store, is_backup, suppress_marker_warning
@@ -112,7 +112,12 @@ def data(
             version = _version_for_import(file, store.stem, lines)
             require_own_rows(lines, store, version.program, allow_empty)
             count = import_rows(
-                store, version.program, TABLES, lines, adoption_rewrites(version), allow_empty
+                store,
+                version.program,
+                TABLES,
+                lines,
+                version_adoption_row_rewrites(version),
+                allow_empty,
             )
     except StoreInUse as fault:
         raise BloomishError(f"{store}: its node is running", cure="stop the node first") from fault

@@ -28,7 +28,7 @@ class SimulatedFiles:
             self._is_opening = True
             self._later(0.05, self._open)
         elif not self._is_opening:
-            self.drop_file()
+            self.close_outdated_copy()
         return self._is_opening
 
     def _open(self) -> None:
@@ -39,7 +39,7 @@ class SimulatedFiles:
             machine.core.snapshots.copy_tables(self._files.log)
             machine._wake()
 
-    def drop_file(self) -> None:
+    def close_outdated_copy(self) -> None:
         self.given = None
 
     def start_fetch_if_needed(self) -> None:

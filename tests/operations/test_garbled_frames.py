@@ -11,7 +11,7 @@ import pytest
 from benchmarks.embedded import free_ports
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.framing import LENGTH, add_length_prefix
-from bloomish.runtime.node.status.health import assess_health, is_unknown
+from bloomish.runtime.node.status.health import assess_health, is_silent_but_maybe_running
 from bloomish.runtime.operate.cluster.status_polling import fetch_statuses
 from tests.operations import guests
 from tests.runtime.node.replicas import REPLICAS
@@ -80,7 +80,10 @@ async def test_no_flipped_bit_gets_into_a_replica_or_into_a_status(tmp_path):
         while min(noise.flipped["peers"], noise.flipped["status"]) < 40:
             await is_healthy()
             assert not any(HARM.search(one.cure) for one in assess_health(statuses).findings)
-            assert all(is_unknown(one) or one["identity"] == identity for one in statuses.values())
+            assert all(
+                is_silent_but_maybe_running(one) or one["identity"] == identity
+                for one in statuses.values()
+            )
         noise.share = 0.0
         await until(is_healthy)
     counted = sum((Counter(one["counters"]) for one in statuses.values()), Counter())

@@ -90,8 +90,8 @@ class AdminRequests:
             "skip_groups": self._handle_skip_groups,
             "skipped_groups": self._handle_skipped_groups,
             "replay": self._handle_replay,
-            "introduce": self._handle_introduce,
-            "greet": self._handle_greet,
+            "introduce": self._handle_disk_introduction,
+            "greet": self._handle_peer_greeting,
             "accept_loss": self._handle_accept_loss,
             "beginning": self._handle_bootstrap,
             "origin": self._handle_origin,
@@ -299,7 +299,7 @@ class AdminRequests:
             self._loop.on_insert(entry.collection, [entry.row])
         self._loop.wake()
 
-    def _handle_introduce(
+    def _handle_disk_introduction(
         self, client: ClientConnection, request: int, replica: str, disk: str
     ) -> None:
         """Tell another replica the name of this node's disk, and note the name of its disk."""
@@ -307,7 +307,7 @@ class AdminRequests:
             raise RequestError("this node keeps no log")
         send_reply(client, request, self._node.founding.record_peer_disk(replica, disk))
 
-    def _handle_greet(
+    def _handle_peer_greeting(
         self, client: ClientConnection, request: int, peer: str, greeting: Mapping[str, Any]
     ) -> None:
         """Shake hands with a peer that may have no rows to send."""
@@ -329,7 +329,7 @@ class AdminRequests:
             if has_gaps := accept_gaps(self._program, self._node.core.evaluator):
                 self._loop.wake()
             try:
-                return await greetings.accept_loss() or has_gaps
+                return await greetings.accept_disk_loss() or has_gaps
             except StoreError as fault:
                 raise RequestError(str(fault)) from fault
 

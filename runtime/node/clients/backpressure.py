@@ -82,14 +82,16 @@ class OpenQuestions:
         """Count questions that the node has taken.  Pause the client if too many are open."""
         self._new = self._new + questions
         self._new_bytes = self._new_bytes + size
-        if (self._new > OPEN // 8 or self._new_bytes > OPEN_BYTES // 8) and self._is_full():
+        if (
+            self._new > OPEN // 8 or self._new_bytes > OPEN_BYTES // 8
+        ) and self._is_question_limit_reached():
             client.hold("open questions")
             self._check_progress(client, time.monotonic())
 
     def require_capacity(self) -> None:
         """Raise RequestError if the node takes no more questions of this client."""
         if self.refuses and time.monotonic() - self._counted > LOOK:
-            self.refuses = self._is_full()
+            self.refuses = self._is_question_limit_reached()
         if self.refuses:
             raise RequestError(
                 f"this connection has {self._open:,} questions without an answer, of about "
@@ -97,7 +99,7 @@ class OpenQuestions:
                 cure="wait for their answers before you ask more",
             )
 
-    def _is_full(self) -> bool:
+    def _is_question_limit_reached(self) -> bool:
         """Count the unanswered questions, and return whether they have reached a limit.
 
         Their bytes are estimated, on the assumption that the newest questions are the open ones.
@@ -115,7 +117,7 @@ class OpenQuestions:
     def _check_progress(self, client: ClientConnection, progress: float) -> None:
         before = self._open
         now = time.monotonic()
-        is_full = self._is_full()
+        is_full = self._is_question_limit_reached()
         progress = now if self._open < before else progress
         if is_full and client.open and now - progress < PATIENCE:
             asyncio.get_running_loop().call_later(LOOK, self._check_progress, client, progress)

@@ -88,7 +88,7 @@ class ClientSession:
                 self.client.send(body)
         self.keep(bodies)
 
-    def send_unsent(self) -> None:
+    def send_queued_answers(self) -> None:
         """Send answers to questions, for as long as the client reads them."""
         while self.unsent and (client := self.client) is not None and client.open:
             if "answers" in client.holds:
@@ -160,7 +160,7 @@ class ClientSession:
         if self.client is not None:
             for body in self._unconfirmed:
                 self.client.send(body)
-            self.send_unsent()
+            self.send_queued_answers()
 
 
 def _array_header(size: int) -> bytes:

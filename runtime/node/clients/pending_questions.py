@@ -197,12 +197,12 @@ class PendingQuestions:
         self._behind |= sessions
         self._flush_sessions(sessions)
 
-    def send_unsent(self) -> None:
+    def send_queued_answers(self) -> None:
         """Send more answers to the clients that were too slow to read them earlier."""
         self._flush_sessions([*self._behind])
 
     def _flush_sessions(self, sessions: Iterable[ClientSession]) -> None:
         for session in sessions:
-            session.send_unsent()
+            session.send_queued_answers()
             if not session.unsent:
                 self._behind.pop(session, None)

@@ -207,7 +207,7 @@ class RangeRequests:
         except ValueTypeError as misfit:
             raise RequestError(f"{view}: {misfit}") from None
 
-    def _has_values(self, asked: RequestedRange) -> bool:
+    def _view_has_value_columns(self, asked: RequestedRange) -> bool:
         """Return whether the view has columns after the key.
 
         Without them, the change for an added key would look like the change for a deleted key.
@@ -246,7 +246,7 @@ class RangeRequests:
             if not follow:
                 yield from map(send, self._rows_in_range(asked, limit, least=True))
                 return
-            followed = self._track_object(asked)
+            followed = self._track_object_changes(asked)
             cursor = (followed.name, followed.last)
             held = list[Row]()
             for rows in self._rows_in_range(
@@ -296,9 +296,9 @@ class RangeRequests:
             yield from (found[at : at + STEP] for at in range(0, len(found), STEP))
             return
         took, count = yield from self._scan_range(asked, limit if least else None)
-        if took > SLOW and count <= LIMIT and self._has_values(asked):
+        if took > SLOW and count <= LIMIT and self._view_has_value_columns(asked):
             self._slow[asked[:2]] += 1
-            if self._slow[asked[:2]] > 1 and not self._track_object(asked).sorting:
+            if self._slow[asked[:2]] > 1 and not self._track_object_changes(asked).sorting:
                 self._sort_object(asked._replace(start=None, end=None))
 
     def _scan_range(
@@ -326,7 +326,7 @@ class RangeRequests:
 
     def _sort_object(self, whole: RequestedRange) -> None:
         """Sort the rows of an object, in steps."""
-        followed = self._track_object(whole)
+        followed = self._track_object_changes(whole)
         followed.sorting = True
 
         def steps() -> Iterator[int]:
@@ -357,9 +357,9 @@ class RangeRequests:
 
     # -- following a range
 
-    def _track_object(self, asked: RequestedRange) -> _ObjectChangeLog:
+    def _track_object_changes(self, asked: RequestedRange) -> _ObjectChangeLog:
         """Start recording the changes of an object, or extend the time for which they are kept."""
-        if not self._has_values(asked):
+        if not self._view_has_value_columns(asked):
             raise RequestError(f"{asked.view} cannot be followed: it has no column after its key")
         objects = self.followed.setdefault(asked.view, {})
         if asked.name not in objects:
@@ -405,7 +405,7 @@ class RangeRequests:
         followed = self.followed.get(view, {}).get(asked.name)
         match cursor:
             case None if self._clients.commit():
-                followed = self._track_object(asked)
+                followed = self._track_object_changes(asked)
                 client.send(
                     pack([MessageKind.REPLY, request, None, (followed.name, followed.last)])
                 )
@@ -437,10 +437,10 @@ class RangeRequests:
         if followed.questions:
             if not self._due:
                 pause = self._resting - time.monotonic()
-                asyncio.get_running_loop().call_later(max(pause, 0), self._answer_due)
+                asyncio.get_running_loop().call_later(max(pause, 0), self._answer_waiting_clients)
             self._due.add(followed)
 
-    def _answer_due(self) -> None:
+    def _answer_waiting_clients(self) -> None:
         """Answer all waiting clients at once.  With many clients, each answer has more changes."""
         began = time.thread_time()
         due = self._due

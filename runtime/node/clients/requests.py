@@ -184,7 +184,7 @@ class ClientRequests:
             "contents": self._handle_contents,
             "select": self._handle_select,
             "program": self._send_program,
-            "decided": self._handle_decided,
+            "decided": self._handle_wait_until_decided,
         }
         """The function that answers each request.  `admin_requests.py` has more of them."""
         self.replies = Replies(node.core)
@@ -341,7 +341,7 @@ class ClientRequests:
         requests, self._early = self._early, []
         for client, message in requests:
             client.release("early")
-            self._handle_postponed(client, message)
+            self._handle_postponed_request(client, message)
 
     def _dispatch_request(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
         if len(message) != 4 or type(message[1]) is not int or not isinstance(message[3], tuple):
@@ -604,7 +604,7 @@ class ClientRequests:
         has_queue = any(LOCAL_ORDER in guard.by for guard in program.guards)
         return has_queue or any(rule.head in durable for rule in program.rules)
 
-    def _handle_decided(self, client: ClientConnection, request: int) -> None:
+    def _handle_wait_until_decided(self, client: ClientConnection, request: int) -> None:
         """Reply once the logs and queues have all rows that this node has sent to them so far."""
         core = self._core
         if not (core.logs.sends_commands or self._feeds_a_queue):
@@ -621,10 +621,10 @@ class ClientRequests:
         self._answer_decided()
 
     def _answer_decided(self) -> None:
-        for client, request in self._take_decided():
+        for client, request in self._pop_decided_requests():
             send_reply(client, request, None)
 
-    def _take_decided(self) -> list[tuple[ClientConnection, int]]:
+    def _pop_decided_requests(self) -> list[tuple[ClientConnection, int]]:
         """Return the requests whose rows have arrived now, and forget them."""
         waiting = []
         decided = []
@@ -633,7 +633,7 @@ class ClientRequests:
             is_under_way = any(
                 oldest.get(to, inf) <= last for to, last in undecided.messages.items()
             )
-            if is_under_way or self._core.logs.is_undecided(undecided.commands):
+            if is_under_way or self._core.logs.has_undecided_commands(undecided.commands):
                 waiting.append(undecided)
             else:
                 decided.append((undecided.client, undecided.request))
@@ -671,7 +671,7 @@ class ClientRequests:
         They are not retried at once, because the node may be in a tick now.  That tick would
         acknowledge an insert without having its rows.
         """
-        self.questions.send_unsent()
+        self.questions.send_queued_answers()
         if self._undecided and not self._core.logs.sends_commands:
             self._answer_decided()  # an acknowledgement brings no tick
         if self._postponed:
@@ -685,9 +685,9 @@ class ClientRequests:
                 self._postponed.append((client, message))
             else:
                 client.release("postponed")
-                self._handle_postponed(client, message)
+                self._handle_postponed_request(client, message)
 
-    def _handle_postponed(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
+    def _handle_postponed_request(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
         """Handle a request that has waited, unless its connection is closed by now."""
         if client.open:
             try:
@@ -708,7 +708,7 @@ class ClientRequests:
             return None
         throttled, self._throttled = self._throttled, []
         inserts, self._inserts = self._inserts, []
-        decided = self._take_decided() if self._undecided else ()
+        decided = self._pop_decided_requests() if self._undecided else ()
 
         def tell() -> None:
             if self._watchers:

@@ -211,9 +211,9 @@ class GroupMember:
         wires = {collection.name: collection.wire for collection in keeper.program.collections}
         bundles = FrameBatcher(keeper.address, wires[ACCEPT], wires[DECIDE], self._send_frames)
         keeper.sender.bundles = bundles
-        watching = asyncio.create_task(self._watch_commits(bundles))
+        watching = asyncio.create_task(self._step_down_on_commit_timeout(bundles))
         try:
-            self._disk = disk = await self._prepared_disk(reign)
+            self._disk = disk = await self._prepare_disk_for_term(reign)
             disk.start_commit()
             while disk.is_committing and not self._has_ended.is_set():
                 await self._wait_for_news()
@@ -244,7 +244,7 @@ class GroupMember:
                 ended.gate.close()
                 await ended.close(0.0)
 
-    async def _prepared_disk(self, reign: int) -> GroupDisk:
+    async def _prepare_disk_for_term(self, reign: int) -> GroupDisk:
         """Return the disk of a term, with the changes that must be committed before it begins."""
         keeper = self._keeper
         hosting = self._hosting
@@ -289,7 +289,7 @@ class GroupMember:
         others = sorted(keeper.core.members - {keeper.address})
         return [] if keeper.evaluator.count(SUSPECT) else others
 
-    async def _watch_commits(self, bundles: FrameBatcher) -> None:
+    async def _step_down_on_commit_timeout(self, bundles: FrameBatcher) -> None:
         """End the term if a command waits for too long.  Clients then look for another primary.
 
         This counts looks, so that the time in which the process was busy or paused does not count.

@@ -250,7 +250,7 @@ class Checksums:
             return False
         if self._paused_at is None:
             self._paused_at = now
-        if not self._awaits_goal and all(map(self._has_stopped, logs)):
+        if not self._awaits_goal and all(map(self._is_log_paused, logs)):
             is_wanted = (
                 self._rounds and not self._is_summing and self._log_position() not in self.sums
             )
@@ -279,7 +279,7 @@ class Checksums:
         for log, number in zip(self._logs, stops, strict=True):
             self._evaluator.insert(log + AIM, [(number,)])
 
-    def _has_stopped(self, log: str) -> bool:
+    def _is_log_paused(self, log: str) -> bool:
         """Return whether a log has paused at the round that was last requested, and is idle."""
         count = self._evaluator.count
         return bool(count(log + PAUSED)) and not (count(log + AIM) or count(log + BUSY))

@@ -71,7 +71,7 @@ def _candidate_texts(external: Any, seen: set[str], as_in_3_11: bool) -> Iterato
     for method in filter(inspect.isfunction, functions):
         scope = inspect.getclosurevars(method).globals
         if as_in_3_11:
-            names = set(_outer_names(getattr(syntax_of(method), "body", []), method))
+            names = set(_python311_co_names(getattr(syntax_of(method), "body", []), method))
             scope = {name: used for name, used in method.__globals__.items() if name in names}
         for name, used in sorted(scope.items()):
             if name in seen:
@@ -83,7 +83,7 @@ def _candidate_texts(external: Any, seen: set[str], as_in_3_11: bool) -> Iterato
                 yield from _candidate_texts(inspect.unwrap(used), seen, as_in_3_11)
 
 
-def _outer_names(node: Any, function: Any) -> Iterator[str]:
+def _python311_co_names(node: Any, function: Any) -> Iterator[str]:
     """Yield the names that Python 3.11 has in `co_names`, which excludes names of inner scopes."""
     if isinstance(node, ast.Name):
         if node.id not in (*function.__code__.co_varnames, *function.__code__.co_cellvars):
@@ -99,7 +99,7 @@ def _outer_names(node: Any, function: Any) -> Iterator[str]:
     else:
         inner = node if isinstance(node, list) else list(ast.iter_child_nodes(node))
     for child in inner:
-        yield from _outer_names(child, function)
+        yield from _python311_co_names(child, function)
 
 
 def _possible_reprs(value: Any) -> list[str]:

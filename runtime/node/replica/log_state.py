@@ -284,7 +284,7 @@ class LogStateReader:
             *(max(self._column(log, "next_command"), default=0) for log in self._declared),
         ]
 
-    def is_undecided(self, ends: Sequence[int]) -> bool:
+    def has_undecided_commands(self, ends: Sequence[int]) -> bool:
         """Return whether a command below `ends`, a result of `next_numbers`, is still undecided."""
         return any(
             lowest < end

@@ -121,11 +121,11 @@ class MigrationDryRun:
             if sample := [*islice(tables[name], SAMPLE)]:
                 size = len(pack(sample)) // len(sample)
                 need += self._evaluator.count(name) * (PER_ROW + COPIES * size)
-        if need <= SMALL or need <= memory_usage.free_bytes():
+        if need <= SMALL or need <= memory_usage.available_memory_bytes():
             return ""
         return (
             f"the migration needs about {byte_size_text(need)} of memory, and a replica has only "
-            f"{byte_size_text(memory_usage.free_bytes())} left; give the replicas more memory, or "
+            f"{byte_size_text(memory_usage.available_memory_bytes())} left; give the replicas more memory, or "
             "delete rows"
         )
 

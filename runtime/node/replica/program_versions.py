@@ -189,13 +189,13 @@ def open_version(
         # A replica that has offered a version may still be started with another one, until the log
         # demands the offered version.
         if version is not newest:
-            _check_successor(version.program, newest.program, store, lost)
+            _check_version_can_follow(version.program, newest.program, store, lost)
         # Check only at the first offer.  At a later start, the log may have decided the switch
         # already.
         if newest.name not in offered:
             check_rows(version.program, newest.program, store)
     except (UpgradeRefused, BloomishError):
-        if not _is_blank(version.program, newest.program, store):
+        if not _is_fresh_replica(version.program, newest.program, store):
             with closing(store):
                 # Restore the notes, so that the old release can open the store.
                 for name, stamp in stamps.items():
@@ -263,7 +263,7 @@ def _is_changed_in_place(declared: Declared, newest: Version) -> bool:
     return _find_unchanged_function(declared, declared.digest, present) is None
 
 
-def _check_successor(
+def _check_version_can_follow(
     old: ir.Program, new: ir.Program, store: Store, lost: BloomishError | None
 ) -> None:
     """Raise an error unless a version can follow the running one.
@@ -277,7 +277,7 @@ def _check_successor(
         raise lost
 
 
-def _is_blank(old: ir.Program, new: ir.Program, store: Store) -> bool:
+def _is_fresh_replica(old: ir.Program, new: ir.Program, store: Store) -> bool:
     """Return whether this is a new replica of a service, which has never had the state."""
     logs = log_prefixes(old)
     tables = cast("Any", store.lazy_rows())
@@ -326,7 +326,7 @@ def saved_version(path: Path, program: ir.Program, newest: Version) -> Version:
     return Version(program, _old_externals(program, newest, ours))
 
 
-def adoption_rewrites(version: Version) -> dict[str, Callable[[Row], Row]]:
+def version_adoption_row_rewrites(version: Version) -> dict[str, Callable[[Row], Row]]:
     """Return row-changing functions, by table, that make a replica's log demand `version`."""
 
     def change(row: Row) -> Row:

@@ -110,7 +110,7 @@ class SnapshotTransfers:
             self._is_opening = True
             asyncio.get_running_loop().call_soon(self._open_file)
         elif not self._is_opening:
-            self.drop_file()
+            self.close_outdated_copy()
         return self._is_opening
 
     def _open_file(self) -> None:
@@ -118,7 +118,7 @@ class SnapshotTransfers:
         snapshots = self._node.core.snapshots
         log = self._files.log
         if node.commits.commit_for_clients() and snapshots.waits_for_copy(log):
-            self.drop_file()
+            self.close_outdated_copy()
             try:
                 self._given = node.copies.open()
                 if self._given is None:
@@ -130,7 +130,7 @@ class SnapshotTransfers:
             node.loop.wake()
         self._is_opening = False
 
-    def drop_file(self) -> None:
+    def close_outdated_copy(self) -> None:
         """Close the copy, because its snapshot is outdated."""
         if self._given is not None:
             self._node.copies.close(self._given)

@@ -231,7 +231,7 @@ class SnapshotFileDriver(Protocol):
         If so, `Snapshots.copy_tables` is called soon.
         """
 
-    def drop_file(self) -> None:
+    def close_outdated_copy(self) -> None:
         """Close the file, because its snapshot is outdated."""
 
     def start_fetch_if_needed(self) -> None:
@@ -286,7 +286,7 @@ class Snapshots:
                 if not count(log + GIVING):
                     del self._copies[log]
                     if files is not None:
-                        files.drop_file()
+                        files.close_outdated_copy()
                 elif not count(log + SERVED):
                     for taker, block in self._evaluator.contents(log + ASKED):
                         self._send_block(log, taker, block)

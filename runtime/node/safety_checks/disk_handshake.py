@@ -320,7 +320,7 @@ class DiskHandshake:
             await asyncio.sleep(RETRY)
             self._silent = await self._shake_hands_with(self._silent)
 
-    async def accept_loss(self) -> bool:
+    async def accept_disk_loss(self) -> bool:
         """Let this disk replace the earlier ones.  Return False if no peer knows an earlier one.
 
         Raise StoreError if that cannot be written down.

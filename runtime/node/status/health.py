@@ -89,7 +89,7 @@ class NoAnswer(str):
         return made
 
 
-def is_unknown(status: Status | str | None) -> bool:
+def is_silent_but_maybe_running(status: Status | str | None) -> bool:
     """Return whether a node has not answered, although it may be running."""
     return isinstance(status, NoAnswer) and bool(status.cure)
 
@@ -135,7 +135,7 @@ class Health:
 
 def assess_health(statuses: Statuses) -> Health:
     """Return what is wrong with a cluster."""
-    statuses = {**credible_statuses(statuses), **hosted_nodes(statuses)}
+    statuses = {**statuses_without_stale_claims(statuses), **hosted_nodes(statuses)}
     up = {name: status for name, status in statuses.items() if not isinstance(status, str)}
     of_logs, spare = _all_log_findings(statuses)
     found = [
@@ -143,7 +143,7 @@ def assess_health(statuses: Statuses) -> Health:
             f"no replica of the group {group} answers, so no call for its keys can run",
             "start its replicas. If most of its disks are lost, `bloomish restore` all groups",
         )
-        for group in lost_groups(statuses)
+        for group in fully_stopped_groups(statuses)
     ]
     found += _of_lost_calls(up, former_members(statuses))
     for name in statuses:
@@ -163,7 +163,7 @@ def assess_health(statuses: Statuses) -> Health:
         for group in groups
         if group not in statuses
     )
-    found += _guard_findings(
+    found += _disk_and_roster_findings(
         {name: own for name, status in up.items() if (own := status.get("guards"))}
     )
     found += _message_gap_findings(up)
@@ -184,7 +184,7 @@ def assess_health(statuses: Statuses) -> Health:
     return Health(found)
 
 
-def credible_statuses(statuses: Statuses) -> dict[str, Status | str]:
+def statuses_without_stale_claims(statuses: Statuses) -> dict[str, Status | str]:
     """Return the statuses without the claims of replicas that are cut off.
 
     A deposed leader believes that it leads until it hears of its successor.  So only a replica with
@@ -252,7 +252,7 @@ def former_members(statuses: Statuses) -> set[str]:
     return {name for states in logs for name in states.keys() - latest_members(states)}
 
 
-def lost_groups(statuses: Statuses) -> dict[str, list[str]]:
+def fully_stopped_groups(statuses: Statuses) -> dict[str, list[str]]:
     """Return the groups of a partitioned service whose replicas have all stopped.
 
     Each group maps to the names of its replicas.
@@ -264,7 +264,10 @@ def lost_groups(statuses: Statuses) -> dict[str, list[str]]:
         if answering.intersection(groups)
         for group in groups
         for nodes in [[name for name in statuses if role_name(name) == group]]
-        if all(isinstance(statuses[name], str) and not is_unknown(statuses[name]) for name in nodes)
+        if all(
+            isinstance(statuses[name], str) and not is_silent_but_maybe_running(statuses[name])
+            for name in nodes
+        )
     }
 
 
@@ -333,7 +336,7 @@ def _identity_findings(statuses: Statuses) -> Iterator[Finding]:
         yield Finding(f"{mixed}; no majority shows which one is right", cure)
 
 
-def _guard_findings(guards: Mapping[str, GuardsStatus]) -> Iterator[Finding]:
+def _disk_and_roster_findings(guards: Mapping[str, GuardsStatus]) -> Iterator[Finding]:
     """Yield the nodes without a log that have lost their disks, and rosters that differ."""
     for name, own in guards.items():
         # A peer that has sent the node nothing since the loss has not told it yet.
@@ -730,7 +733,7 @@ def _awaited_members(
         return
     for name in log["silent"]:
         other = statuses.get(name, "unlisted")
-        if isinstance(other, str) and not is_unknown(other):
+        if isinstance(other, str) and not is_silent_but_maybe_running(other):
             yield name, f"start {name}, or `bloomish members remove {name}` if it is gone for good"
         elif isinstance(other, str) or not has_votes(other) or name in status["unreachable"]:
             yield name, f"cure the problem of {name}"
@@ -768,7 +771,9 @@ def _unanswering_replicas(role: str, statuses: Statuses) -> list[str]:
     Each of them may know a newer membership than the others do.
     """
     return [
-        name for name, status in statuses.items() if role_name(name) == role and is_unknown(status)
+        name
+        for name, status in statuses.items()
+        if role_name(name) == role and is_silent_but_maybe_running(status)
     ]
 
 

@@ -123,7 +123,7 @@ class MemoryMonitor:
         if not self._life.begun:
             return usage.share
         rows = sum(map(self._core.evaluator.count, self._tables))
-        self._save_memory(usage.share, rows)
+        self._tune_evaluator_memory(usage.share, rows)
         if not self._admits:
             return usage.share
         for level in self._levels:
@@ -135,7 +135,7 @@ class MemoryMonitor:
             self._update_shortage(level)
         return usage.share
 
-    def _save_memory(self, share: float, rows: int) -> None:
+    def _tune_evaluator_memory(self, share: float, rows: int) -> None:
         """Let the evaluator free unused values sooner, the nearer the limit is."""
         at_once = share >= memory_usage.WARNING and rows < memory_usage.SHRUNK * self._most_rows
         self._most_rows = rows if at_once else max(self._most_rows, rows)

@@ -63,7 +63,7 @@ def memory_usage(reserved: int = 0) -> MemoryUsage:
     return max(_usage_per_limit(reserved), key=lambda memory_usage: memory_usage.share)
 
 
-def free_bytes(reserved: int = 0) -> int:
+def available_memory_bytes(reserved: int = 0) -> int:
     """Return how many bytes this process may still take."""
     return max(
         min(memory_usage.limit - memory_usage.used for memory_usage in _usage_per_limit(reserved)),
@@ -73,14 +73,14 @@ def free_bytes(reserved: int = 0) -> int:
 
 def spare_bytes_for_calls(reserved: int = 0) -> int:
     """Return how many bytes the ordered calls of a tick may take."""
-    return int(SPARE * free_bytes(reserved))
+    return int(SPARE * available_memory_bytes(reserved))
 
 
 def _usage_per_limit(reserved: int) -> list[MemoryUsage]:
     """Return the usage of each limit.  `reserved` bytes count as used already."""
     import resource  # a browser lacks it
 
-    resident, virtual, data = (size + reserved for size in _process_sizes())
+    resident, virtual, data = (size + reserved for size in _process_memory_sizes())
     machine = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     found = [MemoryUsage(resident, machine, "the machine")]
     found += (MemoryUsage(resident, limit, "its cgroup") for limit in _cgroup_limits())
@@ -93,7 +93,7 @@ def _usage_per_limit(reserved: int) -> list[MemoryUsage]:
     return found
 
 
-def _process_sizes() -> tuple[int, int, int]:
+def _process_memory_sizes() -> tuple[int, int, int]:
     """Return the bytes that are resident, that are mapped, and that are mapped for data."""
     try:
         pages = [

@@ -48,13 +48,13 @@ def service_status(evaluator: Evaluator, running: Mapping[str, int] | None = Non
     errors = dict(serving_rows(evaluator, "last_error"))
     pending = len(serving_rows(evaluator, "pending_call"))
     rights = _escrow_rights(evaluator)
-    commits = _commits_status(evaluator)
+    commits = _cross_group_commit_status(evaluator)
     return {
         "pending": pending,
         "lost": [id_ for _, id_, _ in serving_rows(evaluator, "lost")],
         "still_due": still_due,
         "last_errors": {name: error for name, error in errors.items() if name in still_due},
-        "scheduled": dict(_scheduled_statuses(evaluator, running or {}, still_due, errors)),
+        "scheduled": dict(_timer_and_task_statuses(evaluator, running or {}, still_due, errors)),
         "failing": {
             name: _due_rule_failure(failure)
             for name, failure in evaluator.left_out.recent().items()
@@ -84,7 +84,7 @@ def serving_rows(evaluator: Evaluator, name: str) -> list[Any]:
     return []
 
 
-def _scheduled_statuses(
+def _timer_and_task_statuses(
     evaluator: Evaluator,
     running: Mapping[str, int],
     still_due: Mapping[str, tuple[int, int]],
@@ -131,7 +131,7 @@ def _hidden_data_status(evaluator: Evaluator) -> list[HiddenStatus]:
     ]
 
 
-def _commits_status(evaluator: Evaluator) -> CommitsStatus | None:
+def _cross_group_commit_status(evaluator: Evaluator) -> CommitsStatus | None:
     """Count the locked keys, the calls that wait, and what other groups have yet to log."""
     roles = dict(serving_rows(evaluator, "groups"))
     if not roles:

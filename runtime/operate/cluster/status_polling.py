@@ -17,13 +17,13 @@ from bloomish.runtime.network.node_status import LogStatus, ServiceStatus, Statu
 from bloomish.runtime.node.replica.log_bootstrap import NEW_LOG
 from bloomish.runtime.node.status.health import (
     NoAnswer,
-    credible_statuses,
     has_votes,
-    is_unknown,
+    is_silent_but_maybe_running,
     latest_members,
     log_states_by_replica,
     lost_disk_cure,
     service_status_of,
+    statuses_without_stale_claims,
 )
 from bloomish.runtime.operate.cluster.idle_timeout import OWN_DELAY, Overloaded, idle_timeout
 
@@ -106,7 +106,9 @@ async def fetch_statuses(
     names = file.nodes if names is None else names
     answers = await asyncio.gather(*map(ask, names))
     statuses = dict(zip(names, answers, strict=True))
-    return credible_statuses({name: _add_peer_reports(name, statuses) for name in statuses})
+    return statuses_without_stale_claims(
+        {name: _add_peer_reports(name, statuses) for name in statuses}
+    )
 
 
 def _add_peer_reports(name: str, statuses: Statuses) -> Status | str:
@@ -197,7 +199,7 @@ def node_state_label(status: Status | str) -> str:
     if isinstance(status, Loading):
         return "loading"
     if isinstance(status, str):
-        return "unknown" if is_unknown(status) else "down"
+        return "unknown" if is_silent_but_maybe_running(status) else "down"
     if any(log["leads"] for log in status["logs"]):
         return "leads"
     return "up" if has_votes(status) else "no vote"

@@ -16,9 +16,9 @@ from bloomish.runtime.node.status.health import (
     DISK_FREE,
     Finding,
     assess_health,
+    fully_stopped_groups,
     latest_members,
     log_states_by_replica,
-    lost_groups,
 )
 from bloomish.runtime.operate.cluster.status_polling import (
     escrow_rights,
@@ -147,5 +147,5 @@ def _group_summaries(statuses: Statuses) -> Iterator[Json]:
             "voters": sum(name in states and states[name].get("votes", True) for name in members),
             "commits": services[leader].get("commits") if leader in services else None,
         }
-    for group, nodes in lost_groups(statuses).items():
+    for group, nodes in fully_stopped_groups(statuses).items():
         yield {"name": group, "leader": None, "members": len(nodes), "voters": 0, "commits": None}

@@ -15,8 +15,8 @@ from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluator import Tick
 from bloomish.runtime.node.replica.program_versions import (
     Version,
-    adoption_rewrites,
     open_version,
+    version_adoption_row_rewrites,
     version_of,
 )
 from bloomish.runtime.node.step.durable_delivery import TABLES
@@ -168,7 +168,7 @@ def test_a_node_without_a_log_runs_the_newest_version_at_once(tmp_path: Path) ->
 def test_imported_data_are_for_the_new_version(store: Path) -> None:
     newest = installed(store.parent, PRICED.replace("prices", "costs"))
     rows = [line for line in export_rows(store, TABLES) if '"prices"' not in line]
-    import_rows(store, newest.program, TABLES, rows, adoption_rewrites(newest))
+    import_rows(store, newest.program, TABLES, rows, version_adoption_row_rewrites(newest))
     version, data = open_version(store, "replica-0", newest)
     tables = data.tables() or {}
     data.close()

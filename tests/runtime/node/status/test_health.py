@@ -16,7 +16,11 @@ from bloomish.cli.main import run
 from bloomish.ir.errors import HELP
 from bloomish.runtime.evaluate.evaluator import SkippedMatchFailures
 from bloomish.runtime.node.replica.log_state import LogState
-from bloomish.runtime.node.status.health import NoAnswer, assess_health, credible_statuses
+from bloomish.runtime.node.status.health import (
+    NoAnswer,
+    assess_health,
+    statuses_without_stale_claims,
+)
 from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.operate.cluster import idle_timeout
 from bloomish.runtime.operate.cluster.status_polling import node_state_label
@@ -95,7 +99,7 @@ def test_a_leader_that_is_cut_off_is_not_believed() -> None:
         three[A] = status(A, silent=(B, C), unreachable=[B, C], service=service)
         three[A]["logs"][0]["quorum"] = not has_noticed
         three[B]["logs"][0] |= {"leads": True, "slot": 21}
-        shown = credible_statuses(three)
+        shown = statuses_without_stale_claims(three)
         assert [name for name, one in shown.items() if node_state_label(one) == "leads"] == [B]
         assert shown[A]["logs"][0]["behind"] == 20
         assert not any("cure the problem of" in one.cure for one in assess_health(three).findings)

@@ -42,7 +42,7 @@ def test_the_limit_of_a_cgroup_counts(tmp_path, monkeypatch, line, files):
 
 
 def test_a_ulimit_counts_for_what_is_mapped(monkeypatch):
-    resident, limits = memory_usage._process_sizes()[0], {resource.RLIMIT_AS: 1000}
+    resident, limits = memory_usage._process_memory_sizes()[0], {resource.RLIMIT_AS: 1000}
     monkeypatch.setattr(resource, "getrlimit", lambda kind: (limits.get(kind, -1), -1))
     used, limit, source = memory_usage.memory_usage()
     assert used > resident and (limit, source) == (1000, "`ulimit -v`")
@@ -166,7 +166,7 @@ cluster = Cluster(replica=Library * 1)
 def test_views_and_their_unbuilt_indexes_count_towards_the_memory(tmp_path, monkeypatch):
     """The rows of the table alone need less than 16 MiB, which a call may always take."""
     (tmp_path / "library.py").write_text(LIBRARY)
-    monkeypatch.setattr(memory_usage, "_process_sizes", lambda: (0, 0, 0))
+    monkeypatch.setattr(memory_usage, "_process_memory_sizes", lambda: (0, 0, 0))
     with site_of(tmp_path, str(tmp_path / "library.py"), "replica-0") as site:
         node = site.nodes["replica-0"]
         assert site.load(items="id,kind\n" + "".join(f"{n},0\n" for n in range(20_000)))[0] == 0
@@ -230,7 +230,7 @@ def test_a_migration_that_does_not_fit_is_called_off(tmp_path, monkeypatch):
     for name, more in (("quiet", ""), ("loud", LOUDER)):
         (tmp_path / f"{name}.py").write_text(CARTS.replace("# more", more))
     monkeypatch.setattr(migration_dry_run, "SMALL", 0)
-    monkeypatch.setattr(memory_usage, "free_bytes", lambda reserved=0: 100)
+    monkeypatch.setattr(memory_usage, "available_memory_bytes", lambda reserved=0: 100)
     with site_of(tmp_path, str(tmp_path / "quiet.py"), "replica-0") as site:
         site.nodes["replica-0"].ask("checkout", 1, timeout=60)
         site.stop("replica-0")
@@ -291,5 +291,5 @@ def test_a_node_frees_unused_values_sooner_near_its_limit_and_at_once_after_dele
     watch = object.__new__(memory_monitor.MemoryMonitor)
     watch._most_rows, watch._core = 0, Mock(**{"evaluator.save_memory": lambda *a: told.append(a)})
     for share, rows in ((0.1, 1000), (0.4, 900), (0.8, 1000), (0.8, 980), (0.8, 960), (0.8, 950)):
-        watch._save_memory(share, rows)
+        watch._tune_evaluator_memory(share, rows)
     assert told == [(0, False), (3, False), (5, False), (5, False), (5, True), (5, False)]
