@@ -26,7 +26,7 @@ from bloomish.runtime.node.safety_checks.requirements import depends_on_own_disk
 from bloomish.runtime.operate.backup import BackupReplicas, BackupResult, has_one_log, take_backup
 from bloomish.runtime.operate.backup_files import is_backup
 from bloomish.runtime.operate.cluster_backup import ClusterBackupResult, Say, take_cluster_backup
-from bloomish.runtime.operate.continuous.backup_folder import require_unlisted
+from bloomish.runtime.operate.continuous.backup_folder import require_unreserved_file_name
 from bloomish.runtime.operate.continuous.follow_loop import run_continuous_backup
 from bloomish.runtime.operate.overwrite_guard import require_replaceable
 from bloomish.runtime.store.errors import StoreError
@@ -141,7 +141,7 @@ def backup(
             f"{target} is a pipe or a device, so it is not replaced", cure="name a file"
         )
     require_replaceable(target, "backup", is_backup)
-    require_unlisted(destination(target))
+    require_unreserved_file_name(destination(target))
     file = ClusterFile.read(cluster_file)
     declared = roles(load_target(file.spec), tuple(file.nodes))
     if all_nodes or not has_one_log(declared):

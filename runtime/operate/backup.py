@@ -44,10 +44,10 @@ from bloomish.runtime.operate.backup_files import (
     OpenedBackup,
     archive_member_name,
     archive_stores,
-    backup_drafts,
     open_backup,
+    temporary_backup_folder,
 )
-from bloomish.runtime.operate.backup_rotation import cluster_marks, replace_backup
+from bloomish.runtime.operate.backup_rotation import read_store_marks, replace_backup
 from bloomish.runtime.operate.repartitioning import SETBACKS
 from bloomish.runtime.store.database import CLOSED, YES
 from bloomish.runtime.store.online_copy import NOT_ALL_ROWS, require_self_contained
@@ -175,7 +175,7 @@ async def take_backup(
             cure=f"choose among {', '.join(replicas.replica_names)}",
         )
     pause = token_hex(8) if len(replicas.groups) > 1 else None
-    with backup_drafts(target) as folder:
+    with temporary_backup_folder(target) as folder:
         paths = [folder / archive_member_name(number) for number in range(len(replicas.groups))]
         async with AsyncExitStack() as stack:
             choosing = (
@@ -190,7 +190,7 @@ async def take_backup(
             await fetch_all_copies(nodes, copies, paths, progress)
         progress("checking the rows")
         rows, position = await run_in_thread(_check_copies, replicas, paths, target, pause)
-        marks = [*map(cluster_marks, paths)]
+        marks = [*map(read_store_marks, paths)]
         draft = await run_in_thread(_as_one_file, paths)
         kept = await run_in_thread(replace_backup, draft, marks, target)
     sources = ", ".join(node.address for node in nodes)

@@ -85,7 +85,7 @@ def store_drafts(path: Path, beside: Path, prefix: str) -> Iterator[Path]:
 
 
 @contextmanager
-def backup_drafts(backup: Path) -> Iterator[Path]:
+def temporary_backup_folder(backup: Path) -> Iterator[Path]:
     """Yield a temporary folder on the disk that will hold a backup.
 
     The folders of a link's destination are not created, because a disk may be unmounted there.

@@ -60,7 +60,7 @@ def restore_backup(
     salt = token_hex(8) if new_salt else None
     missing = missing_endings(backup)
     drafts: dict[str, Path] = {}
-    with restore_drafts(stores[replicas.replica_names[0]].parent) as folder:
+    with temporary_restore_folder(stores[replicas.replica_names[0]].parent) as folder:
         copies = unpack_stores(backup, folder)
         if len(copies) == 1 and (gap := incompleteness_reason(copies[0], backup, missing)):
             accept_gap(copies[0], gap, accepts_loss, TABLES, warn)
@@ -69,7 +69,7 @@ def restore_backup(
         with ExitStack() as stack:
             sources = _group_source_stores(copies, backup, replicas.groups, stack)
             for group, opened in zip(replicas.groups, sources, strict=True):
-                if warning := _unlogged_calls(opened, backup):
+                if warning := _unlogged_calls_warning(opened, backup):
                     warn(warning)
                 progress(f"writing the stores of {group.role}")
                 drafts |= _create_replica_stores(group, opened, identity, time.time(), salt)
@@ -79,7 +79,7 @@ def restore_backup(
     return identity
 
 
-def _unlogged_calls(source: OpenedBackup, path: Path) -> str:
+def _unlogged_calls_warning(source: OpenedBackup, path: Path) -> str:
     """Return a warning if a store or an export has free calls that the restore leaves out.
 
     In a backup, such calls were answered after the backup began.
@@ -183,7 +183,7 @@ def _create_replica_stores(
     return drafts
 
 
-def restore_drafts(data: Path) -> AbstractContextManager[Path]:
+def temporary_restore_folder(data: Path) -> AbstractContextManager[Path]:
     """Return a temporary folder on the disk of a new data folder.
 
     The usual temporary folder may be in memory.

@@ -38,7 +38,7 @@ common with its original."""
 _DAMAGE = (BadZipFile, EOFError, sqlite3.Error, AttributeError, KeyError, TypeError, ValueError)
 
 
-def cluster_marks(store: Path) -> Marks:
+def read_store_marks(store: Path) -> Marks:
     """Return the marks of a closed store that is one file.  Raise sqlite3.Error."""
     with closing(sqlite3.connect(f"{store.absolute().as_uri()}?immutable=1", uri=True)) as db:
         notes = dict(
@@ -103,10 +103,10 @@ def _marks_in_backup(backup: Path, scratch: Path) -> Sequence[Marks]:
     """Return the marks of each store in a backup, or nothing if the file is damaged."""
     with suppress(*_DAMAGE):
         if not file_prefix_test(ZIP)(backup):
-            return [cluster_marks(backup)]
+            return [read_store_marks(backup)]
         with ZipFile(backup) as archive, TemporaryDirectory(dir=scratch) as folder:
             if archive.comment:
                 return [*map(Marks, json.loads(archive.comment))]
             # An earlier release has written it.  All groups of a service have the same salt.
-            return [cluster_marks(Path(archive.extract(archive_member_name(0), folder)))]
+            return [read_store_marks(Path(archive.extract(archive_member_name(0), folder)))]
     return []

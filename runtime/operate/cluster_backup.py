@@ -45,12 +45,16 @@ from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import fetch_all_copies, run_in_thread
 from bloomish.runtime.operate.backup_files import (
     NODES,
-    backup_drafts,
     open_backup,
     suppress_marker_warning,
+    temporary_backup_folder,
 )
-from bloomish.runtime.operate.backup_restore import place_stores, require_no_store, restore_drafts
-from bloomish.runtime.operate.backup_rotation import cluster_marks, replace_backup
+from bloomish.runtime.operate.backup_restore import (
+    place_stores,
+    require_no_store,
+    temporary_restore_folder,
+)
+from bloomish.runtime.operate.backup_rotation import read_store_marks, replace_backup
 from bloomish.runtime.operate.bootstrap import require_waiting, send_stores
 from bloomish.runtime.operate.cluster.status_polling import as_operator, fetch_statuses
 from bloomish.runtime.store.disk_files import create_private_file
@@ -90,10 +94,10 @@ async def take_cluster_backup(
     file: ClusterFile, declared: Roles, target: Path, progress: Say = lambda text: None
 ) -> ClusterBackupResult:
     """Write a backup of all nodes, with all that they have acknowledged before this call."""
-    with backup_drafts(target) as folder:
+    with temporary_backup_folder(target) as folder:
         for left in reversed(range(ATTEMPTS)):
             try:
-                sources, absent = _choose_sources(declared, await fetch_statuses(file))
+                sources, absent = _choose_stores_to_copy(declared, await fetch_statuses(file))
                 await _copy_stores(file, sources, folder, progress)
                 break
             except _RetryableFailure as fault:
@@ -105,7 +109,7 @@ async def take_cluster_backup(
     return ClusterBackupResult(", ".join(map(declared.node_of, sources)), rows, absent, kept)
 
 
-def _choose_sources(declared: Roles, statuses: Statuses) -> tuple[list[str], list[str]]:
+def _choose_stores_to_copy(declared: Roles, statuses: Statuses) -> tuple[list[str], list[str]]:
     """Return the processes whose stores are copied, and the replicas that are left out."""
     up = {name: status for name, status in statuses.items() if not isinstance(status, str)}
     sources = list[str]()
@@ -252,7 +256,7 @@ def _write_archive(
             with open_backup(path, target, version, as_written=True) as opened:
                 rows += opened.store.count()
             require_self_contained(path, target)
-            marks.append(cluster_marks(path))
+            marks.append(read_store_marks(path))
             archive.write(path, path.name)
             path.unlink()
         nodes = [*map(declared.node_of, sources)]
@@ -285,7 +289,7 @@ def restore_cluster(backup: Path, declared: Roles, data: str, progress: Say) -> 
     for name, folder in folders.items():
         require_no_store(folder / f"{name}.sqlite")
         require_no_store(folder / f"{declared.node_of(name)}.sqlite")
-    with restore_drafts(folder) as temporary:
+    with temporary_restore_folder(folder) as temporary:
         drafts = {path.stem: path for path in _unpack_stores(backup, declared, temporary)}
         for node, draft in drafts.items():
             progress(f"writing the store of {node}")

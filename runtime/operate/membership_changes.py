@@ -255,7 +255,7 @@ async def add_member(
                 cure=f"if that disk is lost, `bloomish members replace {name}`",
             )
         if before.get(name) != disk:
-            await _check_newcomer(file, log, name, before.keys() - {name})
+            await _check_new_member_can_vote(file, log, name, before.keys() - {name})
             progress = _ProgressReporter(file.nodes[name], advances)
             stack.callback(asyncio.create_task(progress.report_while_loading()).cancel)
             await _wait_until_caught_up(
@@ -375,7 +375,9 @@ async def _check_disk(file: ClusterFile, log: RunningLog, name: str) -> None:
             raise BloomishError(f"{name} runs with an older copy of its disk", cure=cure)
 
 
-async def _check_newcomer(file: ClusterFile, log: RunningLog, name: str, members: set[str]) -> None:
+async def _check_new_member_can_vote(
+    file: ClusterFile, log: RunningLog, name: str, members: set[str]
+) -> None:
     """Refuse to add a node that would be a member but could never vote."""
     async with as_operator(name, cluster=file.path) as node:
         if await _may_spend_old_rights(node):

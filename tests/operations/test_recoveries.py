@@ -150,7 +150,7 @@ class Operator(test_changes.Operator):
         machine.sync()
         if has_state and machine.up and not machine.evaluator.count(VOID):
             self.follower.roll_segment()
-            path = self.follower.folder.new_file(COPY)
+            path = self.follower.folder.reserve_file_name(COPY)
             program, tables = self._stored(machine, path.with_suffix(".sqlite"))
             path.with_suffix(".sqlite").rename(path)
             file = path.name, path.stat().st_size, file_checksum(path)

@@ -32,9 +32,11 @@ class QuiescenceDetector:
     def is_reached(self, statuses: Statuses, asked: float, answered: float) -> bool:
         """Take the statuses of all running nodes, and when they were asked for and answered."""
         has_restarted = _incarnations(statuses) != _incarnations(self._first)
-        if has_restarted or not self._is_idle(statuses, answered - self._since):
+        if has_restarted or not self._all_nodes_are_idle(statuses, answered - self._since):
             self._first = {}
-            if not (self._is_idle(statuses, answered - asked) and _all_rows_arrived(statuses)):
+            if not (
+                self._all_nodes_are_idle(statuses, answered - asked) and _all_rows_arrived(statuses)
+            ):
                 return False
             self._first = statuses
             self._since = asked
@@ -43,7 +45,7 @@ class QuiescenceDetector:
             for name, status in statuses.items()
         )
 
-    def _is_idle(self, statuses: Statuses, more: float) -> bool:
+    def _all_nodes_are_idle(self, statuses: Statuses, more: float) -> bool:
         """Return whether no node has had news for the window and `more` seconds."""
         return all(
             status["idle_seconds"] >= self._window + more and not status["unanswered_inserts"]

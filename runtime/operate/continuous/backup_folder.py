@@ -282,7 +282,7 @@ class BackupFolder:
         finally:
             os.close(lock)
 
-    def new_file(self, kind: str) -> Path:
+    def reserve_file_name(self, kind: str) -> Path:
         """Return a name that no file has had, once the index on the disk has that name."""
         while True:
             self.index.files += 1
@@ -293,7 +293,7 @@ class BackupFolder:
         return path
 
     def add(self, entry: FullCopy | Segment) -> None:
-        """Make a file from `new_file` a part of the backup."""
+        """Make a file from `reserve_file_name` a part of the backup."""
         self._disposable.discard(entry.file)
         if isinstance(entry, FullCopy):
             self.index.copies.append(entry)
@@ -302,7 +302,7 @@ class BackupFolder:
 
     def begin_segment(self, cluster: str, slot: int, version: str, until: float) -> Segment:
         """Add an empty segment."""
-        create_private_file(path := self.new_file(SEGMENT))
+        create_private_file(path := self.reserve_file_name(SEGMENT))
         self.add(Segment(path.name, cluster, slot, slot, version, until))
         self._unsynced.add(path.name)
         return self.index.segments[-1]
@@ -380,7 +380,7 @@ class BackupFolder:
             self.discard_stray_files([*self._disposable])
 
 
-def require_unlisted(path: Path) -> None:
+def require_unreserved_file_name(path: Path) -> None:
     """Raise BloomishError if a follower may write or delete the file of this name."""
     if _NUMBERED.fullmatch(path.name) and path.with_name(INDEX).exists():
         raise BloomishError(

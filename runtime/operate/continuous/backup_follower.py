@@ -105,7 +105,7 @@ class BackupFollower:
         return BackupRequest(self._index.reader, cluster, self._unsaved, wanted, moment, patience)
 
     @property
-    def is_behind(self) -> bool:
+    def lags_behind_leader(self) -> bool:
         """Whether the folder lacks entries that the leader has reported."""
         return bool(self._goals)
 

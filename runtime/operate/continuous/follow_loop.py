@@ -143,7 +143,7 @@ class _FollowLoop:
         for name in self._replicas.replica_names:
             if name != leader:
                 await self._ask_replica(name, True, patience)
-        if leader and self._follower.is_behind:
+        if leader and self._follower.lags_behind_leader:
             await self._ask_replica(leader, True, patience)
         self._follower.save()
 
@@ -191,11 +191,11 @@ class _FollowLoop:
         if report.piece and report.piece.entries:
             self._has_more |= report.piece.end_slot < report.slot
         for event in self._follower.process_report(report, time.monotonic()):
-            if event.kind == "edit" and await self._is_refused(self._nodes[name], event):
+            if event.kind == "edit" and await self._was_edit_refused(self._nodes[name], event):
                 with suppress(ValueError):
                     self._follower.folder.index.events.remove(event)
 
-    async def _is_refused(self, node: RemoteNode, edit: BackupEvent) -> bool:
+    async def _was_edit_refused(self, node: RemoteNode, edit: BackupEvent) -> bool:
         """Return whether an edit is known to have changed nothing."""
         with suppress(RequestFailed, TimeoutError):
             async with asyncio.timeout(ANSWER):
@@ -245,7 +245,7 @@ class _FollowLoop:
     async def _take_full_copy(self) -> None:
         follower = self._follower
         follower.roll_segment()
-        path = follower.folder.new_file(COPY)
+        path = follower.folder.reserve_file_name(COPY)
         try:
             taken = await take_backup(self._file, self._replicas, path, self._warn)
             if follower.leader is None or taken.cluster != follower.leader.cluster:

@@ -43,7 +43,7 @@ from bloomish.runtime.operate.edits.edit_sender import (
 )
 from bloomish.runtime.operate.edits.refusal_blame import (
     grouping_columns,
-    suspect_rows,
+    suspect_row_patterns,
     tables_that_may_resolve,
 )
 from bloomish.runtime.operate.edits.spilled_rows import SpilledRows, find_duplicates
@@ -149,12 +149,14 @@ def read_files(
             if len(file.rows) % PROGRESS < len(rows):
                 progress(f"{file.path}: {len(file.rows):,} rows read")
     for table in dict.fromkeys(loaded_file.table for loaded_file in files):
-        _check_keys(service, [loaded_file for loaded_file in files if loaded_file.table == table])
+        _check_duplicate_keys(
+            service, [loaded_file for loaded_file in files if loaded_file.table == table]
+        )
     order = _tables_in_order(service)
     return sorted(files, key=lambda loaded_file: order.index(loaded_file.table))
 
 
-def _check_keys(service: Written, files: Sequence[LoadFile]) -> None:
+def _check_duplicate_keys(service: Written, files: Sequence[LoadFile]) -> None:
     """Raise BloomishError if the files of a table have different rows with one key."""
     table = files[0].table
     size = service.key_size(files[0].table)
@@ -217,7 +219,7 @@ class BulkLoad:
             if group is not None:
                 numbers = array("q", compress(numbers, map(group.__eq__, file.groups)))
             if self._skips:
-                numbers = await self._new_keys(editor, file, numbers)
+                numbers = await self._rows_with_new_keys(editor, file, numbers)
             sizes = file.rows.row_sizes(numbers)
             left += (
                 _RowChunk(file, numbers[piece], size) for piece, size in split_by_size(sizes, STEP)
@@ -228,7 +230,9 @@ class BulkLoad:
                 raise LoadRefused(refusal)
             del left[: await self._load_step(editor, left)]
 
-    async def _new_keys(self, editor: Editor, file: LoadFile, numbers: Sequence[int]) -> array[int]:
+    async def _rows_with_new_keys(
+        self, editor: Editor, file: LoadFile, numbers: Sequence[int]
+    ) -> array[int]:
         """Return the numbers of the rows whose keys the table lacks."""
         size = editor.service.key_size(file.table)
         await editor.catch_up()
@@ -324,7 +328,7 @@ def _explain_refusal(editor: Editor, step: Sequence[_RowChunk], refusal: Refused
     wanted: dict[tuple[str, tuple[int, ...]], dict[object, Any]] = {}
     if reason in service.collections:
         for evidence in refusal.rows:
-            for table, pattern in suspect_rows(service, reason, evidence):
+            for table, pattern in suspect_row_patterns(service, reason, evidence):
                 if pattern:
                     cells = _wire_form(tuple(pattern.values()))
                     wanted.setdefault((table, tuple(pattern)), {}).setdefault(cells, evidence)

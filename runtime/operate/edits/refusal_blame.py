@@ -13,7 +13,9 @@ Pattern = Mapping[int, Any]
 """The values of some columns, by column position."""
 
 
-def suspect_rows(service: Written, name: str, row: Sequence[Any]) -> Iterator[tuple[str, Pattern]]:
+def suspect_row_patterns(
+    service: Written, name: str, row: Sequence[Any]
+) -> Iterator[tuple[str, Pattern]]:
     """Yield a (table, pattern) pair for the rows that may have caused a refusal.
 
     `row` is a row of the invariant `name`, or the conflicting key in the table `name`.
@@ -69,8 +71,8 @@ def grouping_columns(service: Written, invariant: str) -> dict[str, tuple[int, .
         }
         has_constant = any(isinstance(arg, ir.Const) for arg in rule.args)
         if has_constant or service.merges(rule.head) or rule.head in read:
-            return {}  # `suspect_rows` does not find all rows behind such a rule
-    found = [*suspect_rows(service, invariant, marks)]
+            return {}  # `suspect_row_patterns` does not find all rows behind such a rule
+    found = [*suspect_row_patterns(service, invariant, marks)]
     shared = [mark for mark in marks if all(mark in pattern.values() for _, pattern in found)]
     columns: dict[str, tuple[int, ...]] = {}
     for table, pattern in found:

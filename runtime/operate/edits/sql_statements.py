@@ -174,7 +174,7 @@ async def _run_select(
         # In an UPDATE, only the SET clause decides the values.  In an INSERT, any part of the query
         # may decide them.
         parts = [query.expressions[at] for at in untyped] if numbered else [query]
-        _check_copies(
+        _check_copied_values_keep_type(
             [*parts, *filter(None, [common, *query.args.get("joins", ())])], select, found
         )
     numbers: dict[str, tuple[int, Row]] = {}
@@ -186,7 +186,9 @@ async def _run_select(
     return select.columns_and_rows(found, draft.seconds)[1], [row for _, row in numbers.values()]
 
 
-def _check_copies(parts: Sequence[exp.Expr], select: Select, found: Sequence[list[Row]]) -> None:
+def _check_copied_values_keep_type(
+    parts: Sequence[exp.Expr], select: Select, found: Sequence[list[Row]]
+) -> None:
     """Raise BloomishError if SQL would change the type of a value on its way to an `Any` column."""
     names = {
         column.name.lower() for part in parts for column in part.find_all(exp.Column, exp.Star)

@@ -293,12 +293,12 @@ def _role_manifest(
         "image": image,
         "memory": memory or "384Mi",
     }
-    items = "".join(f"\n{' ' * 14}- {json.dumps(item)}" for item in _key_folders(role))
+    items = "".join(f"\n{' ' * 14}- {json.dumps(item)}" for item in _tls_files_by_node(role))
     sources = "".join(f"\n{' ' * 14}- configMap: {{name: {name}}}" for name in maps)
     return fill_template("role.yaml", values, conditions, items=items, sources=sources)
 
 
-def _key_folders(role: TargetRole) -> Iterator[dict[str, str]]:
+def _tls_files_by_node(role: TargetRole) -> Iterator[dict[str, str]]:
     """Yield the TLS files of each node's folder.
 
     The node's key is also the client key for commands that run in its pod.

@@ -47,7 +47,7 @@ def report(slot, salt="salt", cluster="c"):
 
 def take_copy(follower, slot):
     follower.roll_segment()
-    path = follower.folder.new_file(COPY)
+    path = follower.folder.reserve_file_name(COPY)
     (draft := path.with_name(f".{path.name}.x1")).mkdir()
     (draft / "store").write_bytes(b"rows" * slot)
     (draft / "store").replace(path)
@@ -103,7 +103,7 @@ def test_a_kill_at_any_step_leaves_no_own_file_behind_and_costs_no_other(tmp_pat
 def test_a_folder_is_unchanged_until_its_own_cluster_leads(tmp_path):
     follow(tmp_path, range(1, 9))
     with BackupFolder.lock(tmp_path) as folder:
-        folder.new_file(COPY).touch()
+        folder.reserve_file_name(COPY).touch()
     before = contents(tmp_path)
     with BackupFolder.lock(tmp_path) as folder:
         follower = BackupFollower(folder, 1.0, 1.0, pytest.fail)
@@ -118,7 +118,7 @@ def test_a_folder_is_unchanged_until_its_own_cluster_leads(tmp_path):
 
 def test_an_index_has_only_the_fields_of_the_last_release(tmp_path):
     with BackupFolder.lock(tmp_path) as folder:
-        folder.new_file(COPY)
+        folder.reserve_file_name(COPY)
     whole = json.loads((tmp_path / INDEX).read_text())
     assert whole["format"] == 1 and whole["disposable"]["content"] == ["000001.backup"]
     assert [*whole["content"]] == "reader salt files numbered copies segments events".split()
