@@ -19,9 +19,13 @@ from bloomish.runtime.simulation.linearizability.models import (
     find_model,
     infer_model,
 )
-from bloomish.runtime.simulation.linearizability.report import as_data, report_lines, summary_line
+from bloomish.runtime.simulation.linearizability.report import (
+    judgement_as_json,
+    report_lines,
+    summary_line,
+)
 from bloomish.runtime.simulation.linearizability.sequential_consistency import (
-    sequentially_consistent,
+    check_sequential_consistency,
 )
 
 PROPERTIES = {"linearizable": "linearizable", "sequential": "sequentially consistent"}
@@ -90,7 +94,7 @@ def history(
     if kind not in MODELS:
         raise BloomishError(f"{recorded.name}:1: no model {kind!r}; there are {', '.join(MODELS)}")
     first = recorded.header.initial if initial is None else _parse_initial_value(initial)
-    judge = linearizable if consistency == "linearizable" else sequentially_consistent
+    judge = linearizable if consistency == "linearizable" else check_sequential_consistency
     try:
         judgement = judge(recorded, find_model(kind), first, states=states, seconds=seconds)
     except InvalidOperation as fault:
@@ -104,11 +108,11 @@ def history(
         operation.outcome != "ok" for operation in recorded.operations
     ):
         why = f"{recorded.name}: nothing was tested, because no operation was answered"
-        data = as_data(judgement, consistency, kind) | {"verdict": "unknown", "why": why}
+        data = judgement_as_json(judgement, consistency, kind) | {"verdict": "unknown", "why": why}
         click.echo(json.dumps(data, ensure_ascii=False) if form == "json" else why)
         return STATUS["unknown"]
     if form == "json":
-        click.echo(json.dumps(as_data(judgement, consistency, kind), ensure_ascii=False))
+        click.echo(json.dumps(judgement_as_json(judgement, consistency, kind), ensure_ascii=False))
     else:
         click.echo(summary_line(judgement, judgement.verdict, PROPERTIES[consistency], kind))
         print_lines(report_lines(judgement))

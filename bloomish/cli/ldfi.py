@@ -36,8 +36,8 @@ from bloomish.runtime.simulation.ldfi.report import (
     CERTIFIED,
     COUNTEREXAMPLE,
     as_json,
-    as_text,
     lineage_dot,
+    report_lines,
     verdict_word,
 )
 from bloomish.runtime.simulation.ldfi.search import FaultSearch, FaultSearchResult
@@ -178,7 +178,7 @@ def ldfi(
     else:
         for warning in (*warnings, *verdict.warnings):
             print_warning(warning)
-        print_lines(as_text(verdict, _replay_command()))
+        print_lines(report_lines(verdict, _replay_command()))
     _write_requested_files(verdict, trace, lineage, " ".join((str(target), *more)))
     return STATUS.get(verdict_word(verdict), STOPPED)
 
@@ -235,7 +235,7 @@ def _try_all_faults(
     else:
         for note in notes:
             click.echo(f"note: {note}", err=True)
-        print_lines(sweep_report.as_text(swept, _replay_command()))
+        print_lines(sweep_report.report_lines(swept, _replay_command()))
     return STATUS.get(sweep_report.verdict_word(swept), STOPPED)
 
 

@@ -26,7 +26,11 @@ from bloomish.cli.printing import print_lines, worst_status
 from bloomish.cli.progress import ProgressLine
 from bloomish.files import make_folder
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.simulation.linearizability.report import as_data, report_lines, summary_line
+from bloomish.runtime.simulation.linearizability.report import (
+    judgement_as_json,
+    report_lines,
+    summary_line,
+)
 from bloomish.runtime.simulation.torture import process_faults
 from bloomish.runtime.simulation.torture.ops_file import OperationsSection, read_operations
 from bloomish.runtime.simulation.torture.run import (
@@ -284,7 +288,7 @@ def _outcome_data(outcome: TortureResult, again: str) -> dict[str, Any]:
         "seconds": round(outcome.seconds, 3),
         "recovered": None if outcome.recovered is None else round(outcome.recovered, 3),
         "histories": [
-            as_data(judgement, "linearizable", name)
+            judgement_as_json(judgement, "linearizable", name)
             for name, judgement in outcome.judgements.items()
         ],
         "files": {name: str(path) for name, path in outcome.histories.items()},

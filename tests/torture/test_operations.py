@@ -33,11 +33,11 @@ def test_the_operations_of_the_replicated_store() -> None:
     bound = {"process": 7, "number": 3, "key": "k", "old": "a", "new": "b"}
     assert register.row("cas", bound) == (7, 3, "cas", "k", "a", "b")
     (answers,) = register.mappings["cas"].answers
-    assert answers.answer_in((7, 3, False, "c"), bound) == (False,)
-    assert answers.answer_in((7, 4, True, "b"), bound) is None
+    assert answers.extract_answer((7, 3, False, "c"), bound) == (False,)
+    assert answers.extract_answer((7, 4, True, "b"), bound) is None
     (written,) = register.mappings["write"].answers
-    assert written.answer_in((7, 3, True, "b"), bound) == (None,)
-    assert written.answer_in((7, 3, False, "b"), bound) is None
+    assert written.extract_answer((7, 3, True, "b"), bound) == (None,)
+    assert written.extract_answer((7, 3, False, "b"), bound) is None
     assert lock.row("acquire", bound | {"owner": 9}) == (7, 3, "cas", "k", "", "9")
 
 
@@ -49,9 +49,9 @@ def test_several_answers_and_what_they_say() -> None:
     )
     (part,) = parse_operations(text, ONE_PLACE)
     yes, no = part.mappings["acquire"].answers
-    assert yes.answer_in((4, "a, b"), {"id": 4}) == (True,)
-    assert yes.answer_in((4, "else"), {"id": 4}) is None
-    assert no.answer_in((4, "else"), {"id": 4}) == (False,)
+    assert yes.extract_answer((4, "a, b"), {"id": 4}) == (True,)
+    assert yes.extract_answer((4, "else"), {"id": 4}) is None
+    assert no.extract_answer((4, "else"), {"id": 4}) == (False,)
     assert part.answer_outputs == ("found",)
 
 

@@ -20,7 +20,7 @@ from bloomish.runtime.simulation.linearizability.history import read_history
 from bloomish.runtime.simulation.linearizability.models import find_model
 from bloomish.runtime.simulation.linearizability.report import report_lines
 from bloomish.runtime.simulation.linearizability.sequential_consistency import (
-    sequentially_consistent,
+    check_sequential_consistency,
 )
 from bloomish.runtime.simulation.torture import process_faults
 from bloomish.runtime.simulation.torture.ops_file import read_operations
@@ -130,7 +130,7 @@ def test_writes_in_one_order_and_reads_at_home_are_sequential_and_no_more(tmp_pa
     for seed in range(5):
         outcome = run(what, seed)
         history = read_history(outcome.histories["register"])
-        found = sequentially_consistent(history, find_model("register"), "", seconds=20)
+        found = check_sequential_consistency(history, find_model("register"), "", seconds=20)
         assert found.verdict != "no", "\n".join(report_lines(found))
         # The search may not decide a history of real processes.  Then the next run must show it.
         if (found.verdict, outcome.judgements["register"].verdict) == ("yes", "no"):

@@ -111,7 +111,7 @@ class ServiceExplainer:
         budget = self._solver_budget(EXAMPLE_STEPS)
         for done, name in enumerate(iterate_with_progress("explaining", names)):
             share = partial(budget.allot_share, len(names) - done)
-            found[name] = self._add_timestamp_reason(found[name]) or self._add_obstacle(
+            found[name] = self._add_timestamp_reason(found[name]) or self._add_reason_not_free(
                 found[name], share
             )
         warnings = (
@@ -131,7 +131,7 @@ class ServiceExplainer:
         stamped = [name for name in names if self._add_timestamp_reason(found[name])]
         for done, name in enumerate(iterate_with_progress("explaining", stamped)):
             share = partial(budget.allot_share, len(stamped) - done)
-            found[name] = self._add_obstacle(replace(found[name], rule=None), share)
+            found[name] = self._add_reason_not_free(replace(found[name], rule=None), share)
         budget = self._solver_budget(FIX_STEPS)
         for done, name in enumerate(iterate_with_progress("seeking a fix for", names)):
             found[name] = self._add_fixes(
@@ -200,7 +200,7 @@ class ServiceExplainer:
                 if found.fixes:
                     return found
                 if operation.ordered:
-                    found = self._add_obstacle(found, nullcontext)
+                    found = self._add_reason_not_free(found, nullcontext)
                 return replace(found, advice=fixes.ordered_operation_advice(found))
         except OutOfSteps:
             return replace(found, advice=UNFINISHED)
@@ -214,7 +214,9 @@ class ServiceExplainer:
             (replace(found, rule=rule) for rule, _, _ in self.prover.stamps.faults(name)), None
         )
 
-    def _add_obstacle(self, found: OperationExplanation, share: Share) -> OperationExplanation:
+    def _add_reason_not_free(
+        self, found: OperationExplanation, share: Share
+    ) -> OperationExplanation:
         """Add the reason why an operation cannot be free, even if it is declared as ordered."""
         name = found.operation.name
         prover = self._operation_prover(found.operation.name)

@@ -33,7 +33,7 @@ from bloomish.runtime.simulation.ldfi.faults import (
     loss_triples,
 )
 from bloomish.runtime.simulation.ldfi.rule_compiler import CompiledRule, Row, RowLookup, RuleMatch
-from bloomish.runtime.simulation.ldfi.semi_naive import finish_recursion
+from bloomish.runtime.simulation.ldfi.semi_naive import run_to_fixpoint
 from bloomish.runtime.simulation.ldfi.tick_content import TickContent
 
 Rows = dict[Row, None]
@@ -144,7 +144,7 @@ class _Execution:
         for stratum in self.code.strata:
             for rounds in count(1):
                 if rounds == NAIVE_ROUNDS:
-                    finish_recursion(self.code.program, stratum, tick, heads, None)
+                    run_to_fixpoint(self.code.program, stratum, tick, heads, None)
                 derived = [
                     fired for rule in stratum.rules for fired in self.fire_rule(rule, tick, running)
                 ]

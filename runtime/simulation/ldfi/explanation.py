@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from bloomish.runtime.simulation.ldfi.execution import FiredRule, RecordedRun
-from bloomish.runtime.simulation.ldfi.formatting import show_fact, show_rule
+from bloomish.runtime.simulation.ldfi.formatting import format_fact, show_rule
 from bloomish.runtime.simulation.ldfi.lineage import (
     DerivedFact,
     Firing,
@@ -41,7 +41,7 @@ class Explanation:
 
     def explain_missing(self, fact: DerivedFact, depth: int = 0) -> None:
         """Explain why the bad run lacks a fact of the good run."""
-        if not self._begin_fact(fact, depth, f"no {show_fact(fact)}"):
+        if not self._begin_fact(fact, depth, f"no {format_fact(fact)}"):
             return
         for firing in self.good.firings_of_fact(fact):
             if self._explain_failure(firing, depth + 1):
@@ -49,7 +49,7 @@ class Explanation:
 
     def explain_present(self, fact: DerivedFact, depth: int) -> None:
         """Explain why the bad run has a fact that the good run lacks."""
-        if not self._begin_fact(fact, depth, f"but {show_fact(fact)}"):
+        if not self._begin_fact(fact, depth, f"but {format_fact(fact)}"):
             return
         for fired, time in self.bad.firings_of_fact(fact):
             self._add_line(depth + 1, f"derived by {show_rule(fired.rule.rule)}")

@@ -57,8 +57,8 @@ from bloomish.runtime.simulation.ldfi.faults import (
     Omission,
     Progress,
     crash_times,
+    ignore_progress,
     loss_triples,
-    no_progress,
 )
 from bloomish.runtime.simulation.ldfi.pre_post_conditions import vacuity_reason
 from bloomish.runtime.simulation.world.property_collections import POST, PRE
@@ -142,7 +142,7 @@ def sweep_faults(
     bounds: FaultBounds,
     limit: int | None = None,
     evaluator: str = "auto",
-    progress: Progress = no_progress,
+    progress: Progress = ignore_progress,
 ) -> SweepResult:
     """Try all faults within the bounds, or stop after `limit` states."""
     return _Sweep(cluster, inserts, bounds, limit, evaluator, progress).run()

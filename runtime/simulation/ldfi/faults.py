@@ -13,7 +13,7 @@ Progress = Callable[[str], None]
 """Receives the progress of a search."""
 
 
-def no_progress(text: str) -> None:
+def ignore_progress(text: str) -> None:
     """Tell nobody how far a search is."""
 
 
@@ -85,7 +85,7 @@ def loss_triples(faults: FaultSet) -> set[tuple[str, str, int]]:
     }
 
 
-def as_data(faults: FaultSet) -> list[dict[str, object]]:
+def faults_as_json(faults: FaultSet) -> list[dict[str, object]]:
     """Return the faults for JSON."""
     return [
         {"fault": "crash", "node": fault.node, "time": fault.time}

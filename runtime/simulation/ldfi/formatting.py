@@ -21,7 +21,7 @@ def show_row(collection: str, row: Row) -> str:
     return f"{collection}({', '.join(map(_show_value, row))})"
 
 
-def show_fact(fact: DerivedFact) -> str:
+def format_fact(fact: DerivedFact) -> str:
     """Return a row with its tick: `p("a", 1)@3`."""
     return f"{show_row(fact.collection, fact.row)}@{fact.time}"
 
@@ -35,7 +35,7 @@ def _show_value(value: object) -> str:
     return json.dumps(value, ensure_ascii=False) if isinstance(value, str | int) else repr(value)
 
 
-def sent_rows(run: RecordedRun) -> SentRows:
+def messages_between_nodes(run: RecordedRun) -> SentRows:
     """Return the messages between different nodes; crashed nodes send nothing."""
     sent: SentRows = {}
     for tick in run.ticks:
@@ -60,7 +60,7 @@ def is_down(run: RecordedRun, node: str, time: int) -> bool:
 
 def message_diagram(run: RecordedRun, bounds: FaultBounds) -> list[str]:
     """Draw the messages of a run: a column per node, a line per tick, ✗ for a lost message."""
-    sent = sent_rows(run)
+    sent = messages_between_nodes(run)
     cells: list[list[str]] = [["", *bounds.nodes]]
     for time in range(1, bounds.eot + 1):
         line = [str(time)]
@@ -83,7 +83,7 @@ def _down_mark(mode: CrashMode) -> str:
 def message_list(run: RecordedRun) -> Sequence[str]:
     """Return one line for every message, in order."""
     lines = []
-    for (time, sender, receiver), rows in sorted(sent_rows(run).items()):
+    for (time, sender, receiver), rows in sorted(messages_between_nodes(run).items()):
         arrives = run.arrives(sender, receiver, time)
         for collection, row in sorted(rows, key=str):
             mark = "" if arrives else "  LOST"

@@ -40,7 +40,7 @@ class RunLineage:
             firings = self._firings[fact.time] = self._index_firings(fact.time)
         return firings.get((fact.collection, fact.row), ())
 
-    def is_given(self, fact: DerivedFact) -> bool:
+    def is_base_fact(self, fact: DerivedFact) -> bool:
         """Return whether the program states the fact, or the simulator provides it."""
         return fact.row in self.run.ticks[fact.time].given.get(fact.collection, ())
 

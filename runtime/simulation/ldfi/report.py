@@ -10,12 +10,12 @@ from bloomish.ir.errors import pluralize
 from bloomish.runtime.simulation.coverage_report import idle_rule_lines, idle_rules_data
 from bloomish.runtime.simulation.ldfi.exhaustive import count_fault_sets
 from bloomish.runtime.simulation.ldfi.explanation import Explanation, ExplanationLine
-from bloomish.runtime.simulation.ldfi.faults import FaultBounds, as_data, sort_faults
+from bloomish.runtime.simulation.ldfi.faults import FaultBounds, faults_as_json, sort_faults
 from bloomish.runtime.simulation.ldfi.formatting import (
+    format_fact,
     message_diagram,
     message_list,
-    sent_rows,
-    show_fact,
+    messages_between_nodes,
     show_row,
 )
 from bloomish.runtime.simulation.ldfi.lineage import DerivedFact, RunLineage, matched_body_facts
@@ -57,7 +57,7 @@ def bounds_data(bounds: FaultBounds) -> dict[str, Any]:
     }
 
 
-def as_text(result: FaultSearchResult, replay: str) -> Iterator[str]:
+def report_lines(result: FaultSearchResult, replay: str) -> Iterator[str]:
     """Yield the lines for the terminal; `replay` is the command that repeats the search."""
     counterexample = result.counterexample
     if counterexample is None:
@@ -124,7 +124,7 @@ def as_json(result: FaultSearchResult, warnings: list[str]) -> dict[str, Any]:
     }
     if counterexample is not None:
         run = counterexample.run
-        data["faults"] = as_data(counterexample.faults)
+        data["faults"] = faults_as_json(counterexample.faults)
         data["missed"] = [list(row) for row in counterexample.missed]
         data["explanation"] = [
             {"depth": line.depth, "text": line.text} for line in _explain_counterexample(result)
@@ -138,7 +138,7 @@ def as_json(result: FaultSearchResult, warnings: list[str]) -> dict[str, Any]:
                 "row": list(row),
                 "arrives": run.arrives(sender, receiver, time),
             }
-            for (time, sender, receiver), rows in sorted(sent_rows(run).items())
+            for (time, sender, receiver), rows in sorted(messages_between_nodes(run).items())
             for collection, row in sorted(rows, key=str)
         ]
     return json_keys.of_lineage_search(data)
@@ -160,13 +160,13 @@ def lineage_dot(result: FaultSearchResult) -> Iterator[str]:
         fact = pending.pop()
         missing = bad is not None and fact.row not in bad.rows(fact.collection, fact.time)
         colour = ' [color="red", fontcolor="red"]' if missing else ""
-        yield f"  {_quote_for_dot(show_fact(fact))}{colour};"
+        yield f"  {_quote_for_dot(format_fact(fact))}{colour};"
         for fired, time in lineage.firings_of_fact(fact):
             for match in fired.members:
                 for goal in matched_body_facts(fired, match, time):
                     label = "message" if fired.receiver not in (None, match.node) else ""
                     yield (
-                        f"  {_quote_for_dot(show_fact(goal))} -> {_quote_for_dot(show_fact(fact))}"
+                        f"  {_quote_for_dot(format_fact(goal))} -> {_quote_for_dot(format_fact(fact))}"
                         f' [label="{label}"];'
                     )
                     if goal not in seen:

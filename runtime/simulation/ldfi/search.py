@@ -40,7 +40,7 @@ from bloomish.runtime.simulation.ldfi.faults import (
     FaultSet,
     InjectedFault,
     Progress,
-    no_progress,
+    ignore_progress,
     sort_faults,
 )
 from bloomish.runtime.simulation.ldfi.pre_post_conditions import (
@@ -96,7 +96,7 @@ class FaultSearch:
         program: ir.Program,
         bounds: FaultBounds,
         limit: int | None = None,
-        progress: Progress = no_progress,
+        progress: Progress = ignore_progress,
     ) -> None:
         check_specification(program)
         self.code = compile_program(program)
@@ -112,7 +112,7 @@ class FaultSearch:
     def search(self) -> FaultSearchResult:
         """Look for faults that break a goal."""
         every = SymbolicRun(self.code, self.bounds, self.progress)
-        self.result.idle = self.idle_rules(every.fired)
+        self.result.idle = self.never_fired_rules(every.fired)
         pre, post = (every.rows(name, self.bounds.eot) for name in (PRE, POST))
         broken = {
             goal: every.gates.all_of((pre.get(goal, FALSE), -post.get(goal, FALSE)))
@@ -133,7 +133,7 @@ class FaultSearch:
                     break
         return self.result
 
-    def idle_rules(self, fired: set[str]) -> tuple[IdleRule, ...]:
+    def never_fired_rules(self, fired: set[str]) -> tuple[IdleRule, ...]:
         """Return the user's rules that fire in no run.
 
         The search delivers messages itself.  So a generated rule that would deliver a message

@@ -43,7 +43,7 @@ class _DeltaContent:
         return self._content_for(collection, at).index_by_columns(collection, at, columns)
 
 
-def finish_recursion(
+def run_to_fixpoint(
     program: ir.Program,
     stratum: Stratum,
     tick: TickContent[Mark],

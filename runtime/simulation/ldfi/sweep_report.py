@@ -10,7 +10,7 @@ from bloomish.ir.errors import pluralize
 from bloomish.ir.text import row_text
 from bloomish.runtime.simulation.coverage_report import coverage_data, coverage_lines
 from bloomish.runtime.simulation.ldfi.fault_sweep import SweepResult
-from bloomish.runtime.simulation.ldfi.faults import as_data, sort_faults
+from bloomish.runtime.simulation.ldfi.faults import faults_as_json, sort_faults
 from bloomish.runtime.simulation.ldfi.report import (
     CERTIFIED,
     COUNTEREXAMPLE,
@@ -30,7 +30,7 @@ def verdict_word(result: SweepResult) -> str:
     return CERTIFIED if result.complete else STOPPED
 
 
-def as_text(result: SweepResult, replay: str) -> Iterator[str]:
+def report_lines(result: SweepResult, replay: str) -> Iterator[str]:
     """Yield the lines for the terminal."""
     yield f"{verdict_word(result)}: {bounds_text(result.bounds)}"
     states = pluralize(result.states, "state")
@@ -63,7 +63,7 @@ def as_json(result: SweepResult, warnings: list[str]) -> dict[str, Any]:
         "bounds": bounds_data(result.bounds),
         **coverage_data(result.tried),
         "states": result.states,
-        "faults": as_data(result.faults or frozenset()),
+        "faults": faults_as_json(result.faults or frozenset()),
         "broken": list(result.broken),
         "warnings": warnings,
         "messages": [

@@ -43,10 +43,10 @@ from bloomish.runtime.simulation.ldfi.faults import (
     Omission,
     Progress,
     crash_times,
-    no_progress,
+    ignore_progress,
 )
 from bloomish.runtime.simulation.ldfi.rule_compiler import CompiledRule, Row, RowLookup, RuleMatch
-from bloomish.runtime.simulation.ldfi.semi_naive import finish_recursion
+from bloomish.runtime.simulation.ldfi.semi_naive import run_to_fixpoint
 from bloomish.runtime.simulation.ldfi.tick_content import TickContent
 
 Fact = tuple[str, Row]
@@ -144,7 +144,7 @@ class SymbolicRun:
         self,
         code: CompiledProgram,
         bounds: FaultBounds,
-        progress: Progress = no_progress,
+        progress: Progress = ignore_progress,
     ) -> None:
         self.code = code
         self.bounds = bounds
@@ -346,7 +346,7 @@ class SymbolicRun:
         rounds = 0
         while True:
             if (rounds := rounds + 1) == NAIVE_ROUNDS:
-                finish_recursion(self.code.program, stratum, tick, rows, FALSE)
+                run_to_fixpoint(self.code.program, stratum, tick, rows, FALSE)
             found: defaultdict[Fact, list[tuple[int, tuple[Fact, ...]]]] = defaultdict(list)
             for fact, literal in known.items():
                 found[fact].append((literal, ()))

@@ -8,7 +8,7 @@ from bloomish import ir
 from bloomish.ir.text import row_text
 from bloomish.runtime.simulation.ldfi.execution import RecordedRun
 from bloomish.runtime.simulation.ldfi.faults import FaultBounds, crash_times
-from bloomish.runtime.simulation.ldfi.formatting import is_down, sent_rows
+from bloomish.runtime.simulation.ldfi.formatting import is_down, messages_between_nodes
 from bloomish.runtime.simulation.ldfi.rule_compiler import Row
 from bloomish.runtime.simulation.world.property_collections import POST
 from bloomish.runtime.trace.trace import EventRecord, Receive, Record, RunRecord, Send, TickRecord
@@ -22,7 +22,7 @@ def trace_records(
     `missed` are the rows that the run should have led to.
     """
     yield RunRecord(target, bounds.nodes, "simulator")
-    sent = sent_rows(run)
+    sent = messages_between_nodes(run)
     numbered = {
         key: f"{key[1]}>{key[2]}#{number}" for number, key in enumerate(sorted(sent), start=1)
     }

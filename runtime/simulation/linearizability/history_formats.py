@@ -43,7 +43,7 @@ def read_records(lines: Iterable[str], name: str) -> Iterator[Record]:
         start = line.strip()
         if start[:1] in ("[", "(", "#", ";") or start[:2] == "{:":
             whole = "\n" * (number - 1) + line + "".join(rest)
-            yield from _add_indexes(_parse_forms(whole, name))
+            yield from _add_indexes(_parse_json_list_or_edn(whole, name))
             return
         if not start:
             continue
@@ -101,7 +101,7 @@ def _parse_log_lines(lines: Iterable[str], first: int, name: str) -> Iterator[Re
         raise InvalidHistory(name, first, "neither JSON, nor EDN, nor a log with operations")
 
 
-def _parse_forms(text: str, name: str) -> Iterator[Record]:
+def _parse_json_list_or_edn(text: str, name: str) -> Iterator[Record]:
     """Yield the records of a text that is one JSON list, or EDN."""
     line = 1
     before = 0

@@ -103,7 +103,7 @@ def _abbreviate(value: str) -> str:
     return f"{value[: LONGEST_VALUE // 4]} ... {value[-LONGEST_VALUE // 2 :]}"
 
 
-def as_data(judgement: HistoryJudgement, property_: str, model: str) -> dict[str, Any]:
+def judgement_as_json(judgement: HistoryJudgement, property_: str, model: str) -> dict[str, Any]:
     """Return the judgement for `--format json`."""
     return {
         "property": property_,

@@ -62,7 +62,7 @@ class _SearchFrame:
     placed: _ProcessStep | None
 
 
-def sequentially_consistent(
+def check_sequential_consistency(
     history: History,
     model: ObjectModel,
     initial: object = None,

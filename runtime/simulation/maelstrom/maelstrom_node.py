@@ -42,7 +42,7 @@ class MaelstromNode:
         self._clients: MaelstromClients
 
     @property
-    def is_busy(self) -> bool:
+    def has_waiting_client(self) -> bool:
         """Whether a client waits for an answer."""
         if self._early is not None or not self._answered:
             return self._init.done()
@@ -111,12 +111,12 @@ class MaelstromNode:
         )
         self._clients = MaelstromClients(node, bodies, self._send)
         node.begin()
-        if _is_ready(node):
+        if _logs_accept_commands(node):
             self._answer_init()
         early = self._early or []
         self._early = None
         self._handle_message(early)
-        while not _is_ready(node):
+        while not _logs_accept_commands(node):
             await asyncio.sleep(LOOK_AGAIN)
         self._answer_init()
 
@@ -130,7 +130,7 @@ class MaelstromNode:
             self._send(init["src"], {"type": "init_ok", "in_reply_to": init["body"]["msg_id"]})
 
 
-def _is_ready(node: Node) -> bool:
+def _logs_accept_commands(node: Node) -> bool:
     """Return whether all logs accept commands, as far as this node knows."""
     return all(
         log.quorum and (log.leads or log.leader not in ("", node.address))

@@ -32,7 +32,7 @@ above one gives the same result."""
 
 def load_program(spec: TargetSpec) -> Compiled:
     """Return the program of all nodes, with its coordination."""
-    plain = _only_program(load(spec.text))
+    plain = _single_role_program(load(spec.text))
     if not spec.coordinate:
         return plain
     key = sha256(f"{os.getuid()} {Path.cwd()} {spec}".encode()).hexdigest()[:16]
@@ -48,14 +48,14 @@ def load_program(spec: TargetSpec) -> Compiled:
             externals = find_externals(program)
             if externals is not None:
                 return Compiled(program, externals)
-        coordinated = _only_program(load_coordinated(spec.text, spec, nodes=SEVERAL))
+        coordinated = _single_role_program(load_coordinated(spec.text, spec, nodes=SEVERAL))
         file.seek(0)
         file.truncate()
         file.write(to_json(coordinated.program))
         return coordinated
 
 
-def _only_program(target: Target) -> Compiled:
+def _single_role_program(target: Target) -> Compiled:
     """Return the program of all nodes.  Raise BloomishError if the target has several roles."""
     declared = roles(target).roles
     if len(declared) > 1:

@@ -42,7 +42,7 @@ async def serve_on_stdio(spec: TargetSpec, evaluator: str = "auto", seed: int = 
         running.result()  # raises what went wrong
     failure = await ended
     # Finish the open requests after the input has ended, as in `echo ... | bloomish maelstrom`.
-    while member.is_busy and not failure:
+    while member.has_waiting_client and not failure:
         await asyncio.sleep(0.01)
     output.flush()
     return 1 if failure else 0

@@ -52,7 +52,8 @@ class CallGenerator:
         self._chance = chance
         self._carriers = {lattice.name: lattice.carrier for lattice in machine.program.lattices}
         self._links = {
-            name: sorted(set(_parameter_links(machine, name))) for name in machine.operations
+            name: sorted(set(_columns_compared_with_parameters(machine, name)))
+            for name in machine.operations
         }
         self._constants = {
             name: set(_compared_constants(machine, name)) for name in machine.operations
@@ -172,7 +173,7 @@ def _call_succeeds(state: MachineState, outcome: CallOutcome, must_change: bool)
     return outcome.kind == "ok" and bool(outcome.rows or wrote)
 
 
-def _parameter_links(machine: Machine, name: str) -> Iterator[Link]:
+def _columns_compared_with_parameters(machine: Machine, name: str) -> Iterator[Link]:
     """Yield the tables and views whose columns the rules compare with parameters."""
     own = {machine.rules[rule].rule.head for rule in machine.operations[name].rules}
     for rule in machine.program.rules:

@@ -190,7 +190,7 @@ class RealServiceClients:
         ):
             await asyncio.sleep(PAUSE)
 
-    async def _settled_tables(self, name: str) -> tuple[str, int, dict[str, list[Any]]]:
+    async def _tables_once_no_call_pends(self, name: str) -> tuple[str, int, dict[str, list[Any]]]:
         """Wait until a replica has no pending call, and return its position and its tables."""
         node = self._nodes[name]
         while True:
@@ -210,7 +210,7 @@ class RealServiceClients:
         """Wait for quiescence, and return the history; None if the journals are incomplete."""
         history = self._history
         running = self._running_replicas()
-        history.bases = [await self._settled_tables(name) for name in running]
+        history.bases = [await self._tables_once_no_call_pends(name) for name in running]
         await self._read_remaining_journals()
         positions = sorted(self._turns)
         if positions and len(positions) != positions[-1] - FIRST + 1:

@@ -159,7 +159,7 @@ class Machine:
         types = RuleChecker(program, self.values)
         self.owned = {name for operation in self.operations.values() for name in operation.rules}
         self._blind = {
-            rule.name: blind for rule in program.rules if (blind := self._blind_drop(rule))
+            rule.name: blind for rule in program.rules if (blind := self._key_only_drop_rule(rule))
         }
         # A replica computes a view only for the rows that a call needs, so computing other rows may
         # fail.
@@ -463,7 +463,7 @@ class Machine:
                 table.insert(row)
         return MachineState(tables), tuple(sorted(conflicts))
 
-    def _blind_drop(self, rule: ir.Rule) -> ir.Rule | None:
+    def _key_only_drop_rule(self, rule: ir.Rule) -> ir.Rule | None:
         """If `rule` drops rows by key alone, return a rule that derives these keys; else None."""
         if rule.op != "<-":
             return None

@@ -88,7 +88,7 @@ class ServiceWorld(World):
         replicas.repair_membership()
         self.at(self.now + STEP, self._repair_periodically, replicas)
 
-    def _must_recover(self, replicas: ReplicaObserver) -> bool:
+    def _majorities_kept_disks(self, replicas: ReplicaObserver) -> bool:
         """Return whether a majority of each group has kept its disks."""
         faults = (fault for fault in self.planned if isinstance(fault, NodeFault))
         gone = {fault.node for fault in faults if fault.kind in ("crash", "losedisk")}
@@ -105,7 +105,7 @@ class ServiceWorld(World):
         Return a description of unfinished work, or "" if there is none.
         """
         replicas = clients.replicas
-        may_recover = self._must_recover(replicas)
+        may_recover = self._majorities_kept_disks(replicas)
         position = 0
         while True:
             left = clients.unfinished_call() or replicas.unsettled_reason(position)
@@ -125,7 +125,7 @@ class ServiceWorld(World):
     def _check_service(self, clients: SimulatedClients) -> HistoryVerdict:
         replicas = clients.replicas
         left = self.settle(clients)
-        if not left and clients.timed_out and self._must_recover(replicas):
+        if not left and clients.timed_out and self._majorities_kept_disks(replicas):
             clients.retry_timed_out()
             left = self.settle(clients)
             replicas.findings += [
@@ -134,7 +134,7 @@ class ServiceWorld(World):
         replicas.finish_history(at_rest=not left)
         verdict = check_history(replicas.machine, replicas.history)
         findings = [*replicas.findings, *verdict.findings]
-        if self._must_recover(replicas) and not self.violations:
+        if self._majorities_kept_disks(replicas) and not self.violations:
             findings += [ServiceViolation("never came to rest", left)] if left else []
         found = [
             Violation(f"{finding.promise}:", "", "", None, self.now, finding.text)

@@ -22,7 +22,7 @@ from bloomish.runtime.simulation.story.play import (
     is_event_collection,
     mismatch_failure,
 )
-from bloomish.runtime.simulation.story.story import Story, StoryLine, column_types
+from bloomish.runtime.simulation.story.story import Story, StoryLine, column_converters
 from bloomish.runtime.simulation.torture.process_faults import (
     FaultableCluster,
     is_possible_on_processes,
@@ -171,7 +171,7 @@ class _StoryPlayer:
             return await client.contents(collection)
 
     def _emitted_rows(self, node: str, collection: str) -> list[Row]:
-        types = column_types(self.cluster.member(node), collection)
+        types = column_converters(self.cluster.member(node), collection)
         return [
             tuple(conform(value) for conform, value in zip(types, row, strict=True))
             for record in self.trace_records()

@@ -182,7 +182,7 @@ def _parse_line(line: int, time: str, text: str, cluster: SimulatedCluster) -> S
         raise BloomishError(f"{time} is a span of time", cure="only faults last; write one time")
     at = END if time == "end" else round(float(time) * SECOND)
     name, values = parse_row(row)
-    if not verb and _lacks_request(cluster.member(nodes[0]), name, values):
+    if not verb and _omits_request_column(cluster.member(nodes[0]), name, values):
         values = [f"line {line}", *values]
     conformed = _conform_row(cluster.member(nodes[0]), name, values, not verb)
     return StoryLine(line, at, nodes, cast(Verb, verb), row, name, conformed)
@@ -205,7 +205,7 @@ def parse_row(text: str) -> tuple[str, Sequence[Any]]:
     return ast.unparse(call.func), values
 
 
-def _lacks_request(member: ClusterMember, name: str, values: Sequence[Any]) -> bool:
+def _omits_request_column(member: ClusterMember, name: str, values: Sequence[Any]) -> bool:
     """Return whether `values` omit the first column `request`, as a caller of `ask` does."""
     columns = next(
         (
@@ -239,7 +239,9 @@ def _conform_row(member: ClusterMember, name: str, values: Sequence[Any], insert
             f"{name} has {len(columns)} columns, not {len(values)}", cure=f"write {name}({wanted})"
         )
     row = []
-    for value, column, conform in zip(values, columns, column_types(member, name), strict=True):
+    for value, column, conform in zip(
+        values, columns, column_converters(member, name), strict=True
+    ):
         if value is ANYTHING and inserts:
             raise BloomishError("`_` cannot be inserted", cure="write a value")
         try:
@@ -249,7 +251,7 @@ def _conform_row(member: ClusterMember, name: str, values: Sequence[Any], insert
     return tuple(row)
 
 
-def column_types(member: ClusterMember, name: str) -> list[Callable[[Any], Any]]:
+def column_converters(member: ClusterMember, name: str) -> list[Callable[[Any], Any]]:
     """Return for each column a function that turns plain data into a value of its type."""
     types = Values(member.program.lattices, member.externals.lattices)
     columns = next(

@@ -110,7 +110,7 @@ class SharedConnection:
                 for pattern in pending.section.mappings[pending.f].answers:
                     if pattern.collection != output or pending.answer.done():
                         continue
-                    answer = pattern.answer_in(row, pending.names)
+                    answer = pattern.extract_answer(row, pending.names)
                     if answer is not None:
                         pending.answer.set_result(answer[0])
 

@@ -77,7 +77,7 @@ class RowPattern:
     answer: Any = None
     """The answer that such a row gives, if no column holds it."""
 
-    def answer_in(self, row: Row, values: Mapping[str, Any]) -> tuple[Any] | None:
+    def extract_answer(self, row: Row, values: Mapping[str, Any]) -> tuple[Any] | None:
         """Return `(answer,)` if `row` answers this operation, or else None.
 
         `values` are the values of the placeholders.

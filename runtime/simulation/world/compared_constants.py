@@ -128,11 +128,11 @@ class _ConstantCollector:
         self, part: ir.Rule | ir.Collection, place: Place, values: list[object], named: bool = False
     ) -> None:
         """Add constants, but no text of a protocol, because it means nothing to the user."""
-        if is_shipped(part.span, self.program) or self._is_inserted(part, place):
+        if is_shipped(part.span, self.program) or self._is_inserted_by_coordinate(part, place):
             values = [value for value in values if not isinstance(value, (str, bytes))]
         self.constants.add(place, values, named)
 
-    def _is_inserted(self, part: ir.Rule | ir.Collection, place: Place) -> bool:
+    def _is_inserted_by_coordinate(self, part: ir.Rule | ir.Collection, place: Place) -> bool:
         """Return whether `coordinate` has put a constant into a rule, or into a collection."""
         if isinstance(part, ir.Collection):
             return bool(part.inserted_by)

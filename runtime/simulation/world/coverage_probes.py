@@ -82,7 +82,7 @@ def premises(rule: ir.Rule) -> Sequence[ir.Literal] | None:
     if not negates:
         return atoms
     bound = frozenset().union(*map(variables_of, atoms))
-    return [*atoms, *(part for part in conditions if _is_safe(part.test, bound))]
+    return [*atoms, *(part for part in conditions if _condition_cannot_fail(part.test, bound))]
 
 
 def _without_expressions(atom: ir.Atom) -> ir.Atom:
@@ -93,7 +93,7 @@ def _without_expressions(atom: ir.Atom) -> ir.Atom:
     )
 
 
-def _is_safe(test: ir.Expr, bound: frozenset[str]) -> bool:
+def _condition_cannot_fail(test: ir.Expr, bound: frozenset[str]) -> bool:
     """Return whether a condition only compares bound values, so that evaluating it cannot fail."""
     return (
         isinstance(test, ir.Binary)

@@ -209,7 +209,7 @@ def scenarios(cluster: SimulatedCluster) -> Iterator[Scenario]:
         ),
         *(_pair_scenarios(inputs, *two) for two in combinations(inputs, 2)),
         _interleave(_update_scenarios(*two) for two in permutations(inputs, 2)),
-        *(_limit_scenarios(inputs, input_, limits) for input_ in inputs if limits),
+        *(_capacity_limit_scenarios(inputs, input_, limits) for input_ in inputs if limits),
     ]
     return _interleave(kinds)
 
@@ -249,7 +249,7 @@ def _update_scenarios(writer: ScenarioInput, other: ScenarioInput) -> Iterator[S
         yield Scenario((old,), (other.request_variants()[0], new), is_update=True)
 
 
-def _limit_scenarios(
+def _capacity_limit_scenarios(
     inputs: Sequence[ScenarioInput], own: ScenarioInput, limits: Sequence[int]
 ) -> Iterator[Scenario]:
     """Yield scenarios in which there is room for only one of the last two requests."""

@@ -49,7 +49,7 @@ class ValueNames:
             for rule in program.rules:
                 if not is_shipped(rule.span, program) and not packs_commands(collections, rule):
                     self._read_rule(program, collections, rule)
-            self._bridge_protocols(program)
+            self._link_columns_across_protocols(program)
         # The parts of a tuple keep their own nouns, unless a rule gets them out again.
         while opened := [key for key in self._built if self._is_among(key[0], self._opened)]:
             for built in opened:
@@ -112,7 +112,7 @@ class ValueNames:
             group: min(inputs) for group, inputs in of_inputs.items() if len(inputs) == 1
         }
 
-    def _bridge_protocols(self, program: ir.Program) -> None:
+    def _link_columns_across_protocols(self, program: ir.Program) -> None:
         """Join the columns with one name before and after an inserted protocol."""
         places: dict[ir.Column, list[tuple[ir.Collection, Place]]] = {}
         for collection in program.collections:

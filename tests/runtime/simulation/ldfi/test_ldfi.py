@@ -19,7 +19,7 @@ from bloomish.runtime.simulation.ldfi.exhaustive import (
 )
 from bloomish.runtime.simulation.ldfi.faults import Crash, FaultBounds
 from bloomish.runtime.simulation.ldfi.pre_post_conditions import missing_goals
-from bloomish.runtime.simulation.ldfi.report import as_text
+from bloomish.runtime.simulation.ldfi.report import report_lines
 from bloomish.runtime.simulation.ldfi.search import FaultSearch, FaultSearchResult
 from bloomish.runtime.simulation.ldfi.symbolic_execution import SymbolicRun
 from tests.runtime.simulation.ldfi.plain_dedalus import PlainProgram
@@ -231,7 +231,7 @@ def test_crash_is_known_to_all_at_every_tick() -> None:
     """
     verdict = attack(text, "a,b", 4, crashes=1).search()
     assert verdict.counterexample is not None
-    shown = list(as_text(verdict, ""))
+    shown = list(report_lines(verdict, ""))
     assert shown[shown.index("why:") + 1 :][:5] == [
         '  no post("a")@4',
         "    needed by <program>:5: post(X) :- go(X), notin knew(X, _)@1;",

@@ -22,12 +22,12 @@ from bloomish.runtime.simulation.linearizability.linearizable import (
 )
 from bloomish.runtime.simulation.linearizability.models import MODELS, InvalidOperation, find_model
 from bloomish.runtime.simulation.linearizability.report import (
-    as_data,
+    judgement_as_json,
     report_lines,
     summary_line,
 )
 from bloomish.runtime.simulation.linearizability.sequential_consistency import (
-    sequentially_consistent,
+    check_sequential_consistency,
 )
 from tests.runtime.simulation.linearizability.histories import (
     FIRST,
@@ -313,7 +313,7 @@ def test_good(kind: str, text: str) -> None:
     history = written(text)
     assert linearizable(history, find_model(kind)).verdict == "yes"
     assert brute_force(history.operations, kind)
-    assert sequentially_consistent(history, find_model(kind)).verdict == "yes"
+    assert check_sequential_consistency(history, find_model(kind)).verdict == "yes"
 
 
 @pytest.mark.parametrize(("kind", "text", "line"), BAD.values(), ids=BAD)
@@ -401,7 +401,7 @@ def test_the_judgement_as_data() -> None:
     wrong = {**first, "f": "read", "value": None, "answer": 2, "lines": [4, 5]}
     ends = [{"state": "1", "placed": 1, "last": [first]}]
     trouble = {"line": 5, "operation": wrong, "beside": [lost], "dead_ends": ends}
-    assert as_data(judgement, "linearizable", "counter") == {
+    assert judgement_as_json(judgement, "linearizable", "counter") == {
         "property": "linearizable", "model": "counter", "verdict": "no",
         "operations": 4, "open": 1, "states": 1, "seconds": 0.123,
         "keys": [
@@ -441,10 +441,10 @@ def test_a_number_and_its_text_are_two_keys() -> None:
     assert [(one.key, one.verdict) for one in judgement.keys] == [(1, "yes"), ("1", "yes")]
 
 
-@pytest.mark.parametrize("judge", [linearizable, sequentially_consistent])
+@pytest.mark.parametrize("judge", [linearizable, check_sequential_consistency])
 def test_the_order_that_is_found_explains_all(judge: Callable[..., HistoryJudgement]) -> None:
     events = simulated("register", random.Random(1), 200, 5)
-    if judge is sequentially_consistent:
+    if judge is check_sequential_consistency:
         events = late(events, random.Random(1))
         assert linearizable(history_of(events), find_model("register")).verdict == "no"
     history = history_of(events)
@@ -469,12 +469,13 @@ def test_a_limit_is_unknown_never_a_pass() -> None:
         assert judgement.verdict == "unknown"
         assert "limit" in next(report_lines(judgement))
         assert (
-            sequentially_consistent(history, find_model("register"), **limits).verdict == "unknown"
+            check_sequential_consistency(history, find_model("register"), **limits).verdict
+            == "unknown"
         )  # type: ignore[arg-type]
     assert linearizable(history, find_model("register")).verdict == "no"
 
 
-@pytest.mark.parametrize("judge", [linearizable, sequentially_consistent])
+@pytest.mark.parametrize("judge", [linearizable, check_sequential_consistency])
 @pytest.mark.parametrize(
     ("kind", "text"),
     [
@@ -541,7 +542,7 @@ def test_a_value_or_an_answer_that_makes_no_sense_is_refused(kind: str, text: st
 
 def test_a_stale_read_of_another_process_is_sequentially_consistent() -> None:
     history = written(BAD["a stale read"][1])
-    assert sequentially_consistent(history, find_model("register")).verdict == "yes"
+    assert check_sequential_consistency(history, find_model("register")).verdict == "yes"
     assert linearizable(history, find_model("register")).verdict == "no"
 
 
@@ -549,7 +550,7 @@ def test_its_own_write_a_process_must_see() -> None:
     """The report blames the read, although the search already refuses the write before it."""
     text = "0 write.x 1\n0 ok\n0 write.y 2\n0 ok\n0 read.x\n0 ok 1\n0 read.y\n0 ok null\n"
     text += "1 read.x\n1 ok 7\n2 write.x 3\n2 fail\n2 read.x"
-    judgement = sequentially_consistent(written(text), find_model("register"))
+    judgement = check_sequential_consistency(written(text), find_model("register"))
     assert [(one.key, one.operations, one.open) for one in judgement.keys] == [(None, 6, 1)]
     assert list(report_lines(judgement))[3:] == [
         "    process 0: read -> null  (lines 7-8)",
@@ -561,14 +562,14 @@ def test_its_own_write_a_process_must_see() -> None:
     ]
 
 
-@pytest.mark.parametrize("judge", [linearizable, sequentially_consistent])
+@pytest.mark.parametrize("judge", [linearizable, check_sequential_consistency])
 def test_an_object_begins_with_its_initial_value(judge: Callable[..., HistoryJudgement]) -> None:
     for kind, initial in {"register": 5, "lock": "ada", "set": [1], "list": [1, 2]}.items():
         history = written(f"0 read\n0 ok {initial!r}")
         assert judge(history, find_model(kind), initial).verdict == "yes"
         assert judge(history, find_model(kind)).verdict == "no"
     stale = written("0 write 1\n0 ok\n1 read\n1 ok 5")
-    assert sequentially_consistent(stale, find_model("register"), 5).verdict == "yes"
+    assert check_sequential_consistency(stale, find_model("register"), 5).verdict == "yes"
 
 
 def test_sequential_consistency_does_not_compose() -> None:
@@ -577,8 +578,8 @@ def test_sequential_consistency_does_not_compose() -> None:
     whole = written(text)
     for key in ("x", "y"):
         part = History(tuple(one for one in whole.operations if one.key == key))
-        assert sequentially_consistent(part, find_model("register")).verdict == "yes"
-    assert sequentially_consistent(whole, find_model("register")).verdict == "no"
+        assert check_sequential_consistency(part, find_model("register")).verdict == "yes"
+    assert check_sequential_consistency(whole, find_model("register")).verdict == "no"
 
 
 @pytest.mark.parametrize("first", ["null", "1"])
@@ -588,7 +589,7 @@ def test_a_value_may_come_back(first: str) -> None:
     text += f"0 write 2\n0 ok\n2 write {first}\n2 ok\n"
     text += "".join(f"1 read\n1 ok {value}\n" for value in (first, 2, first, first))
     assert linearizable(written(text), find_model("register")).verdict == "no"
-    assert sequentially_consistent(written(text), find_model("register")).verdict == "yes"
+    assert check_sequential_consistency(written(text), find_model("register")).verdict == "yes"
 
 
 # ----------------------------------------------------------------- at random
@@ -671,7 +672,7 @@ def test_it_agrees_with_every_permutation(kind: str) -> None:
 def test_sequential_agrees_with_every_permutation(kind: str) -> None:
     model = find_model(kind)
     for history in doubtful(kind, ["x", "x", "x", "y"]):
-        found = sequentially_consistent(history, model).verdict
+        found = check_sequential_consistency(history, model).verdict
         assert (found == "yes") == brute_force_sequential(history.operations, kind), history
 
 
@@ -683,7 +684,7 @@ def test_who_is_late_is_sequentially_consistent_all_the_same(
     """One object does the operations, but each process has a clock of its own."""
     chance = random.Random(seed)
     events = late(simulated("register", chance, operations, clients, ("x", "y")), chance)
-    assert sequentially_consistent(history_of(events), find_model("register")).verdict == "yes"
+    assert check_sequential_consistency(history_of(events), find_model("register")).verdict == "yes"
 
 
 def late(events: list[HistoryEvent], chance: random.Random) -> list[HistoryEvent]:

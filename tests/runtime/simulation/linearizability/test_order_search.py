@@ -16,7 +16,7 @@ from bloomish.runtime.simulation.linearizability.linearizable import (
 from bloomish.runtime.simulation.linearizability.models import find_model
 from bloomish.runtime.simulation.linearizability.report import operation_text
 from bloomish.runtime.simulation.linearizability.sequential_consistency import (
-    sequentially_consistent,
+    check_sequential_consistency,
 )
 from tests.runtime.simulation.linearizability.histories import (
     before,
@@ -28,7 +28,7 @@ from tests.runtime.simulation.linearizability.histories import (
 )
 
 Judge = Callable[..., HistoryJudgement]
-BOTH = pytest.mark.parametrize("judge", [linearizable, sequentially_consistent])
+BOTH = pytest.mark.parametrize("judge", [linearizable, check_sequential_consistency])
 
 
 def contradiction(judge: Judge, kind: str, text: str) -> Contradiction:
@@ -53,7 +53,7 @@ def test_a_late_reader_sees_a_state_go_and_come_back(
     for text, expected in ((reads, "yes"), (reads * 2, "no")):
         history = written(f"0 {there}\n0 ok\n0 {back}\n0 ok\n{text}")
         assert linearizable(history, find_model(kind)).verdict == "no"
-        assert sequentially_consistent(history, find_model(kind)).verdict == expected
+        assert check_sequential_consistency(history, find_model(kind)).verdict == expected
         assert brute_force_sequential(history.operations, kind) == (expected == "yes")
 
 
@@ -76,7 +76,7 @@ def test_an_unknown_outcome_that_changes_nothing_needs_no_search(judge: Judge) -
 
 def test_the_keys_of_a_linearizable_history_are_never_searched_together() -> None:
     history = written("0 write.x 1\n0 ok\n0 write.y 1\n0 ok")
-    judgement = sequentially_consistent(history, find_model("register"))
+    judgement = check_sequential_consistency(history, find_model("register"))
     assert [(one.key, one.verdict) for one in judgement.keys] == [("x", "yes"), ("y", "yes")]
 
 
@@ -94,7 +94,7 @@ def test_one_stale_read_does_not_make_the_search_long() -> None:
     events += (HistoryEvent(0, 8, "invoke", "read"), HistoryEvent(0, 8, "ok", "read"))
     history, model = history_of(events), find_model("register")
     stronger = linearizable(history, model)
-    judgement = sequentially_consistent(history, model, states=10_000)
+    judgement = check_sequential_consistency(history, model, states=10_000)
     assert (stronger.verdict, judgement.verdict) == ("no", "yes")
     assert judgement.states - stronger.states == 101
 
@@ -136,5 +136,5 @@ def test_an_answer_that_repeats_the_value_is_shown_as_a_success() -> None:
 def test_which_answer_is_not_sequentially_consistent(
     text: str, line: int, others: list[int]
 ) -> None:
-    found = contradiction(sequentially_consistent, "register", text)
+    found = contradiction(check_sequential_consistency, "register", text)
     assert (found.operation.end, [one.end for one in found.concurrent]) == (line, others)
