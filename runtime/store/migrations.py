@@ -40,8 +40,8 @@ from bloomish.runtime.store.schema_compatibility import (
     declaration_text,
     durable_tables,
     find_incompatibilities,
+    former_table_name,
     initial_rows,
-    old_name,
     rename_conflicts,
     rounding_losses,
     widened_columns,
@@ -53,7 +53,7 @@ _KEPT = "kept rows of "
 _AMOUNTS = "amounts for "
 
 
-def needs_trial(old: ir.Program, new: ir.Program) -> bool:
+def needs_dry_run(old: ir.Program, new: ir.Program) -> bool:
     """Return whether an upgrade can fail because of the rows, so that it must be tried first.
 
     The service takes no calls during that trial.
@@ -196,9 +196,9 @@ def migrate_at_switch(
     A replica that is behind does not have the rows on which the migration was tried.  So it gets
     empty tables, and answers nothing until it has a snapshot.
     """
-    if not needs_trial(old, new):
+    if not needs_dry_run(old, new):
         return old, dict(tables)
-    attempt = decided_attempt(tables, version)
+    attempt = successful_migration_attempt(tables, version)
     tables = {**tables, CLOSING: []}
     if attempt is not None:
         return run_migrations(old, new, tables, externals)
@@ -212,7 +212,7 @@ def migrate_at_switch(
     return program, {**own, **empty, VOID: [(True,)]}
 
 
-def decided_attempt(tables: Tables, version: str) -> object:
+def successful_migration_attempt(tables: Tables, version: str) -> object:
     """Return the attempt in which the migration to a version has succeeded on these tables."""
     outcomes = set(tables.get(OUTCOME, ()))
     for _, attempt, mark, new in tables.get(CLOSING, ()):
@@ -259,7 +259,7 @@ class _MigrationRun:
             )
             wanted = {self._stored_name(collection) for collection in later}
             wanted |= {
-                old_name(collection, self.shapes)
+                former_table_name(collection, self.shapes)
                 for collection in durable_tables(self._new).values()
             }
             self._apply_migration(migration, wanted)
@@ -329,7 +329,7 @@ class _MigrationRun:
 
     def _stored_name(self, table: ir.Collection) -> str:
         """Return the name under which a table of a migration has its rows now."""
-        return old_name(replace(table, name=stored_name(table.name)), self.shapes)
+        return former_table_name(replace(table, name=stored_name(table.name)), self.shapes)
 
     def _declared_old_rows(self, migration: ir.Migration, table: ir.Collection) -> Iterable[Row]:
         """Return the stored rows of a table that a migration declares in its old shape."""

@@ -24,7 +24,7 @@ from bloomish.ir.walk import atoms_of
 from bloomish.runtime.store.migrations import Tables
 from bloomish.runtime.store.schema_compatibility import (
     find_incompatibilities,
-    old_name,
+    former_table_name,
     reasons_without_help,
     rename_conflicts,
     source_positions,
@@ -82,7 +82,7 @@ def _table_obstacles(
 ) -> Iterator[str]:
     before, after = user_tables(earlier), user_tables(later)
     yield from reasons_without_help(rename_conflicts(before, later))
-    kept = {old_name(table, before): table for table in after.values()}
+    kept = {former_table_name(table, before): table for table in after.values()}
     for name, old in before.items():
         if (new := kept.get(name)) is None:
             yield f"the table {name} is gone"
@@ -138,12 +138,12 @@ def _foreign_key_obstacles(before: Written, after: Written) -> Iterator[str]:
                 negations = [atom.negated for atom in atoms]
                 if negations == [False, True] and atoms[0].collection in service.tables:
                     child, parent = (service.collections[atom.collection] for atom in atoms)
-                    old = before.collections.get(old_name(child, before.tables), child)
+                    old = before.collections.get(former_table_name(child, before.tables), child)
                     pairs = zip(
                         former_names(old.columns, child.columns), atoms[0].args, strict=True
                     )
                     used = [name for name, arg in pairs if arg != ir.Wild()]
-                    yield rule.head, (old.name, used, old_name(parent, before.tables))
+                    yield rule.head, (old.name, used, former_table_name(parent, before.tables))
 
     known = [meaning for _, meaning in references(before)]
     for name, meaning in references(after):

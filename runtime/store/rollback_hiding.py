@@ -59,7 +59,7 @@ BLOCK = 20_000
 """How many hidden rows one command drops."""
 
 
-def hidden_conflicts(
+def hidden_row_conflicts(
     old: ir.Program, new: ir.Program, tables: Tables, is_rollback: bool
 ) -> Iterator[str]:
     """Yield why a new version would lose hidden rows."""
@@ -100,7 +100,7 @@ def apply_hiding(
     _check_moves(old, new, parts, moves, is_rollback)
     switch = _VersionSwitch(old, new, tables, values)
     for name in {name for name in parts if parts[name].is_table} - _restored_tables(moves):
-        switch.keep_hidden(name, parts[name])
+        switch.mark_part_hidden(name, parts[name])
     for move in moves:
         switch.apply(move)
     return switch.program_and_rows(stored)
@@ -162,7 +162,7 @@ class _VersionSwitch:
                 self._key_size(layout.target.name)
             ):
                 # This is the usual upgrade while columns are hidden.  It reads no hidden row.
-                self.keep_hidden(stored.name, part)
+                self.mark_part_hidden(stored.name, part)
                 self._fill_target_table(
                     replace(layout, hidden=()), self._rows_with_hidden_cells(stored, None)
                 )
@@ -171,7 +171,7 @@ class _VersionSwitch:
             case _:
                 assert_never(move)
 
-    def keep_hidden(self, name: str, part: HiddenPart) -> None:
+    def mark_part_hidden(self, name: str, part: HiddenPart) -> None:
         """Note that a part is hidden after the switch."""
         require_invariant(
             name not in self._parts, "no hidden data replaces other hidden data", name
@@ -179,7 +179,7 @@ class _VersionSwitch:
         self._parts[name] = part
 
     def _hide(self, part: HiddenPart, cells: Iterable[Row]) -> None:
-        self.keep_hidden(part.shape.name, part)
+        self.mark_part_hidden(part.shape.name, part)
         self._new_cells[part.shape.name] = cells
 
     def _hide_table(self, move: HideTable) -> None:
@@ -346,7 +346,7 @@ def _split_without_key(
         visible.append(first[:width])
         if others or order_key(first[width:]) != order_key(defaults):
             variants.append((first[:width], tuple(row[width:] for row in (first, *others))))
-    return visible, _number_variants(table.name, variants)
+    return visible, _number_hidden_rows_per_key(table.name, variants)
 
 
 def _hidden_rows(
@@ -368,7 +368,7 @@ def _hidden_rows(
             usual = exactly(defaults)
             candidates = rows_unlike_default(rows, dict(enumerate(defaults, key_size)))
             kept = (row for row in candidates if exactly(row[key_size:]) != usual)
-        yield _number_variants(
+        yield _number_hidden_rows_per_key(
             name, ((row[:key_size], (row[key_size:],)) for row in sort_rows([*kept]))
         )
 
@@ -377,6 +377,6 @@ def _hidden_rows(
     return LazyRows(steps, held=held and replace(held, hiding=hiding))
 
 
-def _number_variants(name: str, variants: Iterable[tuple[Row, Row]]) -> list[Row]:
+def _number_hidden_rows_per_key(name: str, variants: Iterable[tuple[Row, Row]]) -> list[Row]:
     """Return a hidden row for each key, given the hidden cells of each row with that key."""
     return [(name, key, cells, number // BLOCK) for number, (key, cells) in enumerate(variants)]

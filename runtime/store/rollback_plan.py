@@ -23,8 +23,8 @@ from bloomish.ir.type_compatibility import is_widening
 from bloomish.runtime.store.invariants import require_invariant
 from bloomish.runtime.store.schema_compatibility import (
     find_incompatibilities,
+    former_table_name,
     keeps_key,
-    old_name,
     reasons_without_help,
     source_positions,
     user_tables,
@@ -156,11 +156,13 @@ def plan_moves(old: ir.Program, new: ir.Program, parts: Parts, is_rollback: bool
     hidden_tables = {name: part for name, part in parts.items() if part.is_table}
     hidden_columns = {name: part for name, part in parts.items() if not part.is_table}
     # In a rollback, the old version is the later one.  So its `renamed` gives the new names.
-    unmatched = {old_name(table, after): table for table in before.values()} if is_rollback else {}
+    unmatched = (
+        {former_table_name(table, after): table for table in before.values()} if is_rollback else {}
+    )
     for name, target in after.items():
-        stored = unmatched.pop(name, None) or before.get(old_name(target, before))
+        stored = unmatched.pop(name, None) or before.get(former_table_name(target, before))
         if stored is None:
-            if part := hidden_tables.get(old_name(target, parts)):
+            if part := hidden_tables.get(former_table_name(target, parts)):
                 yield RestoreTable(
                     part, ColumnMapping.build((), part, target, [None] * len(target.columns))
                 )
@@ -209,7 +211,7 @@ def find_conflicts(
             yield name, f"the migration `{migration.name}` uses {name}"
     before = user_tables(old)
     for name, table in user_tables(new).items():
-        if name in parts and name not in before and old_name(table, before) in before:
+        if name in parts and name not in before and former_table_name(table, before) in before:
             yield name, f"another table gets the name {name}"
     for move in plan_moves(old, new, parts, is_rollback):
         match move:

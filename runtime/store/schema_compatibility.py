@@ -76,7 +76,7 @@ def initial_rows(program: ir.Program, table: ir.Collection, values: Values) -> l
     return list(rows.values())
 
 
-def old_name(table: ir.Collection, before: Collection[str]) -> str:
+def former_table_name(table: ir.Collection, before: Collection[str]) -> str:
     """Return what the old program calls a table; a module's tables keep the module's path."""
     path, dot, _ = table.name.rpartition(".")
     return f"{path}{dot}{table.was}" if table.was and table.name not in before else table.name
@@ -86,7 +86,7 @@ def rename_conflicts(before: Mapping[str, ir.Collection], new: ir.Program) -> It
     """Yield a problem for each renamed table whose old name is still in use, as in a swap."""
     after = durable_tables(new)
     for name, table in after.items():
-        former = old_name(table, ())
+        former = former_table_name(table, ())
         is_done = name in before and before[name].was == table.was
         if former != name and former in before and former in after and not is_done:
             yield Message(
@@ -172,7 +172,7 @@ def common_tables(
     """Yield (old declaration, new declaration) for each table that both programs have."""
     before = durable_tables(old)
     for table in durable_tables(new).values():
-        if (name := old_name(table, before)) in before:
+        if (name := former_table_name(table, before)) in before:
             yield before[name], table
 
 
@@ -211,7 +211,7 @@ def rounding_losses(old: ir.Collection, new: ir.Collection, rows: Iterable[Row])
         )
 
 
-def _keeps_values(old: ir.Type, new: ir.Type) -> bool:
+def _type_keeps_stored_values(old: ir.Type, new: ir.Type) -> bool:
     """Return whether `new` is the type `old`, apart from allowing None or more choices."""
     before, after = without_none(old), without_none(new)
     if isinstance(before, ir.Plain) and isinstance(after, ir.Plain) and before.choices:
@@ -230,7 +230,8 @@ def convert_rows(
     retyped = {
         place: values.conform(column.type)
         for place, (column, source) in enumerate(zip(new.columns, sources, strict=True))
-        if source is not None and not _keeps_values(old.columns[source].type, column.type)
+        if source is not None
+        and not _type_keeps_stored_values(old.columns[source].type, column.type)
     }
     is_same_key = [sources[place] for place in keys] == [
         place for place, column in enumerate(old.columns) if column.key

@@ -36,7 +36,7 @@ from bloomish.runtime.store.journal import next_commit_id
 from bloomish.runtime.store.lazy_rows import LazyRows, RearrangedRows
 from bloomish.runtime.store.schema_compatibility import durable_tables
 from bloomish.runtime.store.sql_tables import DIGESTS, ENGINE, StoredTable, quote_identifier
-from bloomish.runtime.store.sqlite_pages import copied_pages, pragma_number
+from bloomish.runtime.store.sqlite_pages import in_memory_page_reader, pragma_number
 
 
 def rewrite_commit_id(program: str, last: CommitId) -> CommitId:
@@ -248,7 +248,7 @@ class RewritableDatabase(Database):
 
     def _table_digests(self, tables: Sequence[StoredTable]) -> Iterator[tuple[StoredTable, int]]:
         """Yield each table with the digest of its rows."""
-        reader = copied_pages(self._db) if tables and ENGINE else None
+        reader = in_memory_page_reader(self._db) if tables and ENGINE else None
         for table in tables:
             if found := reader and self._digest_of_pages(self._db, reader, table):
                 yield table, found[0]

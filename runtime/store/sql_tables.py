@@ -238,11 +238,11 @@ def row_key(collection: ir.Collection) -> Callable[[Row], object]:
     if all(collection.columns[place].type in _EXACT for place in keys):
         return of_row
     if len(keys) == 1:
-        return lambda row: _exact_key(of_row(row))
-    return lambda row: tuple([_exact_key(value) for value in of_row(row)])
+        return lambda row: _type_strict_key(of_row(row))
+    return lambda row: tuple([_type_strict_key(value) for value in of_row(row)])
 
 
-def _exact_key(value: object) -> object:
+def _type_strict_key(value: object) -> object:
     """Return a key that distinguishes values which Python finds equal, such as 1 and True."""
     return value if type(value) is str else order_key(value)
 

@@ -45,7 +45,7 @@ def committed_pages(db: sqlite3.Connection, file: IO[bytes]) -> PageReader:
     return read_page
 
 
-def copied_pages(db: sqlite3.Connection) -> PageReader:
+def in_memory_page_reader(db: sqlite3.Connection) -> PageReader:
     """Return a reader of an in-memory copy of the database, including the open transaction."""
     size = pragma_number(db, "page_size")
     copy = db.serialize() if size * pragma_number(db, "page_count") <= LARGEST_COPY else b""

@@ -56,17 +56,17 @@ from bloomish.runtime.store.rollback_checks import (
     rollback_obstacles,
     with_tables_of,
 )
-from bloomish.runtime.store.rollback_hiding import apply_hiding, hidden_conflicts
+from bloomish.runtime.store.rollback_hiding import apply_hiding, hidden_row_conflicts
 from bloomish.runtime.store.schema_compatibility import (
     UpgradeRefused,
     common_tables,
     convert_rows,
     durable_tables,
     find_incompatibilities,
+    former_table_name,
     initial_rows,
     keeps_key,
     migration_help,
-    old_name,
     rename_conflicts,
     rounded_cells,
 )
@@ -178,7 +178,7 @@ def open_store(
             store = stack.enter_context(closing(Store(path, address, saved, known, own)))
             if not store.is_new:
                 if migrate is None:
-                    check_rows(saved, program, store)
+                    check_no_rows_lost(saved, program, store)
                 store.rewrite(
                     program, values, own, table_converter(saved, program, values, migrate, path), {}
                 )
@@ -313,7 +313,7 @@ def upgrade_tables(
     goes_back = is_rollback(old, new, tables)
     old, tables = apply_hiding(old, new, tables, values, goes_back)
     before, after = durable_tables(old), durable_tables(new)
-    sources = {name: old_name(table, before) for name, table in after.items()}
+    sources = {name: former_table_name(table, before) for name, table in after.items()}
     problems = _all_incompatibilities(old, new)
     queues = [guard.scope for guard in old.guards if LOCAL_ORDER in guard.by]
     counters = {f"{queue}.{name}" for queue in queues for name in ("free", "applied")}
@@ -411,7 +411,7 @@ def _check_schemas(old: ir.Program, new: ir.Program, path: Path) -> None:
     except UpgradeRefused as refusal:
         _refuse_if_any([str(refusal), *calls], path)
     before, after = durable_tables(old), durable_tables(new)
-    sources = {name: old_name(table, before) for name, table in after.items()}
+    sources = {name: former_table_name(table, before) for name, table in after.items()}
     written = {rule.head for rule in old.rules}
     problems = [*_all_incompatibilities(old, new), *changed_windows(old, new)]
     problems += [
@@ -438,7 +438,7 @@ def data_loss_problems(old: ir.Program, new: ir.Program, tables: Tables) -> Iter
     It may lose remembered idempotency keys, digits of numbers, or rows that a rollback has hidden.
     """
     goes_back = is_rollback(old, new, tables)
-    yield from hidden_conflicts(old, new, tables, goes_back)
+    yield from hidden_row_conflicts(old, new, tables, goes_back)
     if goes_back:
         return
     if (forgotten := [*unrecognised_retries(old, new)]) and _has_idempotency_keys(tables):
@@ -454,12 +454,12 @@ def data_loss_problems(old: ir.Program, new: ir.Program, tables: Tables) -> Iter
     )
 
 
-def check_rows(old: ir.Program, new: ir.Program, store: Store) -> None:
+def check_no_rows_lost(old: ir.Program, new: ir.Program, store: Store) -> None:
     """Raise UpgradeRefused if the new program would lose something that a store has now."""
     _refuse_if_any([*data_loss_problems(old, new, store.lazy_rows())], store.path)
 
 
-def check_history(old: ir.Program, new: ir.Program, store: Store) -> None:
+def check_migration_history(old: ir.Program, new: ir.Program, store: Store) -> None:
     """Raise UpgradeRefused if a migration makes the rows mean something else to the new program."""
     _refuse_if_any([*misreading_reasons(old, new, store.lazy_rows())], store.path)
 
@@ -473,7 +473,7 @@ def check_restore(old: ir.Program, new: ir.Program, tables: Tables) -> None:
     goes_back = is_rollback(old, new, tables)
     problems = [
         *misreading_reasons(old, new, tables),
-        *hidden_conflicts(old, new, tables, goes_back),
+        *hidden_row_conflicts(old, new, tables, goes_back),
     ]
     old = with_tables_of(new, old) if goes_back else old
     problems += state_incompatibilities(old, new, _has_idempotency_keys(tables))
@@ -510,5 +510,5 @@ def _all_incompatibilities(old: ir.Program, new: ir.Program) -> list[str]:
     return [
         problem
         for table in durable_tables(new).values()
-        for problem in find_incompatibilities(before.get(old_name(table, before)), table)
+        for problem in find_incompatibilities(before.get(former_table_name(table, before)), table)
     ]

@@ -24,7 +24,7 @@ from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.tokens import NEW
 from bloomish.runtime.node.replica.program_versions import version_of
-from bloomish.runtime.store.migrations import needs_trial
+from bloomish.runtime.store.migrations import needs_dry_run
 from bloomish.runtime.store.upgrade import check_upgrade, upgrade_tables
 from bloomish.targets.load import load
 from tests.operations import ledgers
@@ -173,7 +173,7 @@ class Operator:
         else:
             self._restore(new, softwares)
         self._install(softwares, replaces=not may_conflict and self.plans.random() < 0.4)
-        is_tried = needs_trial(self.softwares[0].program, softwares[0].program)
+        is_tried = needs_dry_run(self.softwares[0].program, softwares[0].program)
         if is_tried and self.plans.random() < 0.5:
             self._cut_power(self.plans.random() / 3)
         self.first._wait("end of the upgrade", lambda: self._has_switched() or self._problem())

@@ -266,7 +266,7 @@ def test_a_number_that_is_written_during_an_upgrade_calls_it_off(tmp_path):
         install(WIDER, "till-0")
         site.nodes["till-0"].ask("visit", 2**53 + 1)
         with patch(
-            "bloomish.runtime.node.replica.program_versions.check_rows"
+            "bloomish.runtime.node.replica.program_versions.check_no_rows_lost"
         ):  # as if it had not got the row yet
             install(WIDER, "till-1")
         until(lambda: ROUNDS in site.run("status")[1])

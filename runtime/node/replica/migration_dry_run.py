@@ -18,7 +18,12 @@ from bloomish.runtime.network.framing import pack
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.status import memory_usage
 from bloomish.runtime.store.lazy_rows import LazyRows
-from bloomish.runtime.store.migrations import Tables, decided_attempt, needs_trial, run_migrations
+from bloomish.runtime.store.migrations import (
+    Tables,
+    needs_dry_run,
+    run_migrations,
+    successful_migration_attempt,
+)
 from bloomish.runtime.store.schema_compatibility import UpgradeRefused, durable_tables
 from bloomish.runtime.store.upgrade import upgrade_tables
 
@@ -59,7 +64,7 @@ class MigrationDryRun:
         running: ir.Program, offered: Version, evaluator: Evaluator
     ) -> MigrationDryRun | None:
         """Return the trial for an upgrade to `offered`, or None if the upgrade needs no trial."""
-        is_needed = needs_trial(running, offered.program)
+        is_needed = needs_dry_run(running, offered.program)
         return MigrationDryRun(running, offered, evaluator) if is_needed else None
 
     def run_if_requested(self) -> bool:
@@ -132,7 +137,7 @@ class MigrationDryRun:
     def switched(self, old: ir.Program, tables: Tables) -> tuple[ir.Program, Tables]:
         """Do what `Version.switched` does, but with the rows that the trial has derived."""
         result, self._result = self._result, None
-        if result is None or result.attempt != decided_attempt(tables, self._new.name):
+        if result is None or result.attempt != successful_migration_attempt(tables, self._new.name):
             return self._new.switched(old, tables)
         kept = {name: rows for name, rows in tables.items() if name not in result.dropped}
         kept |= {name: tables[old_name] for name, old_name in result.kept.items()}

@@ -50,9 +50,9 @@ from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import (
     OFFERED,
     Migrate,
-    check_history,
+    check_migration_history,
+    check_no_rows_lost,
     check_restore,
-    check_rows,
     check_upgrade,
     finish_rewrite,
     is_format_2,
@@ -193,7 +193,7 @@ def open_version(
         # Check only at the first offer.  At a later start, the log may have decided the switch
         # already.
         if newest.name not in offered:
-            check_rows(version.program, newest.program, store)
+            check_no_rows_lost(version.program, newest.program, store)
     except (UpgradeRefused, BloomishError):
         if not _is_fresh_replica(version.program, newest.program, store):
             with closing(store):
@@ -272,7 +272,9 @@ def _check_version_can_follow(
     """
     tables = store.lazy_rows()
     check_upgrade(old, new, store.path, tables)
-    check_history(old, new, store)  # a version that ran before a migration may not run after it
+    check_migration_history(
+        old, new, store
+    )  # a version that ran before a migration may not run after it
     if lost is not None and not has_run_before(old, new, tables):
         raise lost
 
