@@ -13,7 +13,7 @@ from typing import Any
 from bloomish.ir.json_documents import MARK
 from bloomish.ir.scalars import from_tagged
 from bloomish.ir.text import value_text
-from bloomish.runtime.trace.replica_divergence import lasting_differences
+from bloomish.runtime.trace.replica_divergence import diverged_collections
 from bloomish.runtime.trace.trace import (
     EventRecord,
     Record,
@@ -282,7 +282,7 @@ def _add_findings(
             diagram.findings.append([moments[event.time], node, event.text, True])
     lost = {node for node, _, end, why in diagram.downs if end == len(moments) and why != "stop"}
     stated = {numbers.get(replicas.collection) for replicas in same if replicas.stated}
-    lasting = lasting_differences(diagram.changes, diagram.replicas, lost)
+    lasting = diverged_collections(diagram.changes, diagram.replicas, lost)
     for collection, moment in sorted(lasting, key=lambda span: span[1]):
         # Replicas may differ for good reason, unless the program declares that they converge.
         if collection in stated or not diagram.findings:

@@ -7,7 +7,7 @@ from collections.abc import Container, Iterator, Sequence
 from typing import Any
 
 
-def lasting_differences(
+def diverged_collections(
     changes: Sequence[Sequence[Any]],
     replicas: Sequence[Sequence[Any]],
     lost: Container[int],
