@@ -72,7 +72,7 @@ class Authorizer:
             )
         self._authorize = authorize
         self._identify = caller
-        self.origins = checked_origins(origins)
+        self.origins = validate_origins(origins)
         self.names_callers = caller is not None
 
     async def admit_request(self, request: Request) -> str | None:
@@ -92,7 +92,11 @@ class Authorizer:
     async def check_access(self, request: Request) -> None:
         """Raise Problem unless a request may pass, whoever its caller is."""
         authorize = self._authorize
-        if authorize is None and self._identify is None and (outside := _remote_reason(request)):
+        if (
+            authorize is None
+            and self._identify is None
+            and (outside := _why_request_may_be_remote(request))
+        ):
             raise Problem(
                 "forbidden",
                 Message(
@@ -127,7 +131,7 @@ class Authorizer:
         """
 
 
-def checked_origins(given: Iterable[str]) -> tuple[str, ...]:
+def validate_origins(given: Iterable[str]) -> tuple[str, ...]:
     """Return origins as browsers write them, or raise BloomishError."""
     if isinstance(given, str):
         raise BloomishError("`origins` is a text", cure=f"write a list: [{given!r}]")
@@ -146,7 +150,7 @@ def checked_origins(given: Iterable[str]) -> tuple[str, ...]:
 
 def check_tls(request: Request) -> None:
     """Raise Problem if a request may come from another machine, and is not encrypted."""
-    if request.scope.get("scheme") != "https" and (outside := _remote_reason(request)):
+    if request.scope.get("scheme") != "https" and (outside := _why_request_may_be_remote(request)):
         raise Problem(
             "forbidden",
             Message(
@@ -173,7 +177,7 @@ def check_origin(request: Request, origins: Collection[str] = ()) -> None:
     raise Problem("forbidden", Message(why, cure))
 
 
-def _remote_reason(request: Request) -> str:
+def _why_request_may_be_remote(request: Request) -> str:
     """Return why a request may come from another machine, or ""."""
     client, server = ((request.scope.get(end) or ("",))[0] for end in ("client", "server"))
     # A Unix socket has no client.  Test clients call the application without a socket.

@@ -105,7 +105,7 @@ class Api(Application):
         name, _, rest = path.partition("/")
         request = StrictRequest({**scope, "path_params": {"name": name}}, receive, self._max_body)
         if path == SHARED and request.method == "POST":
-            return await self._shared_stream(request)
+            return await self._stream_several_watches(request)
         caller = await self._guard.admit_request(request)
         node = await self._node_connection(request)
         call = self._calls.get(name)
@@ -191,7 +191,7 @@ class Api(Application):
                     watch.run(outlet), self._guard.recheck_periodically(request, caller)
                 )
 
-    async def _shared_stream(self, request: StrictRequest) -> Stream:
+    async def _stream_several_watches(self, request: StrictRequest) -> Stream:
         """Return the stream of several watches.  The guard decides about each one."""
         check_tls(request)
         parts = await watch_subrequests(request)

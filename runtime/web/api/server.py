@@ -19,7 +19,7 @@ from bloomish.runtime.evaluate.garbage_collection import collect_regularly
 from bloomish.runtime.network.node_directory import host_port_text
 from bloomish.runtime.network.transport import open_listener
 from bloomish.runtime.node.reload_environment import keep_across_reloads, value_from_earlier_version
-from bloomish.runtime.web.api.authorization import checked_origins, is_loopback
+from bloomish.runtime.web.api.authorization import is_loopback, validate_origins
 from bloomish.targets.module_loading import import_module, run_file
 
 ADDRESS = re.compile(r"(?:(.*):)?([0-9]{1,5})")
@@ -66,7 +66,7 @@ class WebServer:
         self.console = None if console is None else _load_function("--web-authorize", console)
         """The function that admits the users of the console, if it differs from the function for
         the API."""
-        self.origins = checked_origins(origins)
+        self.origins = validate_origins(origins)
         self.error_details = error_details
         self._listener = _open_listener(
             host, int(value_from_earlier_version("port") or found[2]), option

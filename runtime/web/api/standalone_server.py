@@ -32,14 +32,14 @@ def with_readiness_route(app: ASGIApp, links: Collection[ServiceConnection]) -> 
     async def answering(scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http" or scope["path"] != READY:
             return await app(scope, receive, send)
-        is_ready = all(await asyncio.gather(*map(_can_answer, links)))
+        is_ready = all(await asyncio.gather(*map(_reaches_a_replica, links)))
         answer = PlainTextResponse(*(("ready\n", 200) if is_ready else ("not ready\n", 503)))
         await answer(scope, receive, send)
 
     return answering
 
 
-async def _can_answer(link: ServiceConnection) -> bool:
+async def _reaches_a_replica(link: ServiceConnection) -> bool:
     """Return whether the API reaches a replica.
 
     That replica need not reach the log: without a majority it still answers queries and free calls.

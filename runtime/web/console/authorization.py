@@ -137,7 +137,7 @@ class FormAuthorizer(Authorizer):
             return await self._api.admit_request(request)
         await self._console.check_own_credential(request)
         await self._api.check_access(request)
-        return _named_caller(request)
+        return _caller_from_header(request)
 
     def inspect_collections(self, collections: Mapping[str, CollectionInfo]) -> None:
         """Let the API's own checks take note of the collections of a node."""
@@ -148,7 +148,7 @@ class FormAuthorizer(Authorizer):
         self._api.recheck_request(request)
 
 
-def _named_caller(request: Request) -> str:
+def _caller_from_header(request: Request) -> str:
     """Return the name in the header `CALL_AS`, or raise Problem."""
     encoded, *others = request.headers.getlist(CALL_AS)
     if encoded and not others:
