@@ -196,7 +196,7 @@ class ValueEncoder:
         )
 
     def make_tuple(self, items: Sequence[SymbolicValue]) -> SymbolicValue:
-        """Return the tuple of `items`.  It is an unknown value unless each item `is_ordered_non_null`."""
+        """Return the tuple of `items`.  It is unknown unless each item `is_ordered_non_null`."""
         if not all(item.is_ordered_non_null for item in items):
             return self.unknown("tuple", items, ANY)
         type_ = ir.TupleOf(tuple(item.type for item in items))

@@ -130,7 +130,8 @@ class MigrationDryRun:
             return ""
         return (
             f"the migration needs about {byte_size_text(need)} of memory, and a replica has only "
-            f"{byte_size_text(memory_usage.available_memory_bytes())} left; give the replicas more memory, or "
+            f"{byte_size_text(memory_usage.available_memory_bytes())} left; "
+            "give the replicas more memory, or "
             "delete rows"
         )
 

@@ -166,8 +166,8 @@ def lineage_dot(result: FaultSearchResult) -> Iterator[str]:
                 for goal in matched_body_facts(fired, match, time):
                     label = "message" if fired.receiver not in (None, match.node) else ""
                     yield (
-                        f"  {_quote_for_dot(format_fact(goal))} -> {_quote_for_dot(format_fact(fact))}"
-                        f' [label="{label}"];'
+                        f"  {_quote_for_dot(format_fact(goal))} -> "
+                        f'{_quote_for_dot(format_fact(fact))} [label="{label}"];'
                     )
                     if goal not in seen:
                         seen.add(goal)
