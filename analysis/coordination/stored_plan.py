@@ -25,7 +25,11 @@ class StoredPlan:
     """The roles whose nodes go on deciding by their own timers, unless the author states copies."""
     has_seal: bool = False
     """Whether the node takes part in a seal.  Release 0.8 sealed writes with a lattice value."""
+    has_two_queues: bool = False
+    """Whether the node has several queues, as release 0.8 planned.  `queues` then has none of them,
+    and `commands` lacks their labels, because the planner finds them again as that release did."""
 
     def __str__(self) -> str:
         parts = (self.logs.items(), self.queues.items(), self.commands, self.parts, self.unvoted)
-        return repr([sorted(part) for part in (*parts, self.own_timers)] + [self.has_seal])
+        flags = (self.has_seal, self.has_two_queues)
+        return repr([*(sorted(part) for part in (*parts, self.own_timers)), *flags])

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from bloomish import connect
+from bloomish import connect, coordinate
 from tests.operations.cashbook import until
 from tests.releases.record import check_out
 from tests.runtime.operate.edits.sites import site_of
@@ -224,3 +224,48 @@ def test_a_stored_seal_keeps_the_writes_that_it_holds(released, tmp_path):
         site.nodes["cook-0"].insert("seal.end", [(True,)])
         until(lambda: site.rows("saved", "cook-0") == [(1,)], seconds=30)
         assert [dish for dish, _ in site.rows("recipes", "shelf-0")] == ["soup"]
+
+
+TWO_QUEUES = """
+class Wire(Program):
+    take = channel(to=Address, client=Address, key=int)
+    taken = channel(to=Address, key=int, number=int)
+    gone = channel(to=Address, key=int)
+
+class Room(Wire):
+    stock = table(key=Key(int), number=int, durable=True)
+    stock <= [(1, 9)]
+    stock(key, held - 1) <+- Wire.take(_, _, key) & stock(key, held)
+    Wire.taken(client, key, held) <~ Wire.take(_, client, key) & stock(key, held)
+    Wire.gone(client, key) <~ Wire.take(_, client, key) & stock(key, 0)
+
+class Till(Wire):
+    rooms = roster("room")
+    buy = input(key=int)
+    dim = input(number=int)
+    light = table(one=Key(int), number=int, durable=True)
+    known = table(key=int, number=int, durable=True)
+    light(0, number) <+- dim(number)
+    Wire.take(node, here, key) <~ buy(key) & rooms(node)
+    known(key, held) <= Wire.taken(_, key, held)
+    known(key, held) <- Wire.gone(_, key) & known(key, held)
+
+cluster = Cluster(till=Till, room=Room)
+"""
+
+
+@pytest.mark.campaign
+def test_a_node_keeps_its_two_stored_queues_and_a_new_node_gets_one(released, tmp_path):
+    names = ("till-0", "room-0")
+    with site_with(tmp_path, TWO_QUEUES, *names) as site:
+        with released_nodes(site, released, *names) as nodes:
+            nodes["till-0"].insert("buy", [(1,)])
+            until(lambda: nodes["till-0"].contents("known") == [(1, 9)])
+        site.start(*names)
+        site.nodes["till-0"].insert("buy", [(1,)])
+        site.nodes["till-0"].insert("dim", [(5,)])
+        until(lambda: sorted(site.rows("known", "till-0")) == [(1, 8), (1, 9)])
+        until(lambda: site.rows("light", "till-0") == [(0, 5)])
+        assert "keeps the coordination" in site.run("status")[1]
+    insertions = coordinate(str(tmp_path / f"{tmp_path.name}.py")).plan.insertions
+    assert [one.role for one in insertions if one.has_queue] == ["till", "room"]

@@ -21,6 +21,8 @@ def arrivals_for_one_queue(attempt: PlanAttempt) -> dict[str, list[str]]:
     """
     if attempt.request.option and not Queue.is_forced(attempt):
         return {}
+    if attempt.request.kept.has_two_queues:
+        return {}  # either of them may hold commands
     logs = logged_arrivals_by_role(attempt.insertions)
     queues = attempt.insertions_of(Queue)
     counts = Counter(queue.role for queue in queues)

@@ -141,11 +141,18 @@ def plan_like_stored(
 
 def stored_mechanisms(program: ir.Program, node: str) -> StoredPlan:
     """Return the logs, queues and commits that were inserted into the program of a node."""
-    queues = {role_name(node): path for path in _queue_scopes(program) & _inserted_paths(program)}
+    paths = _queue_scopes(program) & _inserted_paths(program)
+    has_two_queues = len(paths) > 1
+    queues = {role_name(node): path for path in paths if not has_two_queues}
+    if has_two_queues:
+        rules = (rule for rule in program.rules if rule.head.partition(".")[0] not in paths)
+        program = replace(program, rules=tuple(rules))
     commands = frozenset(label.removesuffix("@") for label in _command_kinds(program))
     parts = frozenset(_transaction_channels(program))
     has_seal = any(guard.sealed for guard in program.guards)
-    return StoredPlan(_logs(program), queues, commands, parts, has_seal=has_seal)
+    return StoredPlan(
+        _logs(program), queues, commands, parts, has_seal=has_seal, has_two_queues=has_two_queues
+    )
 
 
 def _inserted_paths(program: ir.Program) -> set[str]:
