@@ -16,6 +16,7 @@ from bloomish import ir
 from bloomish.analysis.audit.effects import Arrival, Effect, Rules
 from bloomish.analysis.audit.messages import Message
 from bloomish.analysis.audit.needs import NotUnderstood
+from bloomish.ir.origins import DELIVERY
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.printer_layout import INSERTED
 
@@ -232,7 +233,12 @@ class Mechanisms:
         program = self.programs[message.cause.role]
         rule = message.send.rule
         is_kept = any(kept.name == rule.name and kept.head == rule.head for kept in program.rules)
-        if not is_kept or self.is_submitted(message):
+        # A rule whose retries are held back sends through inserted rules.
+        holding = [inserted for inserted in program.rules if inserted.origin == DELIVERY]
+        is_held = any(inserted.span == rule.span for inserted in holding) and any(
+            inserted.head == rule.head for inserted in holding
+        )
+        if not (is_kept or is_held) or self.is_submitted(message):
             return None
         return next(channel for channel in program.collections if channel.name == rule.head)
 

@@ -37,11 +37,12 @@ from bloomish.analysis.coordination.template_instantiation import (
     instantiate_template,
 )
 from bloomish.analysis.coordination.templates import retries as templates
+from bloomish.ir import origins
 from bloomish.ir.walk import conjuncts, mentions, variables_of
 from bloomish.notation.cluster import CompiledCluster
 
 MODULE = "bloomish.programs.protocols.retries"
-ORIGIN = "coordination: delivery"
+ORIGIN = origins.DELIVERY
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,6 +3,7 @@
 Stores hold these texts, so they never change.
 """
 
+DELIVERY = "coordination: delivery"
 ORDER = "coordination: order"
 ATOMIC_COMMIT = "coordination: atomic commit"
 OUTPUT_DEDUPLICATION = "coordination: one voice"

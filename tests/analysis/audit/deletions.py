@@ -27,6 +27,7 @@ SURVIVORS = {
     ("second.gpu_grants", "delivery", "office"): (
         "the row only reaches a table in memory, and passes no commit"
     ),
+    ("timers.recipes", "local order", "cook"): "the edits only merge, but a proof is missing",
 }
 """Why the guarantees hold without an insertion, by its program, its mechanism and its role."""
 
