@@ -1,6 +1,7 @@
 """Where a Kafka source begins, what a decoder gets, and what the source says of its settings."""
 
 import json
+import signal
 from contextlib import closing
 from datetime import UTC, datetime
 
@@ -93,6 +94,32 @@ def test_a_wrong_password_is_named(broker):
     with pytest.raises(BloomishError, match="Invalid username or password") as raised:
         read_to_end(f"{url}wrong", {})
     assert type(raised.value) is BloomishError
+
+
+def test_a_damaged_batch_stops_the_source(broker):
+    url = broker.topic("damaged")
+    for value in ("first", "second", "third"):
+        broker.produce("damaged", [value])
+    (segment,) = (broker.logs / "damaged-0").glob("*.log")
+    with segment.open("r+b") as file:
+        file.seek(segment.read_bytes().index(b"second"))
+        file.write(b"S")
+    with pytest.raises(BloomishError, match="CRC") as raised:
+        read_to_end(url, {})
+    assert type(raised.value) is BloomishError
+
+
+def test_a_partition_has_a_lag_while_its_broker_hangs(broker):
+    with closing(resolve_source(broker.topic("hanging"), False)) as source:
+        source.may_become_idle = True
+        source.open({})
+        wait_until(lambda: not source.read()[0].lag)
+        broker._process.send_signal(signal.SIGSTOP)
+        try:
+            wait_until(lambda: source.read()[0].lag)
+        finally:
+            broker._process.send_signal(signal.SIGCONT)
+        wait_until(lambda: not source.read()[0].lag)
 
 
 def test_a_change_log_with_tombstones_and_an_empty_partition(broker, tmp_path):
