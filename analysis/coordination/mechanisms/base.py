@@ -26,6 +26,12 @@ class Mechanism(Insertion):
 
     A subclass is a frozen dataclass with its own fields.  It sets `mechanism`, and defines `what`
     and `own_price`.  All else in this class and in `Insertion` has a default.
+
+    - Why it is inserted: `rules` and `entries`, or else a line from `details`.  The short plan
+      shows the lines whose labels are in `summary_labels`.
+    - A warning about one insertion: the field `warning`.  One about the whole plan: `check`.
+    - The audit shares no code with the planner, and objects to a mechanism that it does not know.
+      Teach it the new one in `analysis/audit/mechanisms.py`.
     """
 
     option: ClassVar[str] = ""

@@ -194,7 +194,7 @@ class EventReporter:
                 what = "skipped a row in the order of time, which `bloomish rejected` prints"
             warn(f"skipped {skipped.rule}", f"{what}: {self.failure_text(skipped)}")
             self.event("skipped", str(skipped))
-        counters.commands_skipped_alone += recovery.skipped_alone
+        counters.commands_skipped_alone += recovery.skipped_only_here
         if (stalled := recovery.stalled) is not None:
             counters.ticks_failed += 1
             warn("stalled", f"cannot finish a command of a log: {self.failure_text(stalled)}")

@@ -497,7 +497,7 @@ class Core:
         def suspend(failure: TickFailed, last_resort: bool) -> list[Arrival]:
             return self.windows.remedy(failure, now) or self.suspended.suspend(failure, last_resort)
 
-        def spare_rows(failure: TickFailed) -> list[Arrival]:
+        def suspend_for_arrivals(failure: TickFailed) -> list[Arrival]:
             sparing = self.windows.spare_arrivals(failure)
             return sparing or self.suspended.stream_suspension_rows(failure)
 
@@ -510,7 +510,7 @@ class Core:
             self._skips,
             suspend,
             self.stalls,
-            spare_rows,
+            suspend_for_arrivals,
             self.dropped_rows.before_retry,
         )
         self.dropped_rows.after_retry(recovery.skipped_commands)

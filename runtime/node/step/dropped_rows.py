@@ -52,7 +52,7 @@ from bloomish.runtime.network.framing import rows_in_frame
 from bloomish.runtime.network.node_status import DroppedStatus
 from bloomish.runtime.node.replica.log_state import LogStateReader
 from bloomish.runtime.node.step.durable_delivery import durable_channels
-from bloomish.runtime.node.step.tick_recovery import ALL, LIMIT, SkippedCommands
+from bloomish.runtime.node.step.tick_recovery import END_RANK, MOST_SEARCHES, SkippedCommands
 
 SHOWN = 1_000
 """How many characters are kept of a row that no table can hold."""
@@ -154,7 +154,7 @@ class DroppedRows:
             return
         self.insert([self._of_rejected(row) for row in rejected if self._is_loss(row)])
         for commands in skipped:
-            if commands.end == ALL and commands.skip == f"{ORDER}.{SKIP}":
+            if commands.end == END_RANK and commands.skip == f"{ORDER}.{SKIP}":
                 self._evaluator.insert(POSTPONE, [(commands.start,)])
             else:
                 blame = commands.skip, commands.start, commands.end, _why_skipped(commands)
@@ -265,8 +265,10 @@ def _latest(dropped: Sequence[DroppedRow]) -> list[DroppedRow]:
 
 
 def _why_skipped(commands: SkippedCommands) -> str:
-    if commands.end == ALL:
-        return f"skipped: it is in the rest of a round in which {LIMIT} commands have failed"
+    if commands.end == END_RANK:
+        return (
+            f"skipped: it is in the rest of a round in which {MOST_SEARCHES} commands have failed"
+        )
     return _printable(f"skipped: {commands.failure or 'it has made a tick fail'}")
 
 

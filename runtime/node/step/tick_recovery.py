@@ -12,17 +12,20 @@ tries each other row of it alone, and rejects the rows that fail.  If that is no
 the rest of that collection.  Rows of other collections are never rejected for this reason.
 
 The coordinator of a transaction repeats `prepare` until it gets a vote.  So a rejected `prepare` is
-replaced by one without parts, on which the node votes no: see `programs/protocols/transactions.py`.
+replaced by one whose column `parts` is empty, on which the node votes no: see
+`programs/protocols/transactions.py`.
 
 A tick may also fail without any arrived row.  If it fails because of commands that a log delivers,
-the log skips these commands.  A module with a log has an input `skip` for this purpose, which only
-this file fills: see `programs/log/rounds.py`.  All replicas of a log skip the same commands,
-because a replica's ticks depend only on the log.  If this does not help, the node suspends the view
-that fails (`suspended_views.py`).  If it cannot, it stops.
+the log skips these commands.  A command's *rank* is its position among the commands of that tick.
+A module with a log has an input `skip` for this purpose, which only this file fills: see
+`programs/log/rounds.py`.  All replicas of a log skip the same commands, because a replica's ticks
+depend only on the log.  If this does not help, the node suspends the view that fails
+(`suspended_views.py`).  If it cannot, it stops.
 
 A log does not skip a command for a fault of this machine, because other replicas may finish it.  It
-stalls instead: see `stalls.py`.  One such fault is a tick that exceeds the limit of its size.  For
-that fault, the node rejects all arrived rows without a search, because each try would take seconds.
+stalls instead: see `stalls.py`.  Only a log without rules for stalling skips such a command.  One
+such fault is a tick that exceeds the limit of its size.  For that fault, the node rejects all
+arrived rows without a search, because each try would take seconds.
 """
 
 from __future__ import annotations
@@ -47,8 +50,8 @@ from bloomish.runtime.evaluate.evaluator import (
 )
 from bloomish.runtime.node.replica.stalls import Stalls
 
-LIMIT = 64
-"""How many rows of each collection are rejected one by one before the search gets coarser."""
+MOST_SEARCHES = 64
+"""How many rows of a collection, or commands of a log, are found one by one in a tick."""
 LOCAL_SKIP = f"{SERVING}.{SKIP}"
 """Like `SKIP`, but for the queries and early calls of a service, which concern only this
 replica."""
@@ -58,20 +61,21 @@ failure."""
 PREPARE = "prepare"
 """The request for a vote on a transaction."""
 UNTRIED = "untried"
-"""The tickets whose votes have failed."""
+"""A collection that only those versions of the commit have that vote no on an empty `prepare`."""
 NEEDS = " needs "
 """A rule that fails on purpose is named `RULE needs VIEW`, where VIEW is a suspended view."""
-ALL = 1 << 32
+END_RANK = 1 << 32
 """A number larger than the count of commands that a log can deliver in one tick."""
-KEEP = 10_000
+MOST_KEPT_ROWS = 10_000
 """How many rejected rows a node keeps.  It forgets the oldest ones first."""
 
 Probe = Callable[[Sequence[Arrival]], TickFailed | None]
 """Returns how the tick would fail with only these arrived rows."""
 Suspend = Callable[[TickFailed, bool], list[Arrival]]
-"""See `SuspendedViews.suspend`."""
+"""Returns the rows that suspend the views to blame for a failure.  The flag says that skipping
+commands has not helped."""
 BeforeRetry = Callable[[Sequence[RejectedRow], Sequence["SkippedCommands"]], None]
-"""See `DroppedRows.before_retry`."""
+"""Is told which rows and commands the next try of the tick leaves out."""
 
 
 @dataclass
@@ -88,7 +92,7 @@ class RejectedRows:
             self.total += 1
             new.append(RejectedRow(self.total, collection, row, tick, reason))
         self.rows.extend(new)
-        del self.rows[: max(0, len(self.rows) - KEEP)]
+        del self.rows[: max(0, len(self.rows) - MOST_KEPT_ROWS)]
         return new
 
     def take(self, numbers: Sequence[int] | None = None) -> list[RejectedRow]:
@@ -115,7 +119,7 @@ class SkippedCommands(NamedTuple):
     start: int
     end: int
     failure: TickFailed | None
-    """How the tick fails with them.  It is None if a function has failed only at first."""
+    """How the tick fails with them.  It is None if the tick has not failed again on a retry."""
 
 
 @dataclass(frozen=True)
@@ -130,7 +134,7 @@ class RecoveredTick:
     """Why a log skipped a command, if it did."""
     stalled: TickFailed | None = None
     """Why a log has stalled in a command, if it has."""
-    skipped_alone: int = 0
+    skipped_only_here: int = 0
     """How many commands a log that cannot stall has skipped for a fault of this machine."""
     skipped_commands: Sequence[SkippedCommands] = ()
 
@@ -155,27 +159,28 @@ def recover_failed_tick(
     skips: Sequence[str] = (),
     suspend: Suspend = lambda failure, last_resort: [],
     stalls: Stalls | None = None,
-    spare_rows: Callable[[TickFailed], list[Arrival]] = lambda failure: [],
+    suspend_for_arrivals: Callable[[TickFailed], list[Arrival]] = lambda failure: [],
     before_retry: BeforeRetry = lambda rejected, skipped: None,
 ) -> RecoveredTick:
     """Take the tick that failed with `failure`, without the rows that make it fail.
 
     `number` is the tick's number, and `skips` are the program's `skip_inputs`.  `suspend` returns
-    the rows that suspend a view which fails.  Raise UnrecoverableTick if the tick fails without any
-    row, and neither skipping nor suspending helps.  For `spare_rows`, see `SuspendedViews`.
+    the rows that suspend a view which fails.  `suspend_for_arrivals` returns those that suspend a
+    view of a stream, so that the arrived rows need not be rejected.  Raise UnrecoverableTick if the
+    tick fails without any row, and neither skipping nor suspending helps.
     """
     arrivals = evaluator.arrivals()
     has_met_fault = bool(stalls and stalls.watch.faults)
     remedies = _RemedySearch(evaluator, now, skips, suspend, stalls)
-    skipping = remedies.find()
-    of_logs = remedies.skipped, remedies.stalled, remedies.skipped_alone, remedies.commands
+    remedy_rows = remedies.find()
+    log_outcomes = remedies.skipped, remedies.stalled, remedies.skipped_only_here, remedies.commands
     if stalls:
         stalls.watch.stop_interrupting()  # only functions that a command calls have a time limit
-    if skipping or has_met_fault or not arrivals:  # a function may have failed only once
-        evaluator.set_arrivals([*skipping, *arrivals])
+    if remedy_rows or has_met_fault or not arrivals:  # a function may have failed only once
+        evaluator.set_arrivals([*remedy_rows, *arrivals])
         before_retry([], remedies.commands)
         try:
-            return RecoveredTick(evaluator.tick(now), [], [], *of_logs)
+            return RecoveredTick(evaluator.tick(now), [], [], *log_outcomes)
         except TickFailed as other:
             failure = other
     rejected: list[RejectedRow] = []
@@ -183,15 +188,17 @@ def recover_failed_tick(
     searches: Counter[str] = Counter()
 
     def probe(rows: Sequence[Arrival]) -> TickFailed | None:
-        return evaluator.probe(now, [*skipping, *rows])
+        return evaluator.probe(now, [*remedy_rows, *rows])
 
     while True:
-        if sparing := [row for row in spare_rows(failure) if row not in skipping]:
-            skipping += sparing
+        if sparing := [row for row in suspend_for_arrivals(failure) if row not in remedy_rows]:
+            remedy_rows += sparing
         elif is_too_large(failure):
             failures.append(failure)
             rejected += rejected_rows.add(arrivals, number, str(failure))
             arrivals = _no_vote_replacements(evaluator, arrivals)
+        elif not arrivals:  # a function fails only now and then
+            raise UnrecoverableTick(failure)
         else:
             blamed = _rows_to_blame(probe, arrivals, failure, searches)
             for place, why in blamed.items():
@@ -201,10 +208,10 @@ def recover_failed_tick(
             arrivals = kept + _no_vote_replacements(
                 evaluator, [arrivals[place] for place in blamed]
             )
-        evaluator.set_arrivals([*skipping, *arrivals])
+        evaluator.set_arrivals([*remedy_rows, *arrivals])
         before_retry(rejected, remedies.commands)
         try:
-            return RecoveredTick(evaluator.tick(now), rejected, failures, *of_logs)
+            return RecoveredTick(evaluator.tick(now), rejected, failures, *log_outcomes)
         except TickFailed as again:
             if not arrivals:
                 raise UnrecoverableTick(again) from again
@@ -236,14 +243,14 @@ def _rows_to_blame(
     length, why = _shortest_failing_prefix(probe, arrivals, failure)
     collection = arrivals[length - 1][0]
     searches[collection] += 1
-    if searches[collection] <= LIMIT:
+    if searches[collection] <= MOST_SEARCHES:
         return {length - 1: why}
     places = [place for place, (name, _) in enumerate(arrivals) if name == collection]
-    if searches[collection] == LIMIT + 1:
+    if searches[collection] == MOST_SEARCHES + 1:
         alone = {place: found for place in places if (found := probe([arrivals[place]]))}
         if alone:
             return alone
-    rest = f"one of the rest of {collection} in a batch in which {LIMIT} of its rows failed"
+    rest = f"one of the rest of {collection} in a batch in which {MOST_SEARCHES} of its rows failed"
     failure = TickFailed(why.rule, why.rows, f"{why.message} ({rest})", why.span, why.cause)
     return dict.fromkeys(places, failure)
 
@@ -265,7 +272,12 @@ Ranges = dict[str, list[tuple[int, int]]]
 
 
 class _RemedySearch:
-    """Finds the input rows that let a tick succeed if it fails even without arrivals."""
+    """Finds the input rows that let a tick succeed if it fails even without arrivals.
+
+    It first suspends the failing views that no command needs.  Then it finds the commands to blame,
+    and skips them, or stalls their log.  If the tick fails even without any command, it suspends
+    views that commands need, too.  Each try is a *probe*: a tick whose effects are discarded.
+    """
 
     def __init__(
         self,
@@ -286,19 +298,19 @@ class _RemedySearch:
         self._has_met_fault = False
         self.skipped: TickFailed | None = None
         self.stalled: TickFailed | None = None
-        self.skipped_alone = 0
+        self.skipped_only_here = 0
         self.commands: list[SkippedCommands] = []
 
     def find(self) -> list[Arrival]:
         """Return the rows that suspend views, skip commands and stall logs."""
         while True:
             try:
-                return self._find_next_remedy()
-            except _NoCommand:
+                return self._find_remedy_rows()
+            except _InterruptedOutsideCommand:
                 assert self._stalls is not None
                 self._stalls.watch.stop_interrupting()
 
-    def _find_next_remedy(self) -> list[Arrival]:
+    def _find_remedy_rows(self) -> list[Arrival]:
         while (failure := self._probe([])) is not None:
             more = [] if self._is_interruption(failure) else self._suspension_rows(failure, False)
             if not more:
@@ -306,7 +318,7 @@ class _RemedySearch:
                     return self._suspending + self._skipping_rows(failure)
                 except UnrecoverableTick as stuck:  # a view may fail as well
                     if self._is_interruption(failure) or self._is_interruption(stuck.failure):
-                        raise _NoCommand from None
+                        raise _InterruptedOutsideCommand from None
                     if not (more := self._suspension_rows(stuck.failure, True)):
                         raise
                     self._faulty_view = self._faulty_view or self._machine_fault(stuck.failure)
@@ -340,11 +352,11 @@ class _RemedySearch:
         skips = self._skips
         if not skips or (is_too_large(failure) and LOCAL_SKIP not in skips and not self._stalls):
             raise UnrecoverableTick(failure)
-        ranges: Ranges = {name: [(0, ALL)] for name in skips}
+        ranges: Ranges = {name: [(0, END_RANK)] for name in skips}
         if (without_commands := self._probe(_skip_rows(ranges))) is not None:
             raise UnrecoverableTick(without_commands)
         stalling: list[Arrival] = []
-        self.skipped_alone = 0
+        self.skipped_only_here = 0
         for name in skips:
             blamed = _ranks_to_blame(partial(self._succeeds_with_skips, ranges, name))
             if self._has_met_fault and name != LOCAL_SKIP:
@@ -371,8 +383,8 @@ class _RemedySearch:
         """Return the rows that make a log stall in the `blamed` commands with a local fault."""
         assert self._stalls is not None
         faults = {}
-        for place, (rank, end) in enumerate(blamed[:LIMIT]):
-            why = self._probe(_skip_rows({**ranges, name: [*blamed[:place], (end, ALL)]}))
+        for place, (rank, end) in enumerate(blamed[:MOST_SEARCHES]):
+            why = self._probe(_skip_rows({**ranges, name: [*blamed[:place], (end, END_RANK)]}))
             if fault := self._machine_fault(why):
                 faults[rank] = fault
         if faults and self._can_stall(name):
@@ -385,13 +397,13 @@ class _RemedySearch:
         for fault in faults.values():
             if is_too_large(fault) or self._is_interruption(fault):
                 raise UnrecoverableTick(fault)
-        self.skipped_alone += len(faults)
+        self.skipped_only_here += len(faults)
         return []
 
     def _with_failures(self, ranges: Ranges) -> Iterator[SkippedCommands]:
         """Yield each range of skipped commands, with the way in which it fails."""
         for name in self._skips:
-            if ranges[name] == [(0, ALL)]:
+            if ranges[name] == [(0, END_RANK)]:
                 continue  # this log stalls, and will deliver its commands again
             for blamed in ranges[name]:
                 others = [other for other in ranges[name] if other != blamed]
@@ -412,7 +424,7 @@ class _RemedySearch:
         return blames
 
 
-class _NoCommand(Exception):
+class _InterruptedOutsideCommand(Exception):
     """A function was interrupted, and no log can stall for it."""
 
 
@@ -427,18 +439,22 @@ def _ranks_to_blame(succeeds: Callable[[list[tuple[int, int]]], bool]) -> list[t
     """
     skipped: list[tuple[int, int]] = []
     while not succeeds(skipped):
-        if len(skipped) == LIMIT:
-            return [*skipped, (skipped[-1][1], ALL)]
+        if len(skipped) == MOST_SEARCHES:
+            return [*skipped, (skipped[-1][1], END_RANK)]
         start = skipped[-1][1] if skipped else 0
         good = start  # the commands before `good` do no harm
         step = 1
-        while succeeds([*skipped, (good + step, ALL)]):
+        while succeeds([*skipped, (good + step, END_RANK)]):
             good = good + step
             step = 2 * step
+            if good >= END_RANK:  # a function has failed once, and no command is to blame
+                return skipped
         bad = good + step
         while bad - good > 1:
             middle = (good + bad) // 2
-            good, bad = (middle, bad) if succeeds([*skipped, (middle, ALL)]) else (good, middle)
+            good, bad = (
+                (middle, bad) if succeeds([*skipped, (middle, END_RANK)]) else (good, middle)
+            )
         skipped.append((good, bad))
     return skipped
 

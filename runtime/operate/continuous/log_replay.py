@@ -268,7 +268,7 @@ class _ReplayReplica:
             )
         except UnrecoverableTick as fault:
             raise self._replay_error(fault) from fault
-        if recovery.stalled or recovery.rejected or recovery.skipped_alone:
+        if recovery.stalled or recovery.rejected or recovery.skipped_only_here:
             raise self._replay_error(recovery.stalled or failure)
         self._stalls.end_search()
         return single_tick_series(recovery.tick)

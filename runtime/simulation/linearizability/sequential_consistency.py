@@ -5,13 +5,13 @@ process must come in the order in which that process did them.  Real time plays 
 return an old value, even if the write of a new one had already been answered (Lamport, "How to Make
 a Multiprocessor Computer That Correctly Executes Multiprocess Programs", 1979).
 
-All keys must be judged together.  Each of two registers can be sequentially consistent alone, and
+All keys must be judged together.  Each of two registers can be sequentially consistent alone, while
 both together are not.
 
 Every linearizable history is sequentially consistent, so that is checked first.  Otherwise the
 search builds an order, as in `linearizable.py`.  Its state is the position of each process and the
-states of all keys.  It prefers the order of the answers.  It never replaces a state that another
-process must still read and that no operation can bring back.
+states of all keys.  It first tries the operation that was answered earliest.  It never replaces a
+state that another process must still read and that no operation can bring back.
 """
 
 from __future__ import annotations
@@ -42,7 +42,8 @@ from bloomish.runtime.simulation.linearizability.models import (
     json_text,
 )
 
-LAST = 1 << 62
+NEVER_ANSWERED = 1 << 62
+"""The time of an answer that has not come."""
 _T = TypeVar("_T")
 
 
@@ -70,7 +71,7 @@ def check_sequential_consistency(
     states: int = STATES,
     seconds: float = SECONDS,
 ) -> HistoryJudgement:
-    """Judge a history, all keys together."""
+    """Judge a history, all keys together.  `states` and `seconds` limit the search."""
     started = time.monotonic()
     stronger = linearizable(history, model, initial, states=states // 2, seconds=seconds / 2)
     if stronger.verdict == "yes":
@@ -100,31 +101,34 @@ class _SequentialSearch:
             key = self.keys.setdefault(json_text(operation.key), len(self.keys))
             if effect is not None:
                 lanes.setdefault(operation.process, []).append(_ProcessStep(operation, effect, key))
-        self.lanes = list(lanes.values())
+        self.steps_by_process = list(lanes.values())
         # An operation of unknown outcome is the last one of its process, and may never take effect.
-        self.ends = tuple(len(lane) - (lane[-1].operation.outcome == "open") for lane in self.lanes)
+        self.ends = tuple(
+            len(lane) - (lane[-1].operation.outcome == "open") for lane in self.steps_by_process
+        )
         self.order: tuple[ClientOperation, ...] = ()
         self._farthest = -1
-        steps = [step for lane in self.lanes for step in lane]
-        self._needed = Counter(
+        steps = [step for lane in self.steps_by_process for step in lane]
+        # By key and state: how many steps outside the order must find that state, or produce it.
+        self._pending_readers = Counter(
             (step.key, step.effect.needs) for step in steps if step.operation.outcome == "ok"
         )
-        self._makers = Counter((step.key, step.effect.makes) for step in steps)
+        self._pending_writers = Counter((step.key, step.effect.makes) for step in steps)
         # The keys for which it is known which states can still be reached.
-        self._known = set(self.keys.values()) - {
+        self._keys_with_known_writes = set(self.keys.values()) - {
             step.key for step in steps if not step.effect.only_reads and step.effect.makes is None
         }
         self._stuck: tuple[_SearchFrame, DeadEnd] | None = None
 
     def run(self, state: ObjectState, budget: SearchBudget) -> HistoryVerdict:
-        positions = (0,) * len(self.lanes)
+        positions = (0,) * len(self.steps_by_process)
         stack = [self._make_frame(positions, (state,) * len(self.keys), None)]
         seen = {(positions, stack[0].states)}
         while stack:
             frame = stack[-1]
             if all(at >= end for at, end in zip(frame.positions, self.ends, strict=True)):
                 self.order = tuple(
-                    open_frame.placed.operation for open_frame in stack if open_frame.placed
+                    ancestor.placed.operation for ancestor in stack if ancestor.placed
                 )
                 return "yes"
             if not frame.choices:
@@ -134,7 +138,7 @@ class _SequentialSearch:
                     self._update_counters(frame.placed, 1)
                 continue
             lane = frame.choices.pop()
-            step = self.lanes[lane][frame.positions[lane]]
+            step = self.steps_by_process[lane][frame.positions[lane]]
             before = frame.states[step.key]
             after = step.effect.after(before)
             if after is None or (after == before and step.operation.outcome == "open"):
@@ -159,15 +163,16 @@ class _SequentialSearch:
     def _update_counters(self, step: _ProcessStep, change: int) -> None:
         """Update the counters when `step` is added to the order (`change` is -1) or removed (1)."""
         if step.operation.outcome == "ok":
-            self._needed[step.key, step.effect.needs] += change
-        self._makers[step.key, step.effect.makes] += change
+            self._pending_readers[step.key, step.effect.needs] += change
+        self._pending_writers[step.key, step.effect.makes] += change
 
     def _destroys_needed_state(self, step: _ProcessStep, state: ObjectState) -> bool:
         """Return whether another operation still needs `state`, and no operation can restore it."""
-        if step.key not in self._known or self._makers[step.key, state]:
+        if step.key not in self._keys_with_known_writes or self._pending_writers[step.key, state]:
             return False
-        needed = self._needed[step.key, state]
-        return needed > (step.operation.outcome == "ok" and step.effect.needs == state)
+        needed = self._pending_readers[step.key, state]
+        is_own_need = step.operation.outcome == "ok" and step.effect.needs == state
+        return needed - int(is_own_need) > 0
 
     def _make_frame(
         self,
@@ -175,8 +180,14 @@ class _SequentialSearch:
         states: tuple[ObjectState, ...],
         placed: _ProcessStep | None,
     ) -> _SearchFrame:
-        choices = [lane for lane, at in enumerate(positions) if at < len(self.lanes[lane])]
-        choices.sort(key=lambda lane: -(self.lanes[lane][positions[lane]].operation.end or LAST))
+        choices = [
+            lane for lane, at in enumerate(positions) if at < len(self.steps_by_process[lane])
+        ]
+        choices.sort(
+            key=lambda lane: (
+                -(self.steps_by_process[lane][positions[lane]].operation.end or NEVER_ANSWERED)
+            )
+        )
         return _SearchFrame(positions, states, choices, placed)
 
     def _record_dead_end(self, stack: Sequence[_SearchFrame]) -> None:
@@ -188,9 +199,9 @@ class _SequentialSearch:
                 f"{key}: {self.model.show(frame.states[place])}" for key, place in self.keys.items()
             )
             order = tuple(
-                open_frame.placed.operation
-                for open_frame in stack[-SHOWN_OPERATIONS:]
-                if open_frame.placed
+                ancestor.placed.operation
+                for ancestor in stack[-SHOWN_OPERATIONS:]
+                if ancestor.placed
             )
             self._stuck = (frame, DeadEnd(shown, order, len(stack) - 1))
 
@@ -200,15 +211,15 @@ class _SequentialSearch:
         frame, dead_end = self._stuck
         left = [
             step
-            for lane, at, end in zip(self.lanes, frame.positions, self.ends, strict=True)
+            for lane, at, end in zip(self.steps_by_process, frame.positions, self.ends, strict=True)
             for step in lane[at:end]
         ]
         waiting = [
             lane[at]
-            for lane, at, end in zip(self.lanes, frame.positions, self.ends, strict=True)
+            for lane, at, end in zip(self.steps_by_process, frame.positions, self.ends, strict=True)
             if at < end
         ]
-        waiting.sort(key=lambda step: step.operation.end or LAST)
+        waiting.sort(key=lambda step: step.operation.end or NEVER_ANSWERED)
         cause = waiting[0]
         if cause.effect.after(frame.states[cause.key]) is not None:
             # The operation fits, but another one must still read the state that it would replace.

@@ -1,4 +1,4 @@
-"""Each mechanism is a type of its own, and nothing else knows the mechanisms by name."""
+"""Each mechanism is a type of its own.  Only the audit and the judge know their names."""
 
 import ast
 import json

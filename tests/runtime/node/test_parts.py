@@ -37,9 +37,9 @@ from bloomish.runtime.node.replica.log_state import (
 )
 from bloomish.runtime.node.step.durable_delivery import SENT, TABLES
 from bloomish.runtime.node.step.tick_recovery import (
-    ALL,
-    KEEP,
-    LIMIT,
+    END_RANK,
+    MOST_KEPT_ROWS,
+    MOST_SEARCHES,
     RejectedRows,
     UnrecoverableTick,
     recover_failed_tick,
@@ -266,6 +266,32 @@ def test_a_tick_that_fails_by_what_a_log_delivers_goes_on_without_it() -> None:
     assert skipped == [("order.skip", (3, 4)), ("order.skip", (5, 6))]
 
 
+def test_a_function_that_fails_only_once_gets_no_command_skipped() -> None:
+    class Flaky(Delivering):
+        bad = frozenset()
+        commands = 3
+        probes = 0
+
+        def probe(self, now, rows):
+            self.probes += 1
+            return failure if self.probes in (1, 3) else super().probe(now, rows)
+
+    failure = TickFailed("rule", (), "it has failed once")
+    flaky = Flaky([], lambda numbers: False)
+    recover_failed_tick(flaky, RejectedRows(), failure, 0.0, 7, ["order.skip"])
+    assert flaky.arrivals() == [] and flaky.probes < 100
+
+
+def test_a_tick_without_rows_that_fails_again_after_a_good_probe_stops_the_node() -> None:
+    class Flaky(Picky):
+        def tick(self, now):
+            raise failure
+
+    failure = TickFailed("rule", (), "it fails now and then")
+    with pytest.raises(UnrecoverableTick, match="now and then"):
+        recover_failed_tick(Flaky([], lambda numbers: False), RejectedRows(), failure, 0.0, 7)
+
+
 def test_after_many_commands_that_fail_a_log_skips_the_rest() -> None:
     class Failing(Delivering):
         bad = frozenset(range(0, 200, 2))
@@ -276,14 +302,17 @@ def test_after_many_commands_that_fail_a_log_skips_the_rest() -> None:
     assert failure is not None
     recover_failed_tick(picky, RejectedRows(), failure, 0.0, 7, ["order.skip"])  # type: ignore[arg-type]
     skipped = [row for _, row in picky.arrivals()]
-    assert len(skipped) == LIMIT + 1
-    assert skipped[-2:] == [(2 * LIMIT - 2, 2 * LIMIT - 1), (2 * LIMIT - 1, ALL)]
+    assert len(skipped) == MOST_SEARCHES + 1
+    assert skipped[-2:] == [
+        (2 * MOST_SEARCHES - 2, 2 * MOST_SEARCHES - 1),
+        (2 * MOST_SEARCHES - 1, END_RANK),
+    ]
 
 
 def test_above_the_limit_each_row_that_fails_alone_goes() -> None:
-    picky = Picky(range(LIMIT + 40), lambda numbers: any(n >= 2 for n in numbers))
+    picky = Picky(range(MOST_SEARCHES + 40), lambda numbers: any(n >= 2 for n in numbers))
     rejected, taken = recovered(picky)
-    assert (len(rejected), taken) == (LIMIT + 38, 2)
+    assert (len(rejected), taken) == (MOST_SEARCHES + 38, 2)
 
 
 def test_a_tick_that_fails_without_arrivals_is_stuck() -> None:
@@ -324,11 +353,11 @@ def test_only_the_input_of_an_ordered_log_skips_commands() -> None:
 
 def test_the_shelf_keeps_the_newest_and_gives_back_what_is_asked_for() -> None:
     rejected_rows = RejectedRows()
-    rejected_rows.add([("c", (n,)) for n in range(KEEP + 10)], 1, "why")
-    assert (len(rejected_rows.rows), rejected_rows.total) == (KEEP, KEEP + 10)
+    rejected_rows.add([("c", (n,)) for n in range(MOST_KEPT_ROWS + 10)], 1, "why")
+    assert (len(rejected_rows.rows), rejected_rows.total) == (MOST_KEPT_ROWS, MOST_KEPT_ROWS + 10)
     assert rejected_rows.rows[0].row == (10,)
     assert [one.row for one in rejected_rows.take([11, 13])] == [(10,), (12,)]
-    assert len(rejected_rows.take()) == KEEP - 2
+    assert len(rejected_rows.take()) == MOST_KEPT_ROWS - 2
     assert rejected_rows.rows == []
 
 

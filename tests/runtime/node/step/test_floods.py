@@ -5,7 +5,11 @@ import pytest
 from bloomish import Key, Program, compile, input, table, variables
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
-from bloomish.runtime.node.step.tick_recovery import LIMIT, RejectedRows, recover_failed_tick
+from bloomish.runtime.node.step.tick_recovery import (
+    MOST_SEARCHES,
+    RejectedRows,
+    recover_failed_tick,
+)
 
 k, v = variables("k v")
 
@@ -24,7 +28,7 @@ def test_only_the_input_to_blame_loses_rows(key, owners):
     """Rows that contradict a fact fail alone.  Rivals do not, so the rest of their input goes."""
     made = compile(Site)
     node = ReferenceEvaluator(made.program, made.externals)
-    claims = [("claim", (key, n)) for n in range(LIMIT + 5)] + [("claim", (2, 2))]
+    claims = [("claim", (key, n)) for n in range(MOST_SEARCHES + 5)] + [("claim", (2, 2))]
     node.set_arrivals([("ask", (1,)), *claims, ("visit", (2,))])
     with pytest.raises(TickFailed) as failed:
         node.tick()

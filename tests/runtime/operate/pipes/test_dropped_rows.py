@@ -7,7 +7,7 @@ import pytest
 from bloomish import connect
 from bloomish.cli.main import run
 from bloomish.ir.sink_collections import KEPT
-from bloomish.runtime.node.step.tick_recovery import LIMIT
+from bloomish.runtime.node.step.tick_recovery import MOST_SEARCHES
 from tests.runtime.operate.pipes.pipeline import Pipeline, wait_until
 
 pytestmark = pytest.mark.slow
@@ -91,7 +91,7 @@ def test_a_replicated_node_keeps_its_dropped_rows_through_a_failover(tmp_path):
 
 
 def test_many_failing_rows_of_one_time_cost_no_other_row(tmp_path):
-    items = [f"item {n:03}" for n in range(3 * LIMIT)]
+    items = [f"item {n:03}" for n in range(3 * MOST_SEARCHES)]
     with Pipeline(tmp_path, BOXES, ["node-0"]) as pipeline:
         append(pipeline, ([item, 1, 1, 1] for item in items))
         append(pipeline, ([item, 1, n % 2, 2] for n, item in enumerate(items)))

@@ -21,7 +21,7 @@ from bloomish import (
     tick_number,
     variables,
 )
-from bloomish.runtime.node.step.tick_recovery import LIMIT
+from bloomish.runtime.node.step.tick_recovery import MOST_SEARCHES
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.node_states import explored_nodes
 from bloomish.runtime.simulation.explore.outcomes import compare_endings, compare_replicas, outcomes
@@ -160,9 +160,10 @@ class Dividing(Program):
 def test_the_rest_of_a_batch_is_rejected_for_the_reason_that_was_found_last() -> None:
     """The first row makes the rule fail, and the others but one have a key conflict."""
     (node,), _registry = explored_nodes(nodes(Dividing, "a"))
-    rows = [("put", (number, min(number, 1))) for number in range(LIMIT + 5)]
+    rows = [("put", (number, min(number, 1))) for number in range(MOST_SEARCHES + 5)]
     _tick, rejected = node.tick(list(rows), 0.0)
-    assert Counter(name for name, _row in rejected) == {"failing put": 1, "rejected put": LIMIT + 4}
+    names = Counter(name for name, _row in rejected)
+    assert names == {"failing put": 1, "rejected put": MOST_SEARCHES + 4}
 
 
 def test_explorations_share_the_nodes_that_they_are_given() -> None:
