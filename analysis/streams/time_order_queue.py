@@ -173,7 +173,7 @@ def _tie_breaker(queue: TimeOrderQueue, entry: CollectionName, row: Sequence[ir.
     if not queue.sequences:
         return ir.Const(rank)
     if (own := queue.sequences.get(entry)) is None:
-        return ir.TupleExpr((ir.Const(rank), ir.Const(0)))
+        return ir.Const((rank, 0))
     shared = min(
         queue.entries.index(other)
         for other, sequence in queue.sequences.items()

@@ -121,7 +121,7 @@ def _read_tie(tie: ir.Expr, source: ir.Atom) -> tuple[object, int | None]:
     match tie:
         case ir.TupleExpr((ir.Const(rank), ir.Var() as sequence)):
             return rank, source.args.index(sequence)
-        case ir.TupleExpr((ir.Const(rank), _)) | ir.Const(rank):
+        case ir.Const((rank, _)) | ir.Const(rank):
             return rank, None
     raise AssertionError(tie)
 

@@ -9,7 +9,8 @@ from typing import Literal
 
 import pytest
 
-from bloomish import BloomishError, ProgramError, connect, coordinate, ir
+from bloomish import BloomishError, ProgramError, check, connect, coordinate, ir
+from bloomish.cli.main import run as run_command
 from bloomish.notation.columns import parse_column
 from bloomish.runtime.input.source_partitions import Partition
 from bloomish.runtime.input.time_parsing import TimeParser
@@ -197,6 +198,16 @@ def test_the_plan_says_how_ties_are_broken():
     assert "by the values of the rows" in plan_of(plain)
     lost = SHOP.replace("Wire.drop(node, who, t, s)", "Wire.drop(node, who, t, 0)")
     assert "carries the changes of customer without their order" in plan_of(lost)
+
+
+@pytest.mark.slow
+def test_the_printed_program_is_proved(tmp_path):
+    (tmp_path / "shop.py").write_text(SHOP)
+    assert (
+        run_command(["coordinate", str(tmp_path / "shop.py"), "-o", str(tmp_path / "printed.py")])
+        == 0
+    )
+    assert check(str(tmp_path / "printed.py")).status == 0
 
 
 @pytest.mark.slow
