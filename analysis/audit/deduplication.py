@@ -10,7 +10,7 @@ from bloomish.analysis.audit.messages import Message, writers_of
 from bloomish.analysis.audit.needs import Need
 from bloomish.analysis.audit.once import changed_by_a_copy
 from bloomish.analysis.audit.terms import Term
-from bloomish.analysis.audit.writes import increments
+from bloomish.analysis.audit.writes import increments, is_idempotent
 
 
 def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]:
@@ -73,17 +73,16 @@ def _mechanism_for(mechanisms: Mechanisms, message: Message) -> str:
 
 
 def _are_senders_told_apart(rules: Rules, message: Message) -> bool:
-    """Return whether a write uses a row's signature, and none overwrites another sender's row."""
+    """Return whether each write that a second row could change depends on who has signed it."""
     signatures = {message.row[place] for place in message.signatures}
-    is_used = False
-    for later in message.consequences():
-        for write in later.arrival.writes:
-            is_blind = write.rule.op == "<+-" and not write.reads
-            if is_blind and not _contains(later, rules.key_of(write), signatures):
-                return False
-            tested = (term for test in write.tests for term in test.terms)
-            is_used |= _contains(later, (*write.row, *tested), signatures)
-    return is_used
+    writes = [(later, write) for later in message.consequences() for write in later.arrival.writes]
+    signed = {write.head for later, write in writes if _contains(later, write.row, signatures)}
+    for later, write in writes:
+        tested = [term for test in write.tests for term in test.terms]
+        is_aware = _contains(later, (*rules.key_of(write), *tested), signatures)
+        if not (is_aware or write.reads & signed or is_idempotent(rules, later.arrival, write)):
+            return False
+    return bool(signatures)
 
 
 def _contains(message: Message, terms: Iterable[Term], values: Set[Term]) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence, Set
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from bloomish import ir
@@ -238,23 +238,36 @@ class Rules:
             return
         if len(found) == MOST_EFFECTS:
             raise NotUnderstood(f"all that a row of {arrival.name} does", effect.rule.span)
-        reads = self._tables_behind(arrival, (test.collection for test in effect.tests))
-        negated = (test.collection for test in effect.tests if test.negated)
-        negates = self._tables_behind(arrival, negated)
-        found.append(Effect(effect.rules, effect.head, effect.row, effect.tests, reads, negates))
-
-    def _tables_behind(self, arrival: Arrival, names: Iterable[str]) -> frozenset[str]:
-        """Return the changing tables that decide the rows of some collections, in a row's tick."""
         own = reachable([arrival.name] if arrival.name in self.declared else [], self._views_of)
+        behind = self._behind(own, (test.collection for test in effect.tests))
+        negated = [test.collection for test in effect.tests if test.negated]
+        for name in behind:
+            for role, rule in self._deciding_rules(own, name):
+                negated += set(self.read_by(role, rule)) - self.needed_by(role, rule)
+        reads = self._changing_tables(behind)
+        negates = self._changing_tables(self._behind(own, negated))
+        found.append(replace(effect, reads=reads, negates=negates))
+
+    def _changing_tables(self, names: set[str]) -> frozenset[str]:
+        return frozenset(name for name in names & self.changing if self.kind(name) == "table")
+
+    def _behind(self, own: Set[str], names: Iterable[str]) -> set[str]:
+        """Return some collections, and all that decide them in the tick of the events `own`."""
 
         def sources(name: str) -> Iterator[str]:
-            for role, rule in self.producers[name] if self.kind(name) != "channel" else ():
-                events = self.needed_by(role, rule) & self.events
-                if not events or (self.kind(name) in VIEWS and events & own):
-                    yield from self.read_by(role, rule)
+            for role, rule in self._deciding_rules(own, name):
+                yield from self.read_by(role, rule)
 
-        behind = reachable(filter(None, names), sources)
-        return frozenset(name for name in behind & self.changing if self.kind(name) == "table")
+        return reachable(filter(None, names), sources)
+
+    def _deciding_rules(self, own: Set[str], name: str) -> Iterator[tuple[str, ir.Rule]]:
+        """Yield a collection's standing rules.  For a view, add those that `own` events fire."""
+        if self.kind(name) == "channel":
+            return
+        for role, rule in self.producers[name]:
+            events = self.needed_by(role, rule) & self.events
+            if not events or (self.kind(name) in VIEWS and events & own):
+                yield role, rule
 
     def _views_of(self, name: str) -> Iterator[str]:
         heads = (self.names[role, rule.head] for role, rule in self.readers[name])

@@ -168,7 +168,7 @@ def _messages_sent_by(rules: Rules, cause: Message) -> Iterator[Message]:
 def _is_used_up(rules: Rules, arrival: Arrival, send: Effect) -> bool:
     """Return whether the tick that sends a row also keeps the next tick from sending it again.
 
-    That tick deletes the row from an outbox, marks it with a constant, or notes it as sent.
+    That tick deletes the row from an outbox, notes it as sent, or moves a cursor past it.
     """
     tested = {(test.collection, test.negated) for test in send.tests}
     for write in arrival.writes:
@@ -180,8 +180,26 @@ def _is_used_up(rules: Rules, arrival: Arrival, send: Effect) -> bool:
         )
         if has_other_reason or exclude_each_other(write.tests, send.tests):
             continue
-        values = set(write.row) - set(rules.key_of(write))
-        is_reset = write.rule.op == "<+-" and any(value.kind == "constant" for value in values)
-        if write.head in (send.reads if write.rule.op == "<-" or is_reset else send.negates):
+        if write.rule.op == "<+-" and _moves_on(rules, write, send):
+            return True
+        if write.head in (send.reads if write.rule.op == "<-" else send.negates):
             return True
     return False
+
+
+def _moves_on(rules: Rules, overwrite: Effect, send: Effect) -> bool:
+    """Return whether an overwrite sets a status, or moves a cursor over another table."""
+    table = overwrite.head
+    places = set(range(len(overwrite.row))) - set(rules.key_places(table))
+    values = [overwrite.row[place] for place in places]
+    if table not in send.reads or any(value.has("clock") for value in values):
+        return False
+    cursor = {f"{table} {place}" for place in places}
+    for test in send.tests:
+        stored = {
+            part.name for term in test.terms for part in term.parts() if part.kind == "stored"
+        }
+        collections = {test.collection, *(name.partition(" ")[0] for name in stored)}
+        if stored & cursor and collections & rules.changing - {table}:
+            return True
+    return any(value.kind == "constant" for value in values)

@@ -88,7 +88,7 @@ def _is_sum(value: Term) -> bool:
 
 
 def guards_of(rules: Rules, effect: Effect) -> set[Test]:
-    """Return the tests of an effect that the state of its node can fail.
+    """Return the tests of an effect that the state or the facts of its node can fail.
 
     Fetching the value of a key is no guard, unless rows are deleted.  Nor is a delete of whatever
     row is there.
@@ -96,10 +96,10 @@ def guards_of(rules: Rules, effect: Effect) -> set[Test]:
     guards = set()
     for test in effect.tests:
         name = test.collection
-        if name not in rules.changing:
-            is_guard = test.has("stored")
-        elif test.negated:
+        if name and test.negated:
             is_guard = True
+        elif name not in rules.changing:
+            is_guard = test.has("stored")
         elif name in rules.events:
             is_guard = False
         else:
@@ -119,11 +119,18 @@ def _may_miss(rules: Rules, effect: Effect, lookup: Test) -> bool:
     )
     if effect.rule.op == "<-" and effect.head == name:
         return is_matched
-    is_deleted = any(rule.op == "<-" for _, rule in rules.producers[name])
+    is_deleted = any(rule.op == "<-" for _, rule in rules.producers[name]) or (
+        rules.kind(name) != "table" and any(map(_filters, rules.producers[name]))
+    )
     only_tests = not any(
         part.name.startswith(f"{name} ") for term in lookup.terms for part in term.parts()
     )
     return is_matched or is_deleted or only_tests
+
+
+def _filters(producer: tuple[str, ir.Rule]) -> bool:
+    """Return whether the rule of a view does more than to show or aggregate one collection."""
+    return len(producer[1].body) > 1
 
 
 def refusable_writes(rules: Rules, writes: Sequence[Effect]) -> list[Effect]:

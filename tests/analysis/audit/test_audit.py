@@ -110,7 +110,41 @@ def test_a_timer_behind_a_log_needs_the_count_of_its_firings():
 
 
 OUTBOX = "seen(k, v) <+ move(_, _, k, v); c(x, k, v) <~ seen(k, v) & servers(x)"
+FLUSH = """  server:
+    seen(k, v) <= a(_, k, v)
+  client:
+    noted(k, v) <= put(k, v)
+    {}
+"""
 QUESTIONS = {
+    "a cursor passes each row once": (
+        FLUSH.format(
+            "a(x, k, v) <~ beat(_) & noted(k, v) & value(0, n) & (k > n) & servers(x); "
+            "value(0, max_(k)) <+- beat(_) & noted(k, _)"
+        ),
+        "no row of Wire.a may be lost",
+    ),
+    "a view hides the rows that were sent": (
+        FLUSH.format(
+            "view(k, v) <= noted(k, v) & notin(gone(k, v)); gone(k, v) <+ beat(_) & view(k, v); "
+            "a(x, k, v) <~ beat(_) & view(k, v) & servers(x)"
+        ),
+        "no row of Wire.a may be lost",
+    ),
+    "a view hides the refusal": (
+        bank(line="pass").replace(
+            "value(k, n) & (n >= v)", "view(k, n); view(k, n) <= value(k, n) & (n > 0)"
+        ),
+        "whether Wire.b takes effect",
+    ),
+    "only a record has the signature": (
+        programs.replicas(
+            programs.SIGNING,
+            "acks = table(x=Address); acks(x) <= Wire.signed(_, x, _, _); "
+            "seen(k, v) <+ Wire.signed(_, _, k, v); seen(k, v) <- drop(k, v)",
+        ),
+        "must reach worker.seen once",
+    ),
     "no line": (bank(line="pass"), "whether Wire.b takes effect"),
     "apart names another channel": (
         bank("seen(k, v) <= c(_, k, v)", f'{OUTBOX}; assume("apart", a, c)'),
@@ -140,6 +174,14 @@ QUESTIONS = {
 def test_the_rules_alone_show_a_need(name):
     text, what = QUESTIONS[name]
     assert what in objections(unplanned(text))
+
+
+def test_a_retry_with_a_count_of_attempts_may_be_lost():
+    retry = (
+        "value(k, 0) <+ put(k, _); value(k, n + 1) <+- beat(_) & value(k, n) & (n < 5); "
+        "a(x, k, v) <~ beat(_) & value(k, n) & (n < 5) & noted(k, v) & servers(x)"
+    )
+    assert "may be lost" not in objections(unplanned(FLUSH.format(retry)))
 
 
 def test_a_guess_answers_a_question():
