@@ -43,7 +43,8 @@ class Effect:
         return self.rules[-1]
 
     def has_clock(self) -> bool:
-        return any(part.has("clock") for part in (*self.row, *self.tests))
+        tested = (term for test in self.tests for term in test.terms)
+        return any(term.has("clock") for term in (*self.row, *tested))
 
 
 @dataclass(eq=False)

@@ -17,7 +17,7 @@ from bloomish.analysis.audit.effects import Arrival, Effect, Rules
 from bloomish.analysis.audit.messages import Message
 from bloomish.analysis.audit.needs import NotUnderstood
 from bloomish.ir.origins import DELIVERY
-from bloomish.ir.walk import atoms_of
+from bloomish.ir.walk import atoms_of, walk
 from bloomish.notation.printer_layout import INSERTED
 
 QUEUE = "local order"
@@ -167,6 +167,12 @@ class Mechanisms:
             for atom in atoms_of(rule)
         )
 
+    def waits_in_memory(self, arrival: Arrival) -> bool:
+        """Return whether a queue keeps an arrival's rows where a crash loses them."""
+        label = ir.Const(arrival.name)
+        rules = self.programs[arrival.role].rules
+        return any(label in walk(rule) for rule in rules if rule.head.endswith(".volatile"))
+
     def has_module(self, role: str, source: str) -> bool:
         """Return whether a coordinated role embeds a class of `programs/log`."""
         return any(module.source == _LOG_MODULES + source for module in self.programs[role].modules)
@@ -199,7 +205,7 @@ class Mechanisms:
     def is_deduplicated(self, message: Message) -> bool:
         assert message.cause
         is_claimed = DEDUPLICATION in self._claimed(message.name, message.cause.role)
-        return is_claimed and not self._is_sent_as_written(message)
+        return is_claimed and not self._channel_of(message)
 
     def delivery(self, message: Message, level: Delivery) -> str:
         """Return the mechanism that gives a message at least this level, or ""."""
@@ -216,7 +222,7 @@ class Mechanisms:
             yield Delivery.ONCE, COMMIT
         for wait in sorted(claimed & {*WAITS, TIME_ORDER}):
             yield Delivery.FIFO, wait
-        if channel := self._is_sent_as_written(message):
+        if channel := self._channel_of(message):
             level = _level_of(channel) if claimed & {"delivery", DEDUPLICATION} else declared
             yield (
                 min(level, _level_of(channel)),
@@ -227,8 +233,8 @@ class Mechanisms:
         if declared == Delivery.FIFO and self.has_module(message.cause.role, "whole:Packer"):
             yield declared, "a FIFO channel"
 
-    def _is_sent_as_written(self, message: Message) -> ir.Collection | None:
-        """Return the message's channel in the coordinated sender, if its rule still sends on it."""
+    def _channel_of(self, message: Message) -> ir.Collection | None:
+        """Return a message's channel in the coordinated sender, unless it takes another way."""
         assert message.cause and message.send
         program = self.programs[message.cause.role]
         rule = message.send.rule

@@ -24,6 +24,9 @@ SURVIVORS = {
     ("second.floating_licences", "local order", "workstation"): (
         "a grant and a `close` in one tick act as if the grant came first"
     ),
+    ("second.meeting_rooms", "local order", "gateway"): (
+        "a request and a verdict in one tick act as if the request came first"
+    ),
     ("second.gpu_grants", "delivery", "office"): (
         "the row only reaches a table in memory, and passes no commit"
     ),

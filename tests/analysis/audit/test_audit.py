@@ -44,6 +44,13 @@ def without(plan, mechanism):
     return replace(plan, claims=claims)
 
 
+def with_server_rules(plan, change):
+    """Return a plan in which the coordinated program of the first role has other rules."""
+    server, *others = plan.coordinated.roles
+    server = replace(server, program=replace(server.program, rules=change(server.program.rules)))
+    return replace(plan, coordinated=replace(plan.coordinated, roles=(server, *others)))
+
+
 def test_the_audit_shares_no_code_with_the_planner():
     imported = set()
     for file in Path(package.__file__).parent.glob("*.py"):
@@ -101,12 +108,19 @@ def test_a_label_counts_only_if_the_program_has_the_mechanism(name):
 @pytest.mark.slow
 def test_a_timer_behind_a_log_needs_the_count_of_its_firings():
     plan = plan_of(programs.REFILL)
-    server, *others = plan.coordinated.roles
-    rules = tuple(rule for rule in server.program.rules if not rule.head.startswith("firings"))
-    server = replace(server, program=replace(server.program, rules=rules))
-    spoiled = replace(plan, coordinated=replace(plan.coordinated, roles=(server, *others)))
+    spoiled = with_server_rules(
+        plan, lambda rules: tuple(rule for rule in rules if not rule.head.startswith("firings"))
+    )
     assert not objections(plan)
     assert objections(spoiled) == "server.beat must fire once for all replicas"
+
+
+@pytest.mark.slow
+def test_a_write_must_not_wait_in_the_memory_of_a_queue():
+    plan = plan_of(CURED["a timer flushes an outbox"])
+    volatile = ir.Rule("volatile_1", "turn.volatile", (ir.Const("Wire.a"),), "<=", ())
+    spoiled = with_server_rules(plan, lambda rules: (*rules, volatile))
+    assert "no row of Wire.a may be lost" in objections(spoiled)
 
 
 OUTBOX = "seen(k, v) <+ move(_, _, k, v); c(x, k, v) <~ seen(k, v) & servers(x)"
