@@ -132,8 +132,8 @@ def sim(
 
     With --coordinate, each run is also compared with the original program. It fails if the inserted
     coordination invents or loses something, or if its plan or a verdict is not true. It also fails
-    if an effect is counted twice, an order is overtaken, stated copies differ, a node waits without
-    need, or the run never rests.
+    if it breaks one of the five guarantees, if a node waits without need, or if it never becomes
+    quiescent. The report says what could not be judged.
 
     A service gets invented calls, --rows for each operation. A run fails if one machine could not
     have given its answers. An operation that never succeeded is not tested.
@@ -231,6 +231,7 @@ def _print_report(report: dict[str, Any], tried: Coverage) -> None:
         click.echo(f"  {view} was suspended, because it fails on the stored rows:")
         click.echo(indent(why, "    "))
     print_lines([f"warning: {warning}" for warning in report["warnings"]], "  ")
+    print_lines([f"not judged: {text}" for text in report["not_judged"]], "  ")
     if report["not_quiet"]:
         runs = pluralize(len(report["not_quiet"]), "run")
         click.echo(f"  {runs} not at rest after the last tick")

@@ -15,6 +15,7 @@ from bloomish.checks.stratification import strongly_connected_components
 from bloomish.ir.errors import location_text
 from bloomish.ir.order import order_key
 from bloomish.ir.text import rule_text
+from bloomish.notation.printer_layout import INSERTED
 from bloomish.runtime.simulation.coverage import is_embedded
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.world import World
@@ -41,6 +42,7 @@ def busy_rules(cluster: SimulatedCluster, restless: Iterable[tuple[str, str]]) -
     """Return the rules that keep these collections changing, with their places in the source.
 
     Embedded protocols send heartbeats forever.  Their files are named if no other rule is to blame.
+    Inserted coordination is never named, because the user cannot change it.
     """
     program_of = {member.node: member.program for member in cluster.members}
     programs = {program.name: program for program in program_of.values()}
@@ -63,7 +65,8 @@ def busy_rules(cluster: SimulatedCluster, restless: Iterable[tuple[str, str]]) -
     for group in strongly_connected_components(sorted(changing), reads):
         # No changing collection outside this group feeds it, so the change starts here.
         if all(place in group for head in group for place in reads[head]):
-            found = [rule for head in group for rule in rules[head]]
+            rules_of_group = (rule for head in group for rule in rules[head])
+            found = [rule for rule in rules_of_group if not rule.origin.startswith(INSERTED)]
             own = [rule for rule in found if not is_embedded(rule)]
             blamed = [rule for rule in own if rule.op != "<="] or own
             busy += (f"{location_text(rule.span)}: {_one_line_rule(rule)}" for rule in blamed)

@@ -27,10 +27,10 @@ from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
 from bloomish.runtime.evaluate.lenient_rules import LENIENT
+from bloomish.runtime.simulation.coordinated.judge.observations import wire_name
 from bloomish.runtime.simulation.coordinated.original_program import (
     Promises,
     has_lattice,
-    wire_name,
 )
 from bloomish.runtime.simulation.coordinated.time_ordered_run import TimeOrderedRun
 

@@ -12,11 +12,13 @@ from bloomish import ir
 from bloomish.ir.externals import Externals
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tick
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.simulation.coordinated.delivery_ledger import DeliveryLedger
-from bloomish.runtime.simulation.coordinated.intent_checks import IntentChecker
+from bloomish.runtime.simulation.coordinated.judge.observations import (
+    Deviation,
+    ObservedNode,
+    wire_name,
+)
+from bloomish.runtime.simulation.coordinated.judge.verdict import Conditions, Judge, Verdict
 from bloomish.runtime.simulation.coordinated.liveness_checks import check_quiescence
-from bloomish.runtime.simulation.coordinated.message_history import Deviation, arrived_message
-from bloomish.runtime.simulation.coordinated.original_program import wire_name
 from bloomish.runtime.simulation.coordinated.replica_equality import (
     skipped_events,
     unequal_replicas,
@@ -32,8 +34,10 @@ from bloomish.runtime.simulation.world.world import Violation
 
 DELIVERY_TIMEOUT = 20 * SECOND
 """How long a healed run may take to deliver what is missing."""
+SHOWN = 3
+"""How many broken guarantees a run reports.  The later ones often follow from the first."""
 MOST_TICKS = 40_000
-"""A run that needs more ticks than this within PATIENCE is not judged at rest."""
+"""A run that needs more ticks than this within DELIVERY_TIMEOUT is not judged at rest."""
 
 
 @dataclass
@@ -45,15 +49,21 @@ class JudgedWorld(ServiceWorld):
         self.shadows: dict[str, ShadowNode] = {}
         self.was_compared = False
         """Whether rows have passed through inserted coordination, and were judged."""
-        self._inserted: set[tuple[str, object]] = set()
+        self._inserted_wires: set[str] = set()
         self.doubts: list[str] = []
         """What may be wrong, depending on a line that the author has not written."""
+        self.unjudged: list[str] = []
+        """What could not be judged, each with its reason."""
         self._inserts: list[Insert] = []
         self._has_lost_disk = False
         self._rounds: dict[str, Rounds] = defaultdict(dict)
         batch = self.cluster.batch
         original = self.cluster.original
         self._windows = batch and WindowChecker(self, batch, self._make_evaluator)
+        if batch:
+            self.unjudged.append(
+                "single messages, because a program with windows or rounds is compared with a batch"
+            )
         if original is None:
             return
         numbers = count()
@@ -63,6 +73,24 @@ class JudgedWorld(ServiceWorld):
                 self.shadows[node] = ShadowNode(
                     self.nodes[node], original, role, self._rounds[name], make, numbers
                 )
+        self._observed = [self._observed_node(shadow) for shadow in self.shadows.values()]
+        self._judge = Judge(self._observed, original.intent)
+
+    def _observed_node(self, shadow: ShadowNode) -> ObservedNode:
+        """Return all that the judge may know of a node."""
+        name = shadow.node.name
+        role = shadow.role
+        return ObservedNode(
+            name,
+            role.name,
+            role.before,
+            role.lockstep_program,
+            role.hidden_collections,
+            lambda program: self._make_evaluator(name, program, role.externals),
+            partial(self.rows, name),
+            partial(self.outputs, name),
+            shadow.observations,
+        )
 
     def _make_evaluator(self, node: str, program: ir.Program, externals: Externals) -> Evaluator:
         cluster = self.cluster
@@ -84,10 +112,13 @@ class JudgedWorld(ServiceWorld):
         declared = self.shadows[node].role.declared if self.shadows else {}
         if collection in declared:
             self._inserts.append(Insert(self.now, node, collection, tuple(rows)))
-        if collection in declared and (channel := declared[collection]).kind == "channel":
-            self._inserted |= {
-                (wire_name(channel), arrived_message(node, channel, row).values) for row in rows
-            }
+        original = self.cluster.original
+        if (
+            original
+            and collection in declared
+            and wire_name(declared[collection]) in original.wires
+        ):
+            self._inserted_wires.add(wire_name(declared[collection]))
 
     def _on_tick(self, node: SimulatedNode, tick: Tick, rejected: Sequence[RejectedRow]) -> None:
         super()._on_tick(node, tick, rejected)
@@ -120,6 +151,41 @@ class JudgedWorld(ServiceWorld):
 
     # ------------------------------------------------------------------ at rest
 
+    def fired_original_rules(self) -> frozenset[tuple[str, str]]:
+        """Return the original rules that have derived something, each with its program's name."""
+        return frozenset(
+            (shadow.role.before.name, rule)
+            for shadow in self.shadows.values()
+            for rule in shadow.fired_rules()
+        )
+
+    def judge_so_far(self) -> None:
+        """Record objections for the guarantees that are broken, whatever happens next."""
+        if self.shadows and not self.violations:
+            self._record_deviations([*self._ask_judge(is_healed=False).broken[:SHOWN]])
+
+    def _ask_judge(self, is_healed: bool) -> Verdict:
+        for observed in self._observed:
+            shadow = self.shadows[observed.name]
+            if shadow.role.has_own_log:
+                observed.why_unobserved = "it embeds a log itself"
+            elif not shadow.follows:
+                observed.why_unobserved = "a node has suspended a view or lost its disk"
+        conditions = Conditions(
+            self.now / SECOND,
+            is_healed,
+            self._is_calm,
+            is_faultless=self._is_calm and not self.planned,
+            has_right_clocks=not any(node.clock_offset for node in self.nodes.values())
+            and not any(fault.kind in ("skew", "jump") for fault in self.planned),
+            inserted_wires=self._inserted_wires,
+        )
+        return self._judge.judge(conditions)
+
+    @property
+    def _is_calm(self) -> bool:
+        return not self.lost and all(node.incarnation == 1 for node in self.nodes.values())
+
     def judge_at_rest(self) -> None:
         """Run a healed world until nothing is missing.  Record objections for rows that never come.
 
@@ -132,72 +198,53 @@ class JudgedWorld(ServiceWorld):
             return
         nodes = self.nodes.values()
         is_whole = not self._has_lost_disk and all(node.up and not node.stopped for node in nodes)
-        lasting = self._persistent_deviations() if is_whole else []
+        verdict = self._lasting_verdict() if is_whole else self._ask_judge(is_healed=False)
         for shadow in self.shadows.values():
             shadow.finish()
             self._record_deviations([*shadow.objections, *skipped_events(shadow)])
-            self._record_deviations([*shadow.firings.too_many(self.now / SECOND)])
             shadow.objections.clear()
             self.was_compared |= bool(shadow.passed)
-        self._record_deviations(lasting)
+        self._record_deviations([*verdict.broken[:SHOWN], *verdict.open])
+        self.doubts = [*verdict.doubts]
+        self.unjudged = [*verdict.unjudged]
         if is_whole and not self.violations and (original := self.cluster.original):
             self._record_deviations(check_quiescence(self, original, self._inserts))
-            meaning = IntentChecker(self.shadows)
-            self._record_deviations(meaning.objections[:1])
-            self.doubts = [*dict.fromkeys(map(_intent_hint, meaning.diverging_tables("")))]
 
-    def _persistent_deviations(self) -> list[Deviation]:
-        """Run on for `DELIVERY_TIMEOUT`, and return the objections that outlast its second half."""
+    def _lasting_verdict(self) -> Verdict:
+        """Run on for `DELIVERY_TIMEOUT`.  Objections must outlast its second half."""
         start = self.now
         last_tick = self.ticks + MOST_TICKS
         pause = SECOND // 8
         lasting: list[Deviation] = []
         while self.ticks < last_tick:
-            found = list(self._open_deviations())
-            if not found or any(not shadow.follows for shadow in self._compared_shadows()):
-                return []
+            verdict = self._ask_judge(is_healed=True)
+            if verdict.broken or any(not shadow.follows for shadow in self._compared_shadows()):
+                return verdict._replace(open=())
+            found = [*verdict.open, *self._open_deviations()]
             if self.now - start <= DELIVERY_TIMEOUT // 2:
                 lasting = found
             else:
                 keys = {objection[:4] for objection in lasting}
                 lasting = [objection for objection in found if objection[:4] in keys]
-            if self.now - start >= DELIVERY_TIMEOUT:
-                return lasting
+            if not lasting or self.now - start >= DELIVERY_TIMEOUT:
+                return verdict._replace(open=lasting)
             self.run(self.now + pause, last_tick - self.ticks)
             # The odd maximum keeps the pauses from coinciding with the periods of timers.
             pause = min(2 * pause, 2 * SECOND + SECOND // 7)
-        return []
+        return self._ask_judge(is_healed=False)
 
     def _compared_shadows(self) -> Iterator[ShadowNode]:
         return (shadow for shadow in self.shadows.values() if not shadow.role.has_own_log)
 
     def _open_deviations(self) -> Iterator[Deviation]:
-        """Yield what would be wrong if the run ended now."""
-        is_calm = not self.lost and all(node.incarnation == 1 for node in self.nodes.values())
+        """Yield what would be wrong with seals, logs and verdicts if the run ended now."""
         sealed = SealedResults(self.shadows)
         self.was_compared |= sealed.has_rows
-        ledger = DeliveryLedger(self.shadows, self._inserted, sealed.sent, is_calm)
-        yield from ledger.missing_deliveries()
-        yield from ledger.excess_deliveries()
-        if not any(fault.kind in ("skew", "jump") for fault in self.planned):
-            yield from ledger.wrong_agreed_times()
         yield from sealed.deviations(self.outputs)
-        for shadow in self._compared_shadows():
-            yield from shadow.firings.too_few(is_faultless=is_calm and not self.planned)
         for role, rounds in self._rounds.items():
             shadows = [self.shadows[node] for node in self.cluster.rosters[role]]
             yield from _lagging_replicas(shadows, rounds)
-            yield from unequal_replicas(shadows, self.outputs, is_calm)
-        if any(shadow.role.before.intents for shadow in self.shadows.values()):
-            yield from IntentChecker(self.shadows).diverging_tables("copies")
-
-
-def _intent_hint(difference: Deviation) -> str:
-    table = difference.collection
-    return (
-        f"nodes that got the same messages differ in {table}: write "
-        f'`assume("copies", {table})` if they must agree, or else `assume("varies", {table})`'
-    )
+            yield from unequal_replicas(shadows, self.outputs, self._is_calm)
 
 
 def _lagging_replicas(shadows: Sequence[ShadowNode], rounds: Rounds) -> Iterator[Deviation]:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from bloomish.runtime.simulation.coordinated.message_history import Deviation
+from bloomish.runtime.simulation.coordinated.judge.observations import Deviation
 from bloomish.runtime.simulation.coordinated.original_program import ChangedRole, OriginalCluster
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, NodeFault
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
@@ -96,9 +96,9 @@ def _changed_collections(
         start = SECOND if number % 2 else CRASH + SECOND
         world.at(start + insert.time, world.insert, insert.node, insert.collection, insert.rows)
     world.run(CRASH + SECOND // 2)
-    before = _cluster_state(world, original)
+    before = user_state(world, original)
     world.run(END)
-    after = _cluster_state(world, original)
+    after = user_state(world, original)
     return [name for node, name in after if node == up and after[node, name] != before[node, name]]
 
 
@@ -122,11 +122,11 @@ def check_quiescence(
 
 def _ongoing_activity(world: World, original: OriginalCluster, time: int) -> Deviation | None:
     """Run on for some time.  Return what has changed, or that the nodes have spun."""
-    before = _cluster_state(world, original)
+    before = user_state(world, original)
     ticks = world.ticks
     most = SPINNING * len(world.nodes) * time // SECOND
     world.run(world.now + time, most)
-    for (node, name), rows in _cluster_state(world, original).items():
+    for (node, name), rows in user_state(world, original).items():
         if rows != before.get((node, name)):
             return Deviation(
                 "no rest:", node, name, None, "it keeps changing, unlike in the original"
@@ -138,7 +138,8 @@ def _ongoing_activity(world: World, original: OriginalCluster, time: int) -> Dev
     return None
 
 
-def _cluster_state(world: World, original: OriginalCluster) -> State:
+def user_state(world: World, original: OriginalCluster) -> State:
+    """Return the user's tables and views, and how many events each output has shown."""
     state: State = {}
     for name, role in original.roles.items():
         for node in world.cluster.rosters[name]:

@@ -12,6 +12,7 @@ from bloomish.analysis.load import coordinate_or_raise, deployment_and_warnings,
 from bloomish.analysis.result_cache import cached_json, cached_plan, plan_cache_file
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.runtime.simulation.coordinated.batch_oracle import BatchOracle, has_waits
+from bloomish.runtime.simulation.coordinated.judge.author_intent import AuthorIntent, GuessedLines
 from bloomish.runtime.simulation.coordinated.original_program import (
     OriginalCluster,
     PromisedVerdict,
@@ -42,13 +43,14 @@ def load_with_original(
     file = plan_cache_file(plain, spec, "paxos")
     after, _ = cached_plan(file, lambda: deployment_and_warnings(found(), spec))
     verdicts = cached_json(f"verdicts\n{file.name}", lambda: verdicts_of(found()))
-    return attach_original(plain, after, verdicts, spec, nodes)
+    guesses = cached_json(f"guesses\n{file.name}", lambda: guesses_of(found()))
+    return attach_original(plain, after, verdicts, spec, nodes, guesses)
 
 
 def coordinate_with_original(target: Checkable, spec: TargetSpec) -> SimulatedCluster:
     """Like `load_with_original`, but for a cluster or a program that is already in memory."""
     found = coordinate_or_raise(target, spec)
-    return attach_original(target, found.deployed, verdicts_of(found), spec)
+    return attach_original(target, found.deployed, verdicts_of(found), spec, (), guesses_of(found))
 
 
 def verdicts_of(found: Coordinated) -> Verdicts:
@@ -64,12 +66,18 @@ def verdicts_of(found: Coordinated) -> Verdicts:
     ]
 
 
+def guesses_of(found: Coordinated) -> GuessedLines:
+    """Return the lines that a plan has guessed, each with its role."""
+    return [(guess.role, guess.taken.line) for guess in found.plan.guesses]
+
+
 def attach_original(
     original: Checkable,
     after: CompiledCluster,
     verdicts: Verdicts,
     spec: TargetSpec,
     nodes: Sequence[str] = (),
+    guesses: GuessedLines = (),
 ) -> SimulatedCluster:
     """Return the nodes of a deployment that claims to be the coordinated form of a target."""
     from bloomish.analysis.checking import as_deployment  # late: the prover is slow to import
@@ -85,4 +93,6 @@ def attach_original(
     if not was_printed and any(has_waits(member.program) for member in cluster.members):
         return replace(cluster, batch=BatchOracle(before, after, promises))
     plain = cluster_of_target(target_for_cluster(spec, before), nodes)
-    return replace(cluster, original=OriginalCluster(before, after, promises), plain=plain)
+    programs = {role.name: role.program for role in before.deployment.roles}
+    intent = AuthorIntent(programs, guesses, spec.mechanism)
+    return replace(cluster, original=OriginalCluster(before, after, promises, intent), plain=plain)

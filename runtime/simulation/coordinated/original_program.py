@@ -1,6 +1,6 @@
 """The original of a coordinated program, and how each of its roles was changed.
 
-The changes are found by comparing the two programs.  The judge needs to know only which collection
+The changes are found by comparing the two programs.  A shadow needs to know only which collection
 the user's rules read in place of each channel, input and timer.
 """
 
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
-from functools import cache, cached_property
+from functools import cached_property
 from typing import NamedTuple
 
 from bloomish import ir
@@ -25,7 +25,8 @@ from bloomish.notation.cluster import CompiledCluster
 from bloomish.programs.log.interface import DELIVER, DUE
 from bloomish.runtime.node.replica.log_lookup import log_prefixes
 from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
-from bloomish.runtime.simulation.coordinated.write_taps import WriteTap, add_taps, taps_of
+from bloomish.runtime.simulation.coordinated.judge.author_intent import AuthorIntent
+from bloomish.runtime.simulation.coordinated.judge.observations import wire_name
 
 DECLINED = "declined"
 """Only a module for transactions has a collection of this name."""
@@ -50,7 +51,9 @@ class OriginalCluster:
         before: CompiledCluster,
         after: CompiledCluster,
         promises: Promises,
+        intent: AuthorIntent,
     ) -> None:
+        self.intent = intent
         changed = {role.name: role.program for role in after.deployment.roles}
         self.roles = {
             role.name: ChangedRole(
@@ -81,11 +84,6 @@ class OriginalCluster:
         }
 
 
-def wire_name(collection: ir.Collection) -> str:
-    """Return the name that a collection has for all roles."""
-    return collection.wire or collection.name
-
-
 def has_lattice(collection: ir.Collection) -> bool:
     """Return whether rows of a collection may merge."""
     return any(isinstance(column.type, ir.Lattice) for column in collection.columns)
@@ -106,7 +104,6 @@ class ChangedRole:
         self.name = name
         self.before = before
         self.after = after
-        self.triggers = cache(self._triggers)
         self.externals = externals
         self.externals_after = externals_after
         self.declared = {collection.name: collection for collection in before.collections}
@@ -144,11 +141,6 @@ class ChangedRole:
         ]
         return [log for log in self.logs if any(name.startswith(log) for name in rosters)]
 
-    @cached_property
-    def transaction_submitters(self) -> list[str]:
-        """The modules that submit transactions."""
-        return self._inserted_modules("answer", "outcome")
-
     # ------------------------------------------------------------------ what the rules read
 
     @cached_property
@@ -164,6 +156,10 @@ class ChangedRole:
             for new in made.get(old.name) or made[replace(old.span, text="")]
             if new.name == old.name or self._is_derived_from(old, new)
         ]
+
+    def originals_of(self, rules: Set[str]) -> set[str]:
+        """Return the names of the original rules from which some rules were made."""
+        return {old.name for old, new in self._rule_pairs if new.name in rules}
 
     def _atoms(self, rule: ir.Rule) -> list[ir.Atom]:
         """Return the atoms of a rule, except for rosters.
@@ -257,27 +253,6 @@ class ChangedRole:
         return {wire_name(self.declared[name]) for name in self.transactional_collections}
 
     @cached_property
-    def _shared_log_collections(self) -> Set[str]:
-        return self.delivered_by(self.shared_logs)
-
-    def is_in_a_shared_log(self, name: str) -> bool:
-        return name in self._shared_log_collections
-
-    @cached_property
-    def shared_timers(self) -> Mapping[str, float]:
-        """The period of each timer whose firings come from a shared log."""
-        declared = (self.declared[name] for name in sorted(self._shared_log_collections))
-        return {timer.name: timer.period for timer in declared if timer.period}
-
-    @cached_property
-    def heard_channels(self) -> Set[str]:
-        """The channels on which the replicas of a log speak with one voice to this role."""
-        own = {rule.head for rule in self.before.rules if rule.op == "<~"}
-        gated = _downstream(self.after, {*self.gates}, "<=")
-        passed = {name for name, stand_in in self.log_stand_ins.items() if stand_in in gated}
-        return ({rule.head for rule in self.after.rules if rule.op == "<~"} - own) | passed
-
-    @cached_property
     def gates(self) -> Mapping[str, str]:
         """The inserted tables that decide which commands count, in the form of `stand_ins`."""
         read = (
@@ -366,21 +341,6 @@ class ChangedRole:
         return next((self._atoms(new)[-1].collection for _, new in self._agreed_time_rules), "")
 
     @cached_property
-    def joined_with_agreed_time(self) -> Set[str]:
-        """The collections whose rows are joined with the agreed time within the same tick."""
-        timed = _downstream(self.before, {old.head for old, _ in self._agreed_time_rules}, "<=")
-        agreed = {old.name for old, _ in self._agreed_time_rules}
-        meeting = (
-            rule
-            for rule in self.before.rules
-            if rule.name in agreed or _collections_read(rule) & timed
-        )
-        read = {name for rule in meeting for name in _collections_read(rule)}
-        at_once = (rule for rule in self.before.rules if rule.op == "<=")
-        feeding = (rule for rule in at_once if _downstream(self.before, {rule.head}, "<=") & read)
-        return read.union(*map(_collections_read, feeding))
-
-    @cached_property
     def nondeterministic_collections(self) -> Set[str]:
         """The collections that may get other rows in a second evaluation, as with `random()`."""
         agreed = {old.name for old, _ in self._agreed_time_rules}
@@ -423,59 +383,20 @@ class ChangedRole:
         return replace(self.before, collections=tuple(collections), rules=tuple(rules))
 
     @cached_property
-    def taps(self) -> Sequence[WriteTap]:
-        return taps_of(self.lockstep_program)
-
-    @cached_property
-    def tapped_program(self) -> ir.Program:
-        return add_taps(self.lockstep_program, self.taps)
+    def hidden_collections(self) -> Set[str]:
+        """The collections whose single rows no shadow sees: left out, sealed or merged ones."""
+        merging = (
+            name
+            for name, collection in self.declared.items()
+            if collection.kind == "channel"
+            if has_lattice(collection) or has_lattice(self.declared_after[name])
+        )
+        return {*self.left_out, *(self.sealed_collections - self.stand_ins.keys()), *merging}
 
     def intent_of(self, table: str) -> str:
         """Return "copies" or "varies", or "" if the author has not said which a table is."""
         lines = (intent for intent in self.before.intents if intent.kind in ("copies", "varies"))
         return next((intent.kind for intent in lines if table in intent.collections), "")
-
-    def _triggers(self, effect: str) -> set[str]:
-        """Return the wire names of the arrivals that can fire a rule, or send on a channel."""
-        events = ephemeral_collections(self.before)
-        rules = [
-            rule
-            for rule in self.before.rules
-            if effect in (rule.name, wire_name(self.declared[rule.head]))
-        ]
-        found: set[str] = set()
-        for rule in rules:  # the list grows while it is read
-            for name in (_collections_read(rule) & events) - found:
-                found.add(name)
-                rules += (
-                    other for other in self.before.rules if other.head == name and other.op == "<="
-                )
-        return {wire_name(self.declared[name]) for name in found}
-
-    @cached_property
-    def wires(self) -> Set[str]:
-        """The wire names of the channels on which this role sends."""
-        return {wire_name(channel) for channel, _ in self.sending_rules()}
-
-    @cached_property
-    def unseen_wires(self) -> Set[str]:
-        """The same, for the channels whose rows the original does not send one for one."""
-        channels = (
-            collection
-            for collection, _ in self.sending_rules()
-            if collection.name in self.left_out or has_lattice(collection)
-        )
-        return set(map(wire_name, channels))
-
-    @cached_property
-    def wires_with_sender(self) -> Set[str]:
-        """The same, for the channels whose rows carry the address of their sender."""
-        signs = (
-            collection
-            for collection, rule in self.sending_rules()
-            if any(mentions(arg, ir.Here) for arg in rule.args[1:])
-        )
-        return set(map(wire_name, signs))
 
     @cached_property
     def sealed_batch_program(self) -> ir.Program:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.simulation.coordinated.message_history import Deviation
+from bloomish.runtime.simulation.coordinated.judge.observations import Deviation
 from bloomish.runtime.simulation.coordinated.original_program import ChangedRole
 from bloomish.runtime.simulation.coordinated.shadow_node import ShadowNode
 from bloomish.runtime.simulation.world.convergence import ConvergedCollection, find_disagreement

@@ -13,12 +13,17 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from bloomish import ir
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.input.end_of_input import end_inputs
-from bloomish.runtime.simulation.coordinated.message_history import Deviation, Message, make_message
-from bloomish.runtime.simulation.coordinated.original_program import has_lattice, wire_name
+from bloomish.runtime.simulation.coordinated.judge.observations import (
+    Deviation,
+    Message,
+    format_rows,
+    make_message,
+    wire_name,
+)
+from bloomish.runtime.simulation.coordinated.original_program import has_lattice
 from bloomish.runtime.simulation.coordinated.shadow_node import (
     STEPS,
     ShadowNode,
-    format_rows,
     rows_only_in,
 )
 
@@ -67,18 +72,7 @@ class SealedResults:
         Return that set, or None if it still changes after `STEPS` passes.
         """
         shadows = self._shadows.values()
-        first = {
-            entry.message
-            for shadow in shadows
-            for entry in shadow.journal.entries
-            if entry.what == "sent"
-        }
-        first |= {
-            entry.message
-            for shadow in shadows
-            for entry in shadow.journal.entries
-            if entry.what == "skipped"
-        }
+        first = set[Message]().union(*(shadow.sent for shadow in shadows))
         sent: set[Message] = set()
         for _ in range(STEPS):
             before = sent
@@ -163,6 +157,7 @@ class SealedResults:
 
         `shown` returns all rows that an output of a node has emitted.
         """
+        yield from self._invented_messages()
         has_ended = self._end_test()
         for node, expected in self._rows.items():
             shadow = self._shadows[node]
@@ -203,6 +198,29 @@ class SealedResults:
                         f"it lacks {format_rows(name, lost)}, which the original has with all rows"
                     )
                     yield Deviation("lost:", node, name, None, text)
+
+    def _invented_messages(self) -> Iterator[Deviation]:
+        """Yield the messages of waiting rules that the original with all rows does not send."""
+        if self.sent is None:
+            return
+        waiting: set[str] = set()
+        unknown: set[str] = set()
+        possible = set(self.sent)
+        for shadow in self._shadows.values():
+            role = shadow.role
+            possible |= shadow.sent
+            for channel, _ in role.sending_rules():
+                is_merged = has_lattice(channel) or has_lattice(role.declared_after[channel.name])
+                is_certain = not (is_merged or channel.name in role.nondeterministic_collections)
+                if is_certain and channel.name in role.waiting_collections:
+                    waiting.add(wire_name(channel))
+                elif channel.name in role.hidden_collections:
+                    unknown.add(wire_name(channel))
+        for shadow in self._shadows.values():
+            for message in shadow.taken_messages():
+                if message.wire in waiting - unknown and message not in possible:
+                    text = "the original with all rows does not send it"
+                    yield Deviation("invented:", *message, text)
 
     @property
     def has_rows(self) -> bool:

@@ -3,30 +3,28 @@
 The shadow takes the rows that the user's rules have read in the coordinated node.  Both must then
 hold the same rows, and hand out the same events.  Commands that the node got only as part of a
 snapshot count as arrivals, too: the shadow takes them one round after the other.
+
+The shadow also notes these rows for the judge.  The judge sees nothing else of the plan.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from bloomish import ir
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
-from bloomish.ir.text import row_text
 from bloomish.programs.log.interface import DELIVER, DUE, INSTALLED
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tick, TickFailed
-from bloomish.runtime.node.step.tick_recovery import PREPARE
-from bloomish.runtime.simulation.coordinated.message_history import (
+from bloomish.runtime.simulation.coordinated.judge.observations import (
     Deviation,
-    LogRound,
     Message,
-    MessageEvent,
-    NodeJournal,
-    OriginalTick,
+    Observation,
     Rows,
     arrived_message,
+    format_rows,
     make_message,
 )
 from bloomish.runtime.simulation.coordinated.original_program import (
@@ -34,14 +32,24 @@ from bloomish.runtime.simulation.coordinated.original_program import (
     OriginalCluster,
     has_lattice,
 )
-from bloomish.runtime.simulation.coordinated.timer_checks import Firings
-from bloomish.runtime.simulation.coordinated.write_taps import writes_in
 from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
 
 STEPS = 1_000
 """How many ticks the effects of one command may take."""
-SHOWN = 3
-"""How many rows an objection lists."""
+
+
+class LogRound(NamedTuple):
+    """The commands that a log has at one position, and the agreed time while they are applied."""
+
+    commands: Sequence[Row]
+    time: float
+    gates: Rows
+    """The tables that decide which of these commands reach the user's rules."""
+    after_suspension: bool
+    """Whether the replica had already suspended a view at this position. If so, the original
+    program cannot be compared with it from here on.
+    """
+
 
 Event = tuple[str, Row]
 Rounds = dict[tuple[str, int], LogRound]
@@ -51,8 +59,8 @@ Rounds = dict[tuple[str, int], LogRound]
 class ShadowNode:
     """Runs the original program beside one coordinated node.
 
-    `make` creates an evaluator that runs a given program at this node.  `numbers` counts the ticks
-    of all nodes.
+    `make` creates an evaluator that runs a given program at this node.  `numbers` counts the
+    observations of all nodes.
     """
 
     def __init__(
@@ -67,7 +75,8 @@ class ShadowNode:
         self.node = node
         self.role = role
         self.make = make
-        self.journal = NodeJournal()
+        self.observations: list[Observation] = []
+        self.sent: set[Message] = set()
         self.objections: list[Deviation] = []
         self.follows = not role.has_own_log
         """False once the two nodes can no longer be compared."""
@@ -81,12 +90,13 @@ class ShadowNode:
         """All rows that have arrived, each with its tick.  Only a cluster with seals keeps them."""
         self.applied: dict[str, int] = {}
         """The last round of each log that the shadow has taken."""
-        self.firings = Firings(node.name, role.shared_timers)
         self._rounds = rounds
         self._numbers = numbers
         self._evaluator = (
-            make(role.tapped_program, role.externals) if self.follows else node.evaluator
+            make(role.lockstep_program, role.externals) if self.follows else node.evaluator
         )
+        self._synced = 0
+        """How many observations a crash cannot undo."""
         self._decoder: Evaluator | None = None
         self._fresh = self._evaluator.snapshot()
         self._incarnation = node.incarnation
@@ -105,12 +115,12 @@ class ShadowNode:
         self._states = [name for name in role.state_collections if name not in role.left_out]
         self._events = role.event_outputs - role.left_out
         self._keeps_inputs = original.has_seals
-        self._outside = [
-            collection.name
+        self._outside = {
+            collection.name: collection.name
             for wire, collection in role.stand_ins_by_wire.items()
-            if collection.kind == "input"
-            or (collection.kind == "channel" and wire not in original.wires)
-        ]
+            if collection.kind != "channel" or wire not in original.wires
+        }
+        """The inputs, timers and channels that no node sends on, in the form of `stand_ins`."""
         self._snapshots = [log for log in role.logs if log + INSTALLED in role.declared_after]
 
     # ------------------------------------------------------------------ following the node
@@ -137,8 +147,6 @@ class ShadowNode:
         if role.agreed_time:
             now = max((time for (time,) in self._rows(role.agreed_time)), default=0.0)
         self._record_protocol_steps(now, given)
-        for timer in filter(theirs.count, role.shared_timers):
-            self.firings.note_own(timer)
         if self._keeps_inputs:
             arrivals = given | self._contents(theirs, role.end_inputs)
             self.inputs += ((self._ticks, name, row) for name in arrivals for row in arrivals[name])
@@ -174,11 +182,13 @@ class ShadowNode:
         contents = evaluator.contents
         return {name: contents(place) for name, place in places.items() if count(place)}
 
-    def _record_messages(self, what: Any, messages: Iterable[Message], alone: bool = False) -> None:
-        moment = self._ticks, self._time, self._clock
-        self.journal.entries += (
-            MessageEvent(what, sent_message, *moment, alone) for sent_message in messages
-        )
+    def _observe(self, what: Any, rows: Rows, time: float) -> None:
+        self.observations.append(Observation(what, next(self._numbers), rows, time, self._clock))
+
+    def taken_messages(self) -> Iterator[Message]:
+        for seen in self.observations:
+            if seen.what == "taken":
+                yield from self._messages(seen.rows)
 
     def _messages(self, rows: Rows) -> list[Message]:
         declared = self.role.declared
@@ -190,15 +200,10 @@ class ShadowNode:
         ]
 
     def _record_protocol_steps(self, now: float, given: Rows) -> None:
-        """Note what the inserted modules did in this tick, and check the rounds of logs."""
+        """Note what has come from outside in this tick, and check the rounds of logs."""
         role = self.role
-        for name in self._outside:
-            self._record_messages("given", self._messages({name: self._rows(name)}))
-        for module in role.transaction_submitters:
-            aborted = (parts for *_, parts, _, yes in self._rows(module + "answer") if not yes)
-            self._record_messages(
-                "aborted", (make_message(*part[:3]) for parts in aborted for part in parts)
-            )
+        if offered := self._contents(self.node.evaluator, self._outside):
+            self._observe("offered", offered, self._clock)
         due = {log: rows for log in role.logs if (rows := self._rows(log + DUE))}
         gates = self._contents(self.node.evaluator, role.gates) if due else {}
         for log in due.keys() & role.shared_logs:
@@ -225,25 +230,14 @@ class ShadowNode:
         self._again = tick.again
         self._time = now
         self._unsaved.append(tick)
-        taken = self._messages(given)
-        self._record_messages("taken", taken)
-        for timer in given.keys() & self.role.shared_timers.keys():
-            self.firings.note_taken(timer, sum(self.applied.values()))
-        sent = [make_message(to, wire, row[1:]) for to, wire, row in self._evaluator.sends()]
-        writes = [*writes_in(self._evaluator, self.role.taps)] if given else []
-        if taken or writes or sent:
-            is_logged = any(self.role.is_in_a_shared_log(name) for name in given)
-            position = sum(self.applied.values()) + 1 if is_logged else 0
-            self.journal.steps.append(
-                OriginalTick(next(self._numbers), position, taken, writes, sent)
-            )
-        self._record_messages(
-            "skipped" if is_skipped else "sent", sent, sum(map(len, given.values())) == 1
+        self._observe("taken", given, now)
+        self.sent.update(
+            make_message(to, wire, row[1:]) for to, wire, row in self._evaluator.sends()
         )
         self.passed += sum(
             len(given[name]) for name in given.keys() & self.role.redirected_collections
         )
-        is_answer = self._was_given(taken) if is_skipped else None
+        is_answer = self._was_offered(given) if is_skipped else None
         for name in tick.events.keys() & self._events:
             self._own_events |= {(name, row): is_answer for row in tick.events[name]}
 
@@ -252,10 +246,11 @@ class ShadowNode:
             self._evaluator.insert(name, rows)
         return self._evaluator.tick(now)
 
-    def _was_given(self, messages: Sequence[Message]) -> bool:
-        return any(
-            entry.what == "given" and entry.message in messages for entry in self.journal.entries
-        )
+    def _was_offered(self, rows: Rows) -> bool:
+        """Return whether this node's own client has inserted one of these rows."""
+        messages = set(self._messages(rows))
+        offers = (seen.rows for seen in self.observations if seen.what == "offered")
+        return any(messages.intersection(self._messages(offered)) for offered in offers)
 
     def _decode_commands(
         self, commands: Iterable[tuple[str, Row]], gates: Rows
@@ -283,7 +278,7 @@ class ShadowNode:
             for command in round_.commands:
                 given = self._decode_commands([(log, command)], round_.gates)
                 if self._would_fail(given, time):
-                    self._record_messages("rejected", self._messages(given))
+                    self._observe("rejected", given, time)
                     continue
                 for _ in range(STEPS):
                     self._run_tick(given, time, is_skipped=True)
@@ -301,7 +296,7 @@ class ShadowNode:
         """If the node has synced all its writes, mark the shadow's ticks so far as durable, too."""
         if self.node.incarnation != self._incarnation or self.node.core.unsaved().unsynced:
             return
-        self.journal.commit()
+        self._synced = len(self.observations)
         self._applied_on_disk |= self.applied
         for tick in self._unsaved:
             self._disk = self._disk or {name: {} for name in self.role.durable_tables}
@@ -313,7 +308,8 @@ class ShadowNode:
 
     def _restart(self) -> None:
         self._incarnation = self.node.incarnation
-        self.journal.crash()
+        for seen in self.observations[self._synced :]:
+            seen.is_undone = True
         self.applied = dict(self._applied_on_disk)
         self._unsaved.clear()
         self._own_events.clear()
@@ -321,13 +317,14 @@ class ShadowNode:
         self._again = True
         self._is_ahead = False
         self._evaluator.restore(self._fresh)
-        if self._disk:
-            self._evaluator.load({name: list(rows) for name, rows in self._disk.items()})
+        stored = {name: list(rows) for name, rows in (self._disk or {}).items()}
+        if stored:
+            self._evaluator.load(stored)
+        self._observe("restarted", stored, self._time)
 
-    def standing_messages(self) -> list[Message]:
-        """Return the messages that the original would repeat for ever."""
-        self._evaluator.resend()
-        return [make_message(to, wire, row[1:]) for to, wire, row in self._evaluator.sends()]
+    def fired_rules(self) -> frozenset[str]:
+        """Return the names of the original rules that have derived something."""
+        return self._evaluator.fired() | self.role.originals_of(self.node.evaluator.fired())
 
     # ------------------------------------------------------------------ objections
 
@@ -393,25 +390,11 @@ class ShadowNode:
     def _check_rejected(self, rejected: Sequence[RejectedRow], given: Rows, now: float) -> None:
         for rejected_row in rejected:
             if rejected_row.collection in self.role.stand_ins:
-                rows = {rejected_row.collection: [rejected_row.row]}
-                if rejected_row.collection in self._outside:
-                    self._record_messages("given", self._messages(rows))
-                elif rejected_row.collection.endswith(
-                    PREPARE
-                ):  # the node puts another row in its place
-                    self._record_messages(
-                        "given",
-                        self._messages(
-                            {rejected_row.collection: given.get(rejected_row.collection, ())}
-                        ),
-                    )
-                self._check_refusal(rows, given, now)
+                self._check_refusal({rejected_row.collection: [rejected_row.row]}, given, now)
 
     def _check_refusal(self, refused: Rows, given: Rows, now: float) -> None:
         """Check that the original node also rejects the rows that this node rejected or skipped."""
-        self._record_messages("rejected", self._messages(refused))
-        for timer in refused.keys() & self.role.shared_timers.keys():
-            self.firings.note_rejected(timer)
+        self._observe("rejected", refused, now)
         together = defaultdict[str, list[Row]](list, {name: [*given[name]] for name in given})
         for name in refused:
             together[name] += refused[name]
@@ -472,9 +455,3 @@ def rows_only_in(rows: Iterable[Row], others: Iterable[Row]) -> list[Row]:
     """Return the `rows` that are not in `others`, in value order."""
     known = set(map(order_key, others))
     return sorted((row for row in rows if order_key(row) not in known), key=order_key)
-
-
-def format_rows(name: str, rows: Sequence[Row]) -> str:
-    """Return the first few of some rows as text."""
-    more = f" and {len(rows) - SHOWN} more" if len(rows) > SHOWN else ""
-    return ", ".join(row_text(name, row) for row in rows[:SHOWN]) + more

@@ -19,7 +19,7 @@ from bloomish.ir.inserted_waits import ORDER, outermost_path
 from bloomish.ir.order import order_key
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
-from bloomish.runtime.simulation.coordinated.original_program import wire_name
+from bloomish.runtime.simulation.coordinated.judge.observations import wire_name
 
 MOST_ROWS = 20_000
 """Timers that cause more rows than this never end."""

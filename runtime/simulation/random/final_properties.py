@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import NamedTuple
 
+from bloomish.runtime.simulation.coordinated.liveness_checks import SPINNING, user_state
 from bloomish.runtime.simulation.random.pre_post import PromisedRows
 from bloomish.runtime.simulation.world.convergence import (
     ConvergedCollection,
@@ -21,6 +22,8 @@ from bloomish.runtime.simulation.world.world import Violation, World
 
 REST = 3 * SECOND
 """How long nothing must change before a run is at rest."""
+STILL_PAUSES = 3
+"""For how many pauses only inserted rules may work before a run counts as quiescent."""
 MORE_RESTS = 30
 """Replicas that differ get this many further periods of REST to agree."""
 
@@ -38,14 +41,30 @@ def run_until_quiet(world: World, ticks: int) -> bool:
 
     Give up after `ticks` ticks.  The world is at rest if the state of all nodes is the same before
     and after a pause that is longer than every timer and every repeated send.
+
+    Inserted coordination may never stop, as when a timer goes through a queue.  So its ticks do not
+    count while the user's tables and outputs stay the same, and after a while that is enough.
     """
+    original = world.cluster.original
+    if original is not None and not original.is_changed:
+        original = None
     pause = _quiet_period(world)
     last_tick = world.ticks + ticks
     before: object = None
+    still_pauses = 0
     while world.ticks < last_tick:
-        world.run(world.now + pause, last_tick - world.ticks)
+        if original is None:
+            world.run(world.now + pause, last_tick - world.ticks)
+        else:
+            start = world.ticks
+            state = user_state(world, original)
+            most = SPINNING * len(world.nodes) * pause // SECOND
+            world.run(world.now + pause, most)
+            is_still = world.ticks - start < most and user_state(world, original) == state
+            still_pauses = still_pauses + 1 if is_still else 0
+            last_tick += (world.ticks - start) * is_still
         now = (world.fingerprint(), len(world.violations))
-        if now == before:
+        if now == before or still_pauses == STILL_PAUSES:
             return True
         # Vary the pause.  Otherwise each pause might end just when a repeated row arrives.
         if before is not None:

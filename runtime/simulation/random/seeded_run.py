@@ -6,7 +6,7 @@ An `invariant` must hold all the time.  An `eventually` collection must have a r
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from bloomish.runtime.simulation.coordinated.checked_world import JudgedWorld
 from bloomish.runtime.simulation.coverage import Fired, fired_rules
@@ -90,6 +90,8 @@ class SimulationResult:
     original program."""
     doubts: Sequence[str] = ()
     """What may be wrong with the coordination, depending on the author's intent."""
+    unjudged: Sequence[str] = ()
+    """What the comparison with the original program has left out, and why."""
 
 
 def inserts_of_seed(settings: SimulationSettings, seed: int) -> Sequence[Insert]:
@@ -139,17 +141,23 @@ def run_seed(
         suspended={violation.collection: violation.text for violation in suspended},
         time=world.now,
         quiet=quiet,
-        fired=fired_rules(world.nodes.values()),
+        fired=fired_rules(world.nodes.values()) | world.fired_original_rules(),
         kept_promise=promised.was_exercised,
         compared=replicas.tested,
         services=verdicts,
         was_compared=world.was_compared,
         doubts=world.doubts,
+        unjudged=world.unjudged,
     )
 
 
 def rules_that_never_rest(settings: SimulationSettings, seed: int) -> list[str]:
-    """Repeat a run, and return the rules that keep it busy; nothing if it comes to rest."""
+    """Repeat a run, and return the rules that keep it busy; nothing if it comes to rest.
+
+    Inserted rules are never to blame.  So a coordinated program is repeated without them.
+    """
+    if settings.cluster.plain is not None:
+        settings = replace(settings, cluster=settings.cluster.plain, first=None)
     world, quiet, _ = _run_world(settings, seed)
     return [] if quiet else busy_rules(settings.cluster, changing_collections(world))
 

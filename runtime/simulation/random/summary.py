@@ -18,6 +18,7 @@ from bloomish.runtime.simulation.coverage import (
     add_equivalence_property,
     add_operation_properties,
     compute_coverage,
+    idle_rules,
 )
 from bloomish.runtime.simulation.random.delta_debugging import shrink
 from bloomish.runtime.simulation.random.seeded_run import (
@@ -117,6 +118,7 @@ def _build_report(
             (outcome.why_rejected for outcome in outcomes if outcome.rejected_rows), ""
         ),
         "suspended": {view: why for outcome in outcomes for view, why in outcome.suspended.items()},
+        "not_judged": [*dict.fromkeys(text for outcome in outcomes for text in outcome.unjudged)],
         "not_quiet": not_quiet,
         "undecided": [
             outcome.seed
@@ -167,6 +169,9 @@ def _total_coverage(cluster: SimulatedCluster, outcomes: Sequence[SimulationResu
     tried = compute_coverage(
         programs, fired, any(outcome.kept_promise for outcome in outcomes), compared
     )
+    if cluster.original is not None:
+        originals = {role.before.name: role.before for role in cluster.original.roles.values()}
+        tried = replace(tried, idle=tuple(idle_rules([*originals.values()], fired)))
     if cluster.batch or (cluster.original is not None and cluster.original.is_changed):
         tried = add_equivalence_property(tried, any(outcome.was_compared for outcome in outcomes))
     for verdicts in zip(*(outcome.services for outcome in outcomes), strict=True):

@@ -17,6 +17,7 @@ them.
 
 from __future__ import annotations
 
+import logging
 import math
 import traceback
 from collections.abc import Callable, Iterable, Sequence
@@ -76,6 +77,7 @@ if TYPE_CHECKING:
     from bloomish.runtime.client.service.answers import Ok
     from bloomish.runtime.simulation.services.clients import SimulatedCall
 
+logger = logging.getLogger("bloomish.simulation")
 AFTER_JUMP = 8.0
 """The last seconds of a `jump` are simulated, so that replicas compare clocks and fire timers."""
 START_YEARS = range(1971, 2200)
@@ -88,7 +90,6 @@ class SimulatedRun:
     def __init__(self, world: ServiceWorld, ticks: int) -> None:
         self.world = world
         self._ticks = ticks
-        self._limit = None if world.services else ticks  # the heartbeats of a service never end
         self._healed = False
         self._caller: dict[str, str] = {}
 
@@ -151,8 +152,8 @@ class SimulatedRun:
         self.world.invent(each, FAULTY_TIME / SECOND)
 
     def go(self, seconds: float) -> None:
-        """Let virtual time pass; faults may happen."""
-        self.world.run(self.world.now + round(seconds * SECOND), self._limit)
+        """Let this much virtual time pass, however many ticks that takes; faults may happen."""
+        self.world.run(self.world.now + round(seconds * SECOND))
 
     def jump(self, seconds: float | timedelta) -> None:
         """Let a long time pass at once.  Only its last 8 seconds are simulated.
@@ -171,7 +172,8 @@ class SimulatedRun:
     def quiet(self) -> None:
         """Let the planned faults happen, end them all, and run until nothing changes any more."""
         if not self._healed:
-            self.world.run(max(FAULTY_TIME, self.world.now), self._limit)
+            limit = None if self.world.services else self._ticks  # a service's heartbeats never end
+            self.world.run(max(FAULTY_TIME, self.world.now), limit)
             self.world.heal()
             self._healed = True
         for clients in self.world.services:
@@ -212,6 +214,8 @@ class SimulatedRun:
         """Raise AssertionError if a property that the program states does not hold."""
         if self._healed and isinstance(self.world, JudgedWorld):
             self.world.judge_at_rest()
+        elif isinstance(self.world, JudgedWorld):
+            self.world.judge_so_far()
         unmet = final_violations(self.world, promised_rows(self.world)) if self._healed else []
         if self.world.services and not all(verdict.decided for verdict in self.world.verdicts()):
             raise AssertionError("the run has too many calls at once to be judged")
@@ -255,7 +259,7 @@ def run_seeds(
     simulated = with_claims(with_converged(cluster, converged), evaluator)
     rates = parse_rates(faults)
 
-    def attempt(seed: int, repeated: FaultSchedule | None) -> tuple[Exception | None, World]:
+    def attempt(seed: int, repeated: FaultSchedule | None) -> tuple[Exception | None, JudgedWorld]:
         if repeated is None:
             drawn = draw_faults(rates, simulated.nodes, FAULTY_TIME, seed)
             world = JudgedWorld(simulated, seed, rates, drawn, evaluator, epoch=epoch)
@@ -271,10 +275,14 @@ def run_seeds(
 
     repeated = None if schedule is None else parse_schedule(schedule, simulated.nodes)
     seeds_to_try = range(seeds) if isinstance(seeds, int) else seeds
+    unjudged: dict[str, None] = {}
     for seed in seeds_to_try:
         failure, world = attempt(seed, repeated)
         if failure is not None:
             raise _shrink_failure(attempt, seed, failure, world) from failure
+        unjudged |= dict.fromkeys(world.unjudged)
+    for text in unjudged:
+        logger.warning("not judged: %s", text)
 
 
 def _epoch_of(start: object) -> float:

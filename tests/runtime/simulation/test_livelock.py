@@ -86,9 +86,12 @@ def test_without_a_circle_the_timer_is_named(
 
 @pytest.mark.slow
 def test_heartbeats_of_embedded_protocols_are_not_blamed_rule_by_rule(
+    tmp_path: Path,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    run(["sim", "bloomish.programs.user_names", "--coordinate", "--seeds", "1", "--faults", "none"])
+    embedding = str(tmp_path / "names_in_order.py")
+    run(["coordinate", "bloomish.programs.user_names", "-o", embedding])
+    run(["sim", embedding, "--seeds", "1", "--faults", "none"])
     lines = [line for line in capsys.readouterr().out.splitlines() if "kept busy by" in line]
     assert lines and all(line.endswith(".py") for line in lines)
 

@@ -1,10 +1,9 @@
 """Judges generated programs with their coordination.
 
-    python -m tests.runtime.simulation.coordinated
+    python -m tests.runtime.simulation.coordinated 0 999
 
-Each result is appended to a record, and the next run goes on where this one has ended.  Programs
-that `coordinate` refuses or leaves unchanged do not count.  Nor do those that break a
-guarantee, if their plan warns of that.
+Each result is appended to a record.  The next run skips the seeds that the record has, so several
+processes can share the work by ranges of seeds.  Only a green plan is judged: one with status 0.
 """
 
 from __future__ import annotations
@@ -17,51 +16,67 @@ import sys
 import tempfile
 import time
 import traceback
+import warnings
 from collections import Counter
-from itertools import count
 from pathlib import Path
 
+from bloomish import ProgramWarning
 from tests.runtime.simulation.coordinated.programs import generated
-from tests.runtime.simulation.coordinated.trials import outcome, repeating
+from tests.runtime.simulation.coordinated.trials import Outcome, outcome, repeating
 
-JUDGED, FAILED = ("passed", "objected"), ("objected", "crashed")
+JUDGED = ("passed", "objected")
+GREEN = (*JUDGED, "idle", "unchanged")
+FAILED = ("objected", "crashed")
 
 
-def result(seed):
+def result(seed, basic=False):
     """Return what became of a program, as a line of the record."""
     began = time.process_time()
     try:
-        found = outcome(seed)
-        kind, mechanisms, why = found.kind, found.mechanisms, [*map(str, found.violations[:3])]
+        found = outcome(seed, basic=basic)
     except Exception:  # a bug in `coordinate`, the simulator or the generator
-        kind, mechanisms, why = "crashed", (), [traceback.format_exc()]
-    seconds = round(time.process_time() - began, 2)
-    return {"seed": seed, "kind": kind, "mechanisms": mechanisms, "why": why, "seconds": seconds}
+        found = Outcome("crashed", violations=[traceback.format_exc()])
+    return {
+        "seed": seed,
+        "kind": found.kind,
+        "mechanisms": found.mechanisms,
+        "why": [*map(str, found.violations[:3])],
+        "unjudged": found.unjudged,
+        "seconds": round(time.process_time() - began, 2),
+    }
 
 
 def summary(results):
-    kinds = Counter(one["kind"] for one in results)
-    seconds = sum(one["seconds"] for one in results) / max(1, sum(map(kinds.__getitem__, JUDGED)))
-    counts = ", ".join(f"{number} {kind}" for kind, number in kinds.most_common())
-    return f"{counts}; {seconds:.1f} processor seconds for each judged program"
+    kinds = Counter(found["kind"] for found in results)
+    green, judged, failed = (sum(kinds[kind] for kind in part) for part in (GREEN, JUDGED, FAILED))
+    in_part = sum(found["kind"] == "passed" and bool(found["unjudged"]) for found in results)
+    seconds = sum(found["seconds"] for found in results) / max(1, len(results))
+    return (
+        f"{len(results)} programs: {kinds['refused']} refused, {kinds['warned']} with status 1, "
+        f"{green} green; {judged} judged ({in_part} of them only in part), {failed} failed; "
+        f"{seconds:.1f} processor seconds each"
+    )
 
 
-def show(seed):
-    program, found = generated(seed), result(seed)
+def show(seed, basic):
+    program = generated(seed, basic)
+    found = result(seed, basic)
     print(f"{program.text}\n# mechanism={program.mechanism!r}, shards={program.shards}")
     print(f"# {found['kind']}: {', '.join(found['mechanisms'])}", *found["why"], sep="\n")
+    for text in found["unjudged"]:
+        print(f"# not judged: {text}")
     return int(found["kind"] != "passed")
 
 
-def run(programs, record, again):
+def run(seeds, record, again):
     record.parent.mkdir(parents=True, exist_ok=True)
     lines = record.read_text().splitlines() if record.exists() else []
-    results = {one["seed"]: one for one in map(json.loads, lines)}
+    results = {found["seed"]: found for found in map(json.loads, lines) if found["seed"] in seeds}
     if again:
-        results = {seed: one for seed, one in results.items() if one["kind"] not in FAILED}
-    for seed in (one for one in count() if one not in results):
-        if sum(one["kind"] in JUDGED for one in results.values()) >= programs:
-            break
+        results = {seed: found for seed, found in results.items() if found["kind"] not in FAILED}
+    for seed in seeds:
+        if seed in results:
+            continue
         found = results[seed] = result(seed)
         with record.open("a") as file:
             print(json.dumps(found), file=file)
@@ -69,25 +84,30 @@ def run(programs, record, again):
             print(f"{found['kind']}: {found['why'][0]}\n  repeat: {repeating(seed)}", flush=True)
         if len(results) % 25 == 0:
             print(summary(results.values()), flush=True)
-    passed = [one for one in results.values() if one["kind"] == "passed"]
+    passed = [found for found in results.values() if found["kind"] == "passed"]
+    failed = sorted(seed for seed, found in results.items() if found["kind"] in FAILED)
     print(summary(results.values()))
-    print("passed with:", dict(Counter(name for one in passed for name in one["mechanisms"])))
-    return int(not passed or any(one["kind"] in FAILED for one in results.values()))
+    print("passed with:", dict(Counter(name for found in passed for name in found["mechanisms"])))
+    print("failed seeds:", *failed or ["none"])
+    return int(not passed or bool(failed))
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
-    parser.add_argument("--programs", type=int, default=3_000, help="how many to judge in all")
-    parser.add_argument("--record", type=Path, default=Path("build/coordinated.jsonl"))
-    parser.add_argument("--again", action="store_true", help="first repeat those that have failed")
+    parser.add_argument("first", type=int, nargs="?", default=0, help="the first seed")
+    parser.add_argument("last", type=int, nargs="?", default=2_999, help="the last seed")
+    parser.add_argument("--record", type=Path, default=Path("build/coordinated_seeds.jsonl"))
+    parser.add_argument("--again", action="store_true", help="repeat the seeds that have failed")
     parser.add_argument("--show", type=int, metavar="SEED", help="print and judge one program")
+    parser.add_argument("--basic", action="store_true", help="with --show: its basic form")
     options = parser.parse_args()
     gc.set_threshold(200_000, 20, 100)
+    warnings.simplefilter("ignore", ProgramWarning)
     with tempfile.TemporaryDirectory() as cache:
         os.environ["XDG_CACHE_HOME"] = cache
         if options.show is not None:
-            return show(options.show)
-        return run(options.programs, options.record, options.again)
+            return show(options.show, options.basic)
+        return run(range(options.first, options.last + 1), options.record, options.again)
 
 
 if __name__ == "__main__":

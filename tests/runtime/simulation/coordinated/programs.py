@@ -4,6 +4,9 @@ There are no templates of whole programs.  A program grows step by step.  Each s
 that some role has already, and sends it on, filters it, stores it or hands it out.  Whether a role
 ends up as shards, replicas or both follows from the routes that were drawn.
 
+A reply is an event, too, so a client may store it or send a new request at once.  An outbox table
+and a timer each give a new event.  Any message may pass a gateway, so two may take two routes.
+
 Every event has the same columns: `who` is the node at which the request began, `id` names the
 request, and `key` and `n` are its values.
 """
@@ -49,7 +52,7 @@ class Table:
     """A table that numbers its rows, and so has the same intent."""
 
 
-@dataclass
+@dataclass(eq=False)
 class Role:
     name: str
     size: int
@@ -80,12 +83,13 @@ class Generated:
     """The keys that clients should use."""
 
 
-def generated(seed):
-    return _Composer(seed).compose()
+def generated(seed, basic=False):
+    """Return the program of a seed.  A `basic` one has only requests, relays and shown replies."""
+    return _Composer(seed, basic).compose()
 
 
 class _Composer:
-    def __init__(self, seed):
+    def __init__(self, seed, basic):
         # Each later feature has a source of its own, so that a seed keeps its other features.
         chance, self.style, rows, self.keys = (
             random.Random(f"{name}/{seed}") for name in ("coordinated", "intent", "rows", "keys")
@@ -104,6 +108,11 @@ class _Composer:
         self.usual_kind = chance.choice(("plain", "plain", "durable", "durable", "fifo"))
         self.is_batch = chance.random() < 0.15
         """Whether the program collects rows and asks for totals, as seals need it."""
+        self.flow = random.Random(f"flow/{seed}")
+        self.is_basic = basic or self.is_batch
+        self.gateway = Role("gateway", self.flow.choice((1, 1, 2)))
+        self.detours = 0 if self.is_basic else self.flow.choice((0, 0, 0, 0.4))
+        """The share of messages that pass the gateway."""
 
     def pick(self, **weights):
         (name,) = self.chance.choices([*weights], [*weights.values()])
@@ -119,19 +128,23 @@ class _Composer:
 
     def compose(self):
         chance = self.chance
-        for _ in range(chance.choice((1, 1, 2))):
+        # The time of the planner grows fast with the size, so further steps replace basic ones.
+        further = 0 if self.is_basic else self.flow.choice((0, 1, 1, 1, 1, 2, 2))
+        for _ in range(1 if further else chance.choice((1, 1, 2))):
             self.send(self.input(self.client), self.servers[0])
         if self.maybe(0.12):
             self.features.add("local input")
             self.input(self.servers[0])
             self.servers[0].routes.add("local input")
-        for _ in range(chance.randint(1, 4)):
+        for _ in range(chance.randint(0, 1) if further else chance.randint(1, 4)):
             self.step(chance.choice([one for one in self.events if one.role is not self.client]))
+        for _ in range(further):
+            self.further_step(self.flow.choice([*self.events, *self.events[1:]]))
         for server in self.servers[1:]:
             if not any(one.role is server for one in self.events):
                 self.send(chance.choice([one for one in self.events if one.depth < 2]), server)
         for role in self.servers:
-            if role.tables and not self.is_batch and self.maybe(0.2):
+            if role.tables and not self.is_batch and self.maybe(0.1 if further else 0.2):
                 getattr(self, self.pick(publish=2, sweep=1))(role, chance.choice(role.tables))
         while unused := [one for one in self.events if not one.is_used]:
             (self.show if unused[0].role is self.client else self.store)(unused[0])
@@ -142,7 +155,10 @@ class _Composer:
         shards = 2 if self.maybe(0.2) else 1
         if not mechanism and "all" in self.features and self.client.size == 1 and self.maybe(0.3):
             mechanism = "fifo"
-        for role in (*self.servers, self.client):
+        for role in self.roles():
+            if not self.is_basic and self.flow.random() < 0.2:
+                self.features.add("guessed")
+                continue
             self.state_tables(role)
             self.state_messages(role)
         for role in self.servers if "together" in self.features else ():
@@ -151,6 +167,9 @@ class _Composer:
                 role.declare(f'assume("decides", {self.style.choice(role.tables).name})')
         keys = (LARGE, LARGE + 1, 1) if "float key" in self.features else (0, 1, 2)
         return Generated(self.text(), mechanism, shards, frozenset(self.features), keys)
+
+    def roles(self):
+        return [*self.servers, self.client, *[self.gateway] * bool(self.gateway.rules)]
 
     def state_tables(self, role):
         """Say of each table whether it has copies, which needs rows that go to all its nodes."""
@@ -178,7 +197,7 @@ class _Composer:
             role.declare(f'assume("apart", {", ".join(apart)})')
 
     def text(self):
-        roles = [*self.servers, self.client]
+        roles = self.roles()
         classes = [("Wire(Program)", self.channels)]
         classes += [(f"{one.name.title()}(Wire)", [*one.lines, "", *one.rules]) for one in roles]
         outer = ""
@@ -227,6 +246,92 @@ class _Composer:
             self.send(event, self.chance.choice(self.servers[self.servers.index(event.role) :]))
         else:
             getattr(self, step)(event)
+
+    def further_step(self, event):
+        """Go on from any event, also from one of the client."""
+        if event.role is self.client:
+            step = self.pick(use=2, outbox=2, two_routes=1)
+        else:
+            step = self.pick(reply=6, outbox=1.5, two_routes=1, timer=2)
+        getattr(self, step)(event)
+
+    def target_after(self, role):
+        """Return a server that comes after a role, or the role itself if there is none."""
+        start = self.servers.index(role) + 1 if role in self.servers else 0
+        return self.flow.choice(self.servers[start:] or [role])
+
+    def use(self, event):
+        """Store an event or send it on.  At a client, a reply so causes a new request at once."""
+        role = event.role
+        way = self.flow.choice(("store", "send", "both"))
+        if way != "send":
+            self.features.add("client state" if role is self.client else "store")
+            self.store(event)
+        if way != "store" and role is not self.client and self.flow.random() < 0.5:
+            self.reply(event)
+        elif way != "store":
+            self.features.update(["reaction"] * (role is self.client and event.depth > 0))
+            self.send(event, self.target_after(role))
+
+    def reply(self, event):
+        if not event.role.tables:
+            self.store(event)
+        self.answer(event, is_signed=self.flow.random() < 0.15)
+        self.use(self.events[-1])
+
+    def two_routes(self, event):
+        """Let an event reach one role both directly and through the gateway."""
+        target = self.target_after(event.role)
+        usual = self.detours
+        for self.detours in (0, 1):
+            self.send(event, target)
+        self.detours = usual
+
+    def outbox(self, event):
+        """Store an event.  A timer flushes the table, or its rows are sent until acknowledged."""
+        role = event.role
+        rows = self.name("outbox")
+        role.declare(f"{rows} = table(who=Address, id=int, key=int, n=int, durable=True)")
+        role.unread.append(Table(rows, "", ""))
+        held = f"{rows}(who, i, k, n)"
+        role.rules.append(f"{rows}({self.who(event)}, i, k, n) <+ {self.body(event, 0.3)}")
+        how = self.pick(flushed=2, retried=1, standing=1)
+        body = held if how == "standing" else f"{self.periodic(role)}(_) & {held}"
+        if how == "flushed":
+            role.rules.append(f"{held} <- {body}")
+            return self.send(self.event(role, body, event.depth), self.target_after(role))
+        target = self.target_after(role)
+        channel = self.channel(role)
+        to = self.address("all" if self.usual_route == "all" else "by key", role, target)
+        target.routes.add("all" if self.usual_route == "all" else "by key")
+        role.rules.append(f"{channel}(to, here, i, k, n) <~ {body} & {to}")
+        arrived = self.event(target, f"{channel}(_, who, i, k, n)", event.depth + 1)
+        acknowledged = self.channel(target)
+        target.rules.append(f"{acknowledged}(who, who, i, k, n) <~ {arrived.atom}")
+        role.rules.append(f"{held} <- {acknowledged}(_, _, i, k, n) & {held}")
+        return self.store(arrived)
+
+    def periodic(self, role):
+        name = self.name("timer")
+        role.declare(f"{name} = periodic(0.7)")
+        return name
+
+    def timer(self, event):
+        """Let a timer raise the small values of a table.  Each such change is an event."""
+        role = event.role
+        rows = self.keyed(role)
+        due = self.name("due")
+        number = "t" if self.pick(any_firing=3, numbered_firing=1) == "numbered_firing" else "0"
+        firing = f"{self.periodic(role)}({number.replace('0', '_')})"
+        role.declare(f"{due} = scratch(id=int, key=int, n=int)")
+        role.rules += [
+            f"{due}({number}, k, m + 2) <= {firing} & {rows}(k, m) & (m < 5)",
+            f"{rows}(k, n) <+- {due}(_, k, n)",
+        ]
+        self.change(event, self.flow.choice(("overwrite", "debit")), rows)
+        if self.flow.random() < 0.6:
+            raised = self.event(role, f"{due}(i, k, n)", event.depth)
+            self.send(raised, self.target_after(role))
 
     def filter(self, event):
         role, name = event.role, self.name("step")
@@ -296,23 +401,33 @@ class _Composer:
         body = self.body(event, 0.4)
         for one in ("by key", "by value") if route == "pair" else (route,):
             channel = self.channel(role)
-            for to in (self.address(way, role, target) for way in (one, *["spare"] * has_spare)):
-                role.rules.append(f"{channel}(to, {self.who(event)}, {row}) <~ {body} & {to}")
+            sender = role
+            head = f"(to, {self.who(event)}, {row}) <~ {body}"
+            if role is not target and self.flow.random() < self.detours:
+                self.features.add("gateway")
+                to = self.address(self.flow.choice(("first", "by key")), role, self.gateway)
+                role.rules.append(f"{channel}{head} & {to}")
+                sender = self.gateway
+                head = f"(to, who, i, k, n) <~ {channel}(_, who, i, k, n)"
+                channel = self.channel(sender)
+            for to in (self.address(way, sender, target) for way in (one, *["spare"] * has_spare)):
+                sender.rules.append(f"{channel}{head} & {to}")
             arrived = self.event(target, f"{channel}(_, who, i, k, n)", event.depth + 1)
             if route == "pair":
                 self.change(arrived, "debit" if one == "by key" else self.pick(add=3, debit=1))
         if route == "pair":
             role.pairs.append(tuple(role.sent[-2:]))
 
-    def answer(self, event):
+    def answer(self, event, is_signed=True):
         """Send a value to the clients, or back to the node at which the request began."""
         role, channel, body = event.role, self.channel(event.role), self.body(event, 0.8)
         value = "m" if "m <= n" in body else "n"
+        name = "here" if is_signed else "who" if "who" in event.atom else "to"
         if "who" in event.atom and self.maybe(0.7):
-            role.rules.append(f"{channel}(who, here, i, k, {value}) <~ {body}")
+            role.rules.append(f"{channel}(who, {name}, i, k, {value}) <~ {body}")
         else:
             to = self.address("all", role, self.client)
-            role.rules.append(f"{channel}(to, here, i, k, {value}) <~ {body} & {to}")
+            role.rules.append(f"{channel}(to, {name}, i, k, {value}) <~ {body} & {to}")
         self.event(self.client, f"{channel}(_, who, i, k, n)", event.depth + 1)
 
     # ------------------------------------------------------------------ tables
@@ -345,8 +460,9 @@ class _Composer:
             return self.change(event, how)
         return getattr(self, how)(event)
 
-    def change(self, event, how):
-        rows, body = self.keyed(event.role), self.body(event)
+    def change(self, event, how, rows=""):
+        rows = rows or self.keyed(event.role)
+        body = self.body(event)
         event.role.rules += {
             "overwrite": [f"{rows}(k, n) <+- {body}"],
             "first_wins": [f"{rows}(k, n) <+ {body} & notin({rows}(k, _))"],

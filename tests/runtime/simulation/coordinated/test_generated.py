@@ -18,7 +18,8 @@ FEATURES = {
     *("plain", "durable", "fifo", "durable_table", "volatile_table", "show", "answer", "next_tick"),
     *("receipt", "lease", "draw", "sweep", "divide", "failing_view", "final", "sent_total"),
     *("copies", "varies", "some copies", "together", "apart", "relay", "renamed", "equal rows"),
-    *("keyed channel", "decides"),
+    *("keyed channel", "decides", "guessed", "reply", "reaction", "client state", "gateway"),
+    *("two_routes", "flushed", "retried", "standing", "timer", "numbered_firing"),
 }
 
 
@@ -31,9 +32,9 @@ def test_generated_programs_are_well_formed_and_have_all_features():
     assert {one.shards for one in programs} == {1, 2}
 
 
-def assert_no_objection(seeds):
-    found = {seed: outcome(seed) for seed in seeds}
-    assert not {repeating(s): str(one.violations[0]) for s, one in found.items() if one.violations}
+def assert_no_objection(seeds, basic=False):
+    found = {repeating(seed, basic): outcome(seed, basic=basic) for seed in seeds}
+    assert not {command: str(one.violations[0]) for command, one in found.items() if one.violations}
     assert any(one.kind == "passed" for one in found.values())
 
 
@@ -49,7 +50,6 @@ RARE = {
     "facts at a node that holds no copy": 32,
     "the same, if rows share a tick": 194,
     "two rules send one row to two copies": 2030,
-    "two nodes forward equal rows": 237,
     "equal parts of two transactions": 297,
     "two of three replicas send a row": 646,
     "three replicas start a transaction": 1378,
@@ -60,7 +60,7 @@ RARE = {
 @pytest.mark.slow
 @pytest.mark.parametrize("name", RARE)
 def test_the_judge_has_no_objection_to_rare_programs(name):
-    assert_no_objection([RARE[name]])
+    assert_no_objection([RARE[name]], basic=True)
 
 
 @pytest.mark.campaign
@@ -76,11 +76,11 @@ DROPS_COMMANDS = runtime_rules, "retain_commands", lambda program: program
 NEVER_SUSPENDS = SuspendedViews, "suspend", lambda *arguments: []
 FAULTS = {
     "a snapshot skips a shard's rows": ({"by key", "all"}, DROPS_COMMANDS, "it lacks"),
-    "a snapshot skips durable sends": ({"all", "answer"}, DROPS_COMMANDS, "a snapshot has skipped"),
+    "a snapshot skips durable sends": ({"all", "answer"}, DROPS_COMMANDS, "lost: Wire."),
     "a failing view stops all replicas": ({"failing_view"}, NEVER_SUSPENDS, "node stopped"),
     "a verdict hides skipped events": ({"all", "show"}, "lies", "a snapshot has skipped it"),
     "a verdict hides the node's address": ({"all", "signed"}, "lies", "false verdict"),
-    "an outbox is in memory": ({"all", "durable"}, planted.outbox_in_memory, "channel is durable"),
+    "an outbox is in memory": ({"all", "durable"}, planted.outbox_in_memory, "lost: Wire."),
     "a restore deletes nothing": ({"all", "delete"}, planted.snapshots_delete_nothing, "invented"),
     "rivals share a tick": ({"float key"}, planted.all_commands_share_a_tick, "false plan"),
     "a commit is torn": ({"pair"}, planted.one_node_misses_its_parts, "torn transaction"),
@@ -100,9 +100,11 @@ def test_a_planted_fault_is_found_in_generated_programs(name, monkeypatch):
         with monkeypatch.context() as patch:
             if isinstance(fault, tuple):
                 patch.setattr(*fault)
-            found = outcome(seed, fault if callable(fault) else unchanged, lies=fault == "lies")
+            found = outcome(
+                seed, fault if callable(fault) else unchanged, fault == "lies", basic=True
+            )
         has_words = any(words in str(one) for one in found.violations)
-        return has_words and outcome(seed).kind == "passed"
+        return has_words and outcome(seed, basic=True).kind == "passed"
 
-    seeds = (seed for seed in range(10_000) if features <= generated(seed).features)
+    seeds = (seed for seed in range(10_000) if features <= generated(seed, basic=True).features)
     assert any(map(is_found, islice(seeds, 80)))

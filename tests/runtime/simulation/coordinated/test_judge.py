@@ -32,7 +32,7 @@ from bloomish import (
 from bloomish.cli.sim import sim
 from bloomish.runtime.node.step import runtime_rules
 from bloomish.runtime.simulation.coordinated.checked_world import JudgedWorld
-from bloomish.runtime.simulation.coordinated.load import attach_original, verdicts_of
+from bloomish.runtime.simulation.coordinated.load import attach_original, guesses_of, verdicts_of
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.workload import Insert, end_of_input_inserts
 from bloomish.targets.spec import TargetSpec
@@ -157,7 +157,9 @@ def played(name, faults="", spoil=lambda deployed: deployed, lies=False):
     """Return a world after one request, and then three at a time.  The first divides by zero."""
     made = coordinated(name)
     verdicts = [(*one[:3], one[3] and not lies) for one in verdicts_of(made)]
-    cluster = attach_original(CLUSTERS[name][0], spoil(made.deployed), verdicts, TargetSpec(name))
+    original, options = CLUSTERS[name]
+    spec = TargetSpec(name, coordinate=True, **options)
+    cluster = attach_original(original, spoil(made.deployed), verdicts, spec, (), guesses_of(made))
     world = JudgedWorld(cluster, planned=parse_schedule(faults, cluster.nodes))
     inserts = [
         Insert((id + 2) // 3 * SECOND // 2 + SECOND // 4, "client-0", "ask", (row,))
@@ -192,12 +194,12 @@ ALONE = "partition client-0|server-0,server-1,server-2 0.6-3; restart client-0 2
 DROPPED = "oneway client-0>server-1 0.7-0.8"
 LOSSY = "; ".join(f"oneway server-{number}>client-0 0.7-1.2" for number in range(3))
 FAULTS = {
-    "outbox_in_memory": ("replicas", ALONE, "lost:", "its channel is durable"),
+    "outbox_in_memory": ("replicas", ALONE, "lost:", "it would change values"),
     "snapshots_lack_the_tables": ("replicas", CUT, "lost:", "it lacks values("),
     "all_commands_share_a_tick": ("shards", "", "false plan:", "end differently one by one"),
     "commands_are_for_all_nodes": ("shards with a log", "", "invented:", "nobody has sent it"),
     "repetitions_count": ("replicas", LOSSY, "invented:", "it was sent once, and taken"),
-    "one_node_misses_its_parts": ("bank", "", "torn transaction:", "it was never taken, unlike"),
+    "one_node_misses_its_parts": ("bank", "", "torn transaction:", "was never taken"),
     "the_agreed_time_stands_still": ("leases", "", "false plan:", "its agreed time is"),
     "seals_do_not_wait": ("totals", "", "false verdict:", "the row was taken back"),
     "seals_do_not_count": ("totals", DROPPED, "invented:", "unlike the original with all rows"),
@@ -215,7 +217,7 @@ def test_a_planted_fault_is_found(fault):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "words"),
-    [("reporting", "for a command that a snapshot has skipped"), ("shards with a log", "owners(")],
+    [("reporting", "it would change heard"), ("shards with a log", "owners(")],
 )
 def test_a_log_that_drops_commands_which_a_replica_needs_is_found(name, words, monkeypatch):
     monkeypatch.setattr(runtime_rules, "retain_commands", lambda program: program)

@@ -3,7 +3,7 @@
 import pytest
 
 from bloomish import coordinate
-from bloomish.runtime.simulation.coordinated.load import attach_original, verdicts_of
+from bloomish.runtime.simulation.coordinated.load import attach_original, guesses_of, verdicts_of
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, run_seed
 from bloomish.targets.spec import TargetSpec
@@ -21,7 +21,13 @@ def test_the_judge_has_no_objection(name):
     made = coordinate(target(name), nodes=3)
     check_plan(made)
     if made.runs:
-        cluster = attach_original(target(name), made.deployed, verdicts_of(made), TargetSpec(name))
+        cluster = attach_original(
+            target(name),
+            made.deployed,
+            verdicts_of(made),
+            TargetSpec(name),
+            guesses=guesses_of(made),
+        )
         for seed, faults in enumerate(("none", "default,restart=2")):
             found = run_seed(SimulationSettings(cluster, parse_rates(faults), ticks=1_000), seed)
             assert [str(one) for one in found.violations if one.kind not in OF_THE_PROGRAM] == []

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from bloomish.analysis.coordinate import coordinate
 from bloomish.runtime.simulation.coordinated.checked_world import JudgedWorld
 from bloomish.runtime.simulation.coordinated.liveness_checks import needless_waits
-from bloomish.runtime.simulation.coordinated.load import attach_original, verdicts_of
+from bloomish.runtime.simulation.coordinated.load import attach_original, guesses_of, verdicts_of
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults, parse_rates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, LinkFault, NodeFault
 from bloomish.runtime.simulation.world.workload import Insert, end_of_input_inserts
@@ -24,11 +24,17 @@ ROWS, RUNS = 14, 3
 
 @dataclass
 class Outcome:
-    """What became of a program: refused, unchanged, warned, idle, passed or objected."""
+    """What became of a program.
+
+    Its plan is "refused", or "warned" with status 1, or else green.  With a green plan, its runs
+    are "passed" or "objected".  They are "idle" if no row has passed the coordination, and
+    "unchanged" if there is none.
+    """
 
     kind: str
     mechanisms: tuple[str, ...] = ()
     violations: list = field(default_factory=list)
+    unjudged: list = field(default_factory=list)
 
 
 def cluster_in(text):
@@ -37,32 +43,36 @@ def cluster_in(text):
     return names["cluster"]
 
 
-def outcome(seed, spoil=None, lies=False):
+def outcome(seed, spoil=None, lies=False, basic=False):
     """Judge the program of a seed.
 
     `spoil` plants a fault in its coordinated deployment.  With `lies`, no verdict says `per node`.
     """
-    program = generated(seed)
+    program = generated(seed, basic)
     original = cluster_in(program.text)
     made = coordinate(original, program.mechanism, shards=program.shards)
     mechanisms = tuple(sorted({one.mechanism for one in made.plan.insertions}))
-    if not (made.runs and mechanisms):
-        return Outcome("unchanged" if made.runs else "refused")
+    if not made.runs:
+        return Outcome("refused")
+    if made.status and not spoil:
+        return Outcome("warned", mechanisms)
     deployed = spoil(made.deployed) if spoil else made.deployed
     verdicts = [(*one[:3], one[3] and not lies) for one in verdicts_of(made)]
-    cluster = attach_original(original, deployed, verdicts, TargetSpec("generated"))
+    spec = TargetSpec("generated", coordinate=True, mechanism=program.mechanism)
+    cluster = attach_original(original, deployed, verdicts, spec, guesses=guesses_of(made))
     was_compared = False
+    unjudged = {}
     for run in range(RUNS):
         world = played(cluster, program.keys, seed * 100 + run, has_faults=run > 0)
         if objections := [one for one in world.violations if not is_announced(one, cluster)]:
-            if made.plan.breaks_a_guarantee and not spoil:  # the plan says so, and exits with 1
-                return Outcome("warned", mechanisms)
             return Outcome("objected", mechanisms, objections)
         was_compared |= world.was_compared
+        unjudged |= dict.fromkeys(world.unjudged)
     if not (program.mechanism or program.shards > 1):  # these options ask for waits
         if waits := [wait for wait, lines in needless_waits(cluster) if not lines]:
             return Outcome("objected", mechanisms, waits)
-    return Outcome("passed" if was_compared else "idle", mechanisms)
+    kind = "passed" if was_compared else "idle" if mechanisms else "unchanged"
+    return Outcome(kind, mechanisms, unjudged=[*unjudged])
 
 
 def is_announced(violation, cluster):
@@ -122,6 +132,9 @@ def workload(cluster, keys, chance, time):
     return [*inserts, *end_of_input_inserts(cluster, inserts, time * 19 // 20)]
 
 
-def repeating(seed):
+def repeating(seed, basic=False):
     """Return the command that prints and judges the program of a seed."""
-    return f".venv/bin/python -m tests.runtime.simulation.coordinated --show {seed}"
+    return (
+        f".venv/bin/python -m tests.runtime.simulation.coordinated --show {seed}"
+        + " --basic" * basic
+    )

@@ -1,13 +1,16 @@
-"""The judge objects to plans that do not give what the author meant, and not to ours."""
+"""The judge objects to plans that break a guarantee, and not to ours."""
 
+import re
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
 from bloomish import coordinate, ir
 from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
 from bloomish.programs import backups
-from bloomish.runtime.simulation.coordinated.load import attach_original, verdicts_of
+from bloomish.runtime.simulation.coordinated import judge
+from bloomish.runtime.simulation.coordinated.load import attach_original, guesses_of, verdicts_of
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.seeded_run import SimulationSettings
 from bloomish.runtime.simulation.random.summary import run_seeds
@@ -34,6 +37,17 @@ RELAYED = """  server:
   client * 2:
     a(x, k, v) <~ put(k, v) & servers(x)
 """
+LAST_ITEM = """  server:
+    gone(k, 0) <+ a(_, k, _)
+    done(k, v) <= a(_, k, v) & notin(gone(k, _))
+  client * 2:
+    a(x, k, v) <~ put(k, v) & servers(x)
+"""
+NOTES = """  server:
+    seen(k, v) <= a(_, k, v)
+  client * 2:
+    a(x, k, v) <~ put(k, v) & servers(x)
+"""
 BOARDS = """  server * 3:
     {}
     value(k, v) <+- a(_, k, v)
@@ -52,14 +66,23 @@ BROKERS = """  server * 3:
 """
 
 
-def report(target, mechanism="", spoil=lambda deployed: deployed, row=lambda n: (n % 2, n + 1)):
+def report(
+    target,
+    mechanism="",
+    spoil=lambda deployed: deployed,
+    row=lambda n: (n % 2, n + 1),
+    faults="duplicate=0.2,reorder=0.5",
+    pause=900,
+):
     target = Case("", target, {}).cluster() if isinstance(target, str) else target
     made = coordinate(target, mechanism)
-    cluster = attach_original(target, spoil(made.deployed), verdicts_of(made), TargetSpec("judged"))
+    spec = TargetSpec("judged", coordinate=True, mechanism=mechanism)
+    deployed = spoil(made.deployed)
+    cluster = attach_original(target, deployed, verdicts_of(made), spec, guesses=guesses_of(made))
     inserts = [
-        Insert(SECOND // 2 + n * 900, f"client-{n // 2 % 2}", "put", (row(n),)) for n in range(12)
+        Insert(SECOND // 2 + n * pause, f"client-{n // 2 % 2}", "put", (row(n),)) for n in range(12)
     ]
-    rates = parse_rates("duplicate=0.2,reorder=0.5")
+    rates = parse_rates(faults)
     return run_seeds(
         SimulationSettings(cluster, rates, 20_000, inserts=inserts), range(4), None
     ).report
@@ -82,6 +105,41 @@ def test_an_effect_must_not_be_counted_twice(text, left_out, words, monkeypatch)
     for name, result in left_out.items():
         monkeypatch.setattr(ChannelGuarantees, name, lambda *arguments, result=result: result)
     assert objection(text).startswith(words)
+
+
+def without_coordination(text):
+    return lambda deployed: Case("", text, {}).cluster().compile()
+
+
+def test_messages_must_take_effect_one_at_a_time():
+    assert not objection(LAST_ITEM)
+    found = objection(LAST_ITEM, spoil=without_coordination(LAST_ITEM), faults="none", pause=0)
+    assert found.startswith("not one at a time:")
+
+
+def test_a_message_for_a_durable_table_must_arrive():
+    assert not objection(NOTES, faults="loss=0.3")
+    assert objection(NOTES, spoil=without_coordination(NOTES), faults="loss=0.3").startswith(
+        "lost:"
+    )
+
+
+def test_a_row_that_is_only_added_may_arrive_twice():
+    assert not objection(NOTES, spoil=without_coordination(NOTES), faults="duplicate=0.5")
+
+
+def test_the_judge_says_what_it_cannot_judge():
+    lots = "lots = table(k=Key(int), lot=float); lots(k, random()) <+- a(_, k, _)"
+    assert report(BOARDS.format("pass"))["not_judged"] == []
+    (text,) = report(BOARDS.format(lots))["not_judged"]
+    assert text.startswith("the single rows of lots at server")
+
+
+def test_the_judge_shares_no_code_with_the_planner():
+    for path in Path(judge.__file__).parent.glob("*.py"):
+        imported = re.findall(r"(?m)^\s*from (bloomish\.\S+)", path.read_text())
+        foreign = [name for name in imported if not name.startswith(judge.__name__)]
+        assert not [name for name in foreign if re.search("analysis|simulation|programs", name)]
 
 
 def test_an_order_must_be_kept_through_a_relay():

@@ -1,0 +1,215 @@
+"""Guarantee 5: a transaction takes effect at all its nodes, or at none.
+
+A transaction is what one tag sends on the channels of a `together` line.  Two transactions may have
+equal parts.  So the judge looks for some set of committed transactions that explains how often each
+part has taken effect.  Each other transaction needs a reason to abort.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from typing import Literal, NamedTuple
+
+from bloomish import ir
+from bloomish.runtime.simulation.coordinated.judge.observations import Deviation, Message
+from bloomish.runtime.simulation.coordinated.judge.row_tags import TaggedRun
+from bloomish.runtime.simulation.coordinated.judge.serial_run import Effect, SerialNode, Step
+
+MOST_TRIES = 20_000
+"""How many sets of committed transactions are tried."""
+
+Outcome = Literal["done", "refused", "either"]
+
+
+class Transaction(NamedTuple):
+    """The parts that a step has sent.  The step's own row is a part if the line names it."""
+
+    step: Step
+    parts: frozenset[Message]
+
+
+class AtomicityChecker:
+    """Judges the transactions of a run so far."""
+
+    def __init__(self, run: TaggedRun) -> None:
+        self._run = run
+        self._observed = {message for message, _, _ in run.received}
+        found: dict[object, Transaction] = {}
+        for step, tag in run.tags.items():
+            for transaction in self._transactions_of(step):
+                known = found.get((tag, transaction.parts))
+                if known is None or known.step.seen.is_undone:
+                    found[tag, transaction.parts] = transaction
+        self._transactions = [*found.values()]
+        self.parts = {part for transaction in self._transactions for part in transaction.parts}
+        self.is_decided = True
+        """False if a search has reached its limit."""
+        self._tries = 0
+
+    def _transactions_of(self, step: Step) -> Iterator[Transaction]:
+        intent = self._run.intent
+        messages = self._observed.intersection(step.effect.sent)
+        for wires in intent.transactions[step.node.role]:
+            parts = {message for message in messages if message.wire in wires}
+            messages -= parts
+            if parts and step.is_one_message:
+                own = {message for message in step.messages if message.wire in wires}
+                yield Transaction(step, frozenset(parts | own))
+            else:
+                yield from (Transaction(step, frozenset({part})) for part in parts)
+
+    # ------------------------------------------------------------------ one part
+
+    def _outcome(self, node: SerialNode, wire: str, effect: Effect) -> Outcome:
+        """Return whether a part has had an effect, by the writers that it has fired."""
+        rules = node.rules
+        writers = rules.writers(wire)
+        deciding = self._run.intent.tables(node.role, "decides")
+        writers = [rule for rule in writers if rule.head in deciding] or writers
+        if any(rule.name not in node.replayed_rules for rule in writers):
+            return "either"
+        fired = [rule for rule in writers if rule.name in effect.fired]
+        if len(fired) == len(writers):
+            return "done"
+        if any(rules.is_competing(rule) and len(rules.reads(rule)) > 1 for rule in fired):
+            return "done"
+        if not fired:
+            return "either" if all(rule.op == "<-" for rule in writers) else "refused"
+        is_record = not any(self._may_be_effect(node, rule) for rule in fired)
+        has_other = any(map(rules.is_competing, writers))
+        return "refused" if is_record and has_other else "either"
+
+    @staticmethod
+    def _may_be_effect(node: SerialNode, writer: ir.Rule) -> bool:
+        rules = node.rules
+        others = (rule for rule in rules.program.rules if rule.head in rules.tables)
+        return rules.is_competing(writer) or any(
+            writer.head in rules.reads(rule) for rule in others
+        )
+
+    def _outcome_of_take(self, step: Step, part: Message) -> Outcome:
+        """Return the outcome of a part.  A gateway's part is refused if what it passes on is."""
+        if step.node.rules.writers(part.wire):
+            return self._outcome(step.node, part.wire, step.effect)
+        for onward in self._observed.intersection(step.effect.sent):
+            traffic = self._run.traffic[onward]
+            if traffic.only_sending and traffic.takes and not self._run.is_reply(traffic.takes[0]):
+                if self._outcome_of_take(traffic.takes[0], onward) == "refused":
+                    return "refused"
+        return "either"
+
+    def _outcomes(self, part: Message) -> Counter[Outcome]:
+        return Counter(self._outcome_of_take(step, part) for step in self._run.traffic[part].takes)
+
+    # ------------------------------------------------------------------ all parts
+
+    def find(self) -> Iterator[Deviation]:
+        """Yield an objection for each torn transaction, and for each that has never ended."""
+        for group in self._groups_with_equal_parts():
+            uses = Counter(part for transaction in group for part in transaction.parts)
+            outcomes = {part: self._outcomes(part) for part in uses}
+            least = {part: min(outcomes[part]["done"], uses[part]) for part in uses}
+            most = {part: outcomes[part]["done"] + outcomes[part]["either"] for part in uses}
+            if not self._can_commit(group, least, most, set()):
+                yield self._torn(group, outcomes)
+                continue
+            unexplained = [
+                transaction
+                for transaction in group
+                if any(least[part] < uses[part] for part in transaction.parts)
+                if not self._may_abort(transaction, outcomes)
+            ]
+            if unexplained and not self._can_commit(group, least, most, {*unexplained}):
+                part = min(unexplained[-1].parts, key=str)
+                text = "its transaction has had no effect, although no node would refuse its part"
+                yield Deviation("lost:", part.receiver, part.wire, part.values, text)
+
+    def _groups_with_equal_parts(self) -> Iterator[list[Transaction]]:
+        users: dict[Message, list[Transaction]] = defaultdict(list)
+        for transaction in self._transactions:
+            for part in transaction.parts:
+                users[part].append(transaction)
+        left = dict.fromkeys(self._transactions)
+        while left:
+            group = [left.popitem()[0]]
+            for transaction in group:  # the list grows while it is read
+                for part in transaction.parts:
+                    for other in users.pop(part, ()):
+                        if other in left:
+                            del left[other]
+                            group.append(other)
+            yield group
+
+    def _can_commit(
+        self,
+        group: Sequence[Transaction],
+        least: dict[Message, int],
+        most: dict[Message, int],
+        needed: set[Transaction],
+    ) -> bool:
+        """Return whether some transactions, with all `needed` ones, use each part often enough."""
+        parts = [*least]
+        remaining = Counter(part for transaction in group for part in transaction.parts)
+        counts = {(0,) * len(parts)}
+        for transaction in group:
+            remaining -= Counter(transaction.parts)
+            added = [part in transaction.parts for part in parts]
+            committed = {tuple(map(sum, zip(count, added, strict=True))) for count in counts}
+            counts = {
+                count
+                for count in (committed if transaction in needed else committed | counts)
+                if all(
+                    least[part] - remaining[part] <= number <= most[part]
+                    for part, number in zip(parts, count, strict=True)
+                )
+            }
+            self._tries += len(counts)
+            if self._tries > MOST_TRIES + len(self._transactions) * 4:
+                self.is_decided = False
+                return True
+        return bool(counts)
+
+    def _may_abort(
+        self, transaction: Transaction, outcomes: dict[Message, Counter[Outcome]]
+    ) -> bool:
+        """Return whether some node has refused its part, or would have at some moment."""
+        step = transaction.step
+        parts = transaction.parts
+        has_restarted = any(number > step.seen.number for number in step.node.restarts)
+        is_durable = all(step.node.rules.sources[part.wire].durable for part in parts)
+        if step.seen.is_undone or not step.is_one_message or (has_restarted and not is_durable):
+            return True
+        groups = self._run.intent.transactions[step.node.role]
+        unseen = {message.wire for message in step.effect.sent - self._observed}
+        if any(group & unseen for group in groups):
+            return True  # a part is hidden, or goes to a node that does not read it
+        if len({part.receiver for part in parts}) < len(parts):
+            return True  # two parts at one node may be in each other's way
+        if any(self._run.traffic[part].is_repeated or outcomes[part]["refused"] for part in parts):
+            return True
+        for part in parts:
+            node = self._run.nodes[part.receiver]
+            for state, time in node.states_since(step.seen.number):
+                trial = node.try_message(state, time, [node.arrival_of(part)])
+                if trial is None or self._outcome(node, part.wire, trial[1]) != "done":
+                    return True
+        return False
+
+    @staticmethod
+    def _torn(group: Sequence[Transaction], outcomes: dict[Message, Counter[Outcome]]) -> Deviation:
+        def successes(part: Message) -> tuple[int, str]:
+            return outcomes[part]["done"], str(part)
+
+        def spread(transaction: Transaction) -> int:
+            return (
+                max(map(successes, transaction.parts))[0]
+                - min(map(successes, transaction.parts))[0]
+            )
+
+        parts = max(group, key=spread).parts
+        done = max(parts, key=successes)
+        missing = min(parts, key=successes)
+        what = "was refused" if outcomes[missing]["refused"] else "was never taken"
+        text = f"it has taken effect, although {missing} {what}"
+        return Deviation("torn transaction:", done.receiver, done.wire, done.values, text)

@@ -1,0 +1,76 @@
+"""What the author means: the `assume` lines, and the guesses of the plan where there is no line."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+
+from bloomish import ir
+from bloomish.runtime.simulation.coordinated.judge.observations import wire_name
+
+GuessedLines = Iterable[tuple[str, str]]
+"""Each guess of a plan as its role, and the line that the plan has taken."""
+
+
+class AuthorIntent:
+    """The lines of each role.
+
+    `forced` is the value of `--with`.  Such a plan prints no guesses, so the judge must allow for
+    each answer.
+    """
+
+    def __init__(
+        self, programs: Mapping[str, ir.Program], guesses: GuessedLines = (), forced: str = ""
+    ) -> None:
+        self.forced = forced
+        self._programs = programs
+        self._lines = {
+            role: [(line.kind, set(line.collections)) for line in program.intents]
+            for role, program in programs.items()
+        }
+        for role, line in guesses:
+            kind, *names = re.findall(r"[\w.]+", line.removeprefix("assume"))
+            self._lines[role].append((kind, {self._resolve(role, name) for name in names}))
+        self.transactions = {role: self._transactions_of(role) for role in programs}
+        """For each role, the wire names of each of its transactions."""
+        self.transactional_wires = {
+            wire for groups in self.transactions.values() for group in groups for wire in group
+        }
+
+    def _resolve(self, role: str, name: str) -> str:
+        """Return the collection that a line calls `owners`, `inner.put` or `Wire.debit`."""
+        declared = {collection.name for collection in self._programs[role].collections}
+        return name if name in declared else name.partition(".")[2]
+
+    def tables(self, role: str, kind: str) -> set[str]:
+        """Return the tables in the lines of a kind: "copies", "varies" or "decides"."""
+        return {name for own, names in self._lines[role] if own == kind for name in names}
+
+    def is_stated(self, role: str, table: str) -> bool:
+        """Return whether the author has said that a table has copies, or that it varies."""
+        lines = (line for line in self._programs[role].intents if line.kind in ("copies", "varies"))
+        return any(table in line.collections for line in lines)
+
+    def may_have_log(self, role: str) -> bool:
+        """Return whether the nodes of a role may be replicas of a log."""
+        return self.forced == "paxos" or bool(self.tables(role, "copies"))
+
+    def may_vote(self, role: str) -> bool:
+        """Return whether a role takes part in transactions.  Its other rows may then, too."""
+        program = self._programs[role]
+        atoms = (part for rule in program.rules for part in rule.body if isinstance(part, ir.Atom))
+        read = {atom.collection for atom in atoms}
+        wires = {wire_name(source) for source in program.collections if source.name in read}
+        return self.forced == "2pc" or not wires.isdisjoint(self.transactional_wires)
+
+    def _transactions_of(self, role: str) -> list[set[str]]:
+        """Return the `together` lines of a role.  Lines that share a channel become one."""
+        wires = {source.name: wire_name(source) for source in self._programs[role].collections}
+        groups: list[set[str]] = []
+        for kind, names in self._lines[role]:
+            if kind == "together":
+                group = {wires[name] for name in names}
+                touching = [other for other in groups if other & group]
+                groups = [other for other in groups if not other & group]
+                groups.append(group.union(*touching))
+        return groups

@@ -1,0 +1,204 @@
+"""Guarantee 1: a message takes effect once.
+
+A surplus copy is harmless if it changes no table, and shows nothing.  A message that never arrived
+is harmless if its receiver, at some moment since, would have done nothing with it.  The serial run
+may then have delivered the message at that moment.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Set
+
+from bloomish.runtime.simulation.coordinated.judge.observations import Deviation, Message
+from bloomish.runtime.simulation.coordinated.judge.row_tags import Sending, TaggedRun, Traffic
+from bloomish.runtime.simulation.coordinated.judge.serial_run import SerialNode, Step
+
+MOST_HOPS = 3
+"""How far the judge follows what a lost message would have sent."""
+
+
+def find_surplus(run: TaggedRun) -> Iterator[Deviation]:
+    """Yield the messages that nobody has sent, or that have taken effect too often."""
+    also_sent = set[Message]().union(*(node.also_sent for node in run.nodes.values()))
+    for message, traffic, node in run.received:
+        if message.wire in run.untraced or not traffic.takes:
+            continue
+        source = node.rules.sources[message.wire]
+        times = (
+            f"it was sent {_times(len(traffic.sendings))}, and taken {_times(len(traffic.takes))}"
+        )
+        if not traffic.copies_sent:
+            if message not in also_sent:
+                yield _deviation("invented:", message, "nobody has sent it to this node")
+        elif traffic.is_repeated:
+            continue
+        elif len(traffic.takes) > traffic.copies_sent and (
+            source.durable or source.kind == "input"
+        ):
+            yield _deviation("invented:", message, times)
+        else:
+            for step in traffic.surplus:
+                if step not in run.tags and (name := _harm_of_surplus(run, step, traffic)):
+                    text = f"{message} has taken effect again: {times}"
+                    yield Deviation("counted twice:", node.name, name, None, text)
+
+
+def _harm_of_surplus(run: TaggedRun, step: Step, traffic: Traffic) -> str:
+    """Return a table that a surplus copy has changed, or an output in which it has shown again."""
+    node = step.node
+    if not (step.changed or step.effect.shown):
+        return ""
+    if not (trial := node.try_message(step.before, step.seen.time, step.rows)):
+        return ""
+    without, taken = trial
+    changed = taken.differing_tables(without)
+    if node.restarts and node.restarts[0] < step.seen.number:  # a first copy may be forgotten
+        return min(node.rules.durable_tables.intersection(changed), default="")
+    sendings = traffic.sendings.values()
+    if sendings and all(_is_ordered_by_copies(run, sending) for sending in sendings):
+        changed += (name for name, _ in taken.shown - without.shown)
+    return min(changed, default="")
+
+
+def _is_ordered_by_copies(run: TaggedRun, sending: Sending) -> bool:
+    """Return whether copies have sent a message for a row whose order matters to them."""
+    step = sending.step
+    if step is None or not run.speaks_for_copies(step) or run.intent.may_vote(step.node.role):
+        return False
+    rules = step.node.rules
+    copies = run.intent.tables(step.node.role, "copies")
+    writers = (rule for message in step.messages for rule in rules.writers(message.wire))
+    return any(rule.head in copies and rules.is_competing(rule) for rule in writers)
+
+
+class LossFinder:
+    """Finds the messages that have not arrived so far, although that makes a difference.
+
+    `is_calm` is true if the network has lost nothing, and no node has crashed.  `voted` has the
+    parts of transactions, which `atomicity.py` judges.
+    """
+
+    def __init__(self, run: TaggedRun, is_calm: bool, voted: Set[Message]) -> None:
+        self._run = run
+        self._is_calm = is_calm
+        self._voted = voted
+        self._standing = {
+            message for node in run.nodes.values() for message in node.standing_messages()
+        }
+        self._rejected: dict[str, set[Message]] = defaultdict(set)
+        for node in run.nodes.values():
+            for seen in node.observed.observations:
+                if seen.what == "rejected":
+                    arrivals = ((name, row) for name in seen.rows for row in seen.rows[name])
+                    self._rejected[node.name].update(map(node.message_of, arrivals))
+
+    def find(self) -> Iterator[Deviation]:
+        for message, traffic, node in self._run.received:
+            if message in self._voted or self._fails_unobserved(message, node):
+                continue
+            due = self._due_sendings(message, traffic, node)
+            if len(traffic.takes) < len(due) and not self._may_fail_whole(message, due, node):
+                if name := self._harm_of_loss(message, due[0], MOST_HOPS):
+                    yield _deviation("lost:", message, self._loss_text(due, traffic, name))
+
+    def _fails_unobserved(self, message: Message, node: SerialNode) -> bool:
+        """Return whether a rule that the serial run lacks may have refused a message."""
+        if len(node.replayed_rules) == len(node.rules.program.rules):
+            return False
+        return message in self._rejected[node.name] or self._run.intent.may_vote(node.role)
+
+    @staticmethod
+    def _may_fail_whole(message: Message, due: list[Sending], node: SerialNode) -> bool:
+        """Return whether a row belongs to a FIFO message that would fail at some moment."""
+        sources = node.rules.sources
+        for sending in due:
+            sent = sending.step.effect.sent if sending.step and sources[message.wire].fifo else ()
+            arriving = (row for row in sent if row.receiver == node.name and row.wire in sources)
+            unit = [node.arrival_of(row) for row in arriving if sources[row.wire].fifo]
+            states = node.states_since(sending.seen.number) if len(unit) > 1 else ()
+            if any(node.try_message(state, time, unit) is None for state, time in states):
+                return True
+        return False
+
+    def _due_sendings(self, message: Message, traffic: Traffic, node: SerialNode) -> list[Sending]:
+        """Return the sendings of a row that must arrive."""
+        source = node.rules.sources[message.wire]
+        due = [sending for sending in traffic.sendings.values() if sending.is_due]
+        if traffic.is_repeated:
+            return due[:1] if source.durable or message in self._standing else []
+        if source.durable:
+            return due
+        return [sending for sending in due if not self._is_forgotten(sending, node)]
+
+    def _is_forgotten(self, sending: Sending, receiver: SerialNode) -> bool:
+        """Return whether a sender has restarted before a log or a commit may have had the row."""
+        intent = self._run.intent
+        sender = sending.step.node if sending.step else receiver
+        has_restarted = bool(sender.restarts) and sender.restarts[-1] > sending.seen.number
+        return has_restarted and (
+            intent.may_have_log(receiver.role) or intent.may_vote(receiver.role)
+        )
+
+    def _harm_of_loss(self, message: Message, sending: Sending, hops: int) -> str:
+        """Return a collection that a message would have changed, whenever it had arrived."""
+        node = self._run.nodes.get(message.receiver)
+        if node is None or message.wire not in node.rules.sources:
+            return ""
+        if self._run.intent.forced == "2pc":  # without guesses, any message may have been aborted
+            return ""
+        harm = ""
+        for state, time in node.states_since(sending.seen.number):
+            trial = node.try_message(state, time, [node.arrival_of(message)])
+            if trial is None:
+                return ""
+            without, taken = trial
+            names = self._lasting(taken.differing_tables(without), message, sending, node)
+            if self._must_show(message, sending, node):
+                names += (name for name, _ in taken.shown - without.shown)
+            if not names and hops:
+                onward = (sent for sent in taken.sent - without.sent if not self._was_taken(sent))
+                names += filter(
+                    None, (self._harm_of_loss(sent, sending, hops - 1) for sent in onward)
+                )
+            if not names:
+                return ""
+            harm = min(names)
+        return harm
+
+    def _was_taken(self, message: Message) -> bool:
+        return message in self._run.traffic and bool(self._run.traffic[message].takes)
+
+    def _lasting(
+        self, tables: list[str], message: Message, sending: Sending, node: SerialNode
+    ) -> list[str]:
+        """Return the tables that a message must reach.  For those in memory, it needs an order."""
+        rules = node.rules
+        is_ordered = any(map(rules.is_competing, rules.writers(message.wire)))
+        is_ordered |= sending.step is not None and sending.step.is_competing
+        if self._is_calm or (is_ordered and not node.restarts):
+            return tables
+        return [name for name in tables if name in rules.durable_tables]
+
+    def _must_show(self, message: Message, sending: Sending, node: SerialNode) -> bool:
+        if self._is_calm or node.rules.sources[message.wire].durable:
+            return True
+        is_direct = sending.step is not None and message in sending.step.effect.sent
+        return is_direct and not node.restarts and _is_ordered_by_copies(self._run, sending)
+
+    def _loss_text(self, due: list[Sending], traffic: Traffic, name: str) -> str:
+        step = due[0].step
+        sender = f"the original {step.node.name} sends it" if step else "it was inserted"
+        taken = _times(len(traffic.takes))
+        text = f"{sender} {_times(len(due))}, and it was taken {taken}; it would change {name}"
+        if len({sending.seen.number for sending in due}) < len(due):
+            text += ". Two rows have caused it in one tick, so two messages became one"
+        return text
+
+
+def _deviation(kind: str, message: Message, text: str) -> Deviation:
+    return Deviation(kind, message.receiver, message.wire, message.values, text)
+
+
+def _times(number: int) -> str:
+    return "once" if number == 1 else f"{number} times"

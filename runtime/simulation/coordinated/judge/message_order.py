@@ -1,0 +1,143 @@
+"""Guarantee 3: an order is kept.
+
+Two messages *compete* at a node if they overwrite, delete or claim rows, and the node would end
+differently in the other order.  Such a node needs a queue or a log, and so it makes an order.
+Competing messages must take effect in the order of the last node at which their causes competed.
+If there is no such node, they must take effect in the order of their sender.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import pairwise
+
+from bloomish import ir
+from bloomish.ir.walk import mentions
+from bloomish.runtime.simulation.coordinated.judge.observations import Deviation
+from bloomish.runtime.simulation.coordinated.judge.row_tags import TaggedRun
+from bloomish.runtime.simulation.coordinated.judge.serial_run import Effect, SerialNode, Step
+
+REACH = 50
+"""With how many earlier steps of its node a step is compared."""
+
+
+def find_overtaking(run: TaggedRun) -> Iterator[Deviation]:
+    """Yield the messages that have taken effect after a message that should have followed them."""
+    for node in run.nodes.values():
+        steps = (step for step in node.steps if step in run.tags and not step.seen.is_undone)
+        ways = {step: way for step in steps if (way := _way_to(run, step))}
+        yield from _find_fifo_violations(node, ways)
+        if run.intent.may_vote(node.role):
+            continue
+        traced = [*ways]
+        for place, second in enumerate(traced):
+            for first in traced[max(0, place - REACH) : place]:
+                if first.seen is second.seen or _has_restarted(node, first, second):
+                    continue
+                if objection := _judge_pair(run, first, second, ways[first], ways[second]):
+                    yield objection
+
+
+def _way_to(run: TaggedRun, step: Step) -> list[Step]:
+    """Return the steps whose order may bind a step.  A reply ends an order."""
+    way = []
+    for earlier in run.steps_before(step):
+        way.append(earlier)
+        if run.is_reply(earlier):
+            break
+    return way
+
+
+def _has_restarted(node: SerialNode, first: Step, second: Step) -> bool:
+    return any(first.seen.number < number < second.seen.number for number in node.restarts)
+
+
+def _find_fifo_violations(node: SerialNode, ways: dict[Step, list[Step]]) -> Iterator[Deviation]:
+    """Yield the rows of channels with `fifo=True` that were taken after a later row."""
+    on_fifo = [
+        step for step in ways if all(node.rules.declared[name].fifo for name, _ in step.rows)
+    ]
+    for sender in dict.fromkeys(ways[step][0].node for step in on_fifo):
+        for first, second in pairwise(step for step in on_fifo if ways[step][0].node is sender):
+            is_swapped = ways[first][0].seen.number > ways[second][0].seen.number
+            if is_swapped and first.seen is not second.seen:
+                message = first.messages[0]
+                text = f"it has overtaken {second.messages[0]} on a FIFO channel"
+                yield Deviation("out of order:", node.name, message.wire, message.values, text)
+
+
+def _judge_pair(
+    run: TaggedRun, first: Step, second: Step, first_way: list[Step], second_way: list[Step]
+) -> Deviation | None:
+    """Return an objection if a node should have taken `second` before `first`."""
+    meetings = [
+        (ahead, behind)
+        for ahead in first_way
+        for behind in second_way
+        if _is_one_node(run, ahead, behind)
+    ]
+    if not any(behind.seen.number < ahead.seen.number for ahead, behind in meetings):
+        return None
+    if not (orders := _both_orders(first, second)):
+        return None
+    if not (tables := orders[0].differing_tables(orders[1])):
+        return None
+    deciding = next((pair for pair in meetings if _has_ordered(run, *pair)), None)
+    is_queue = not (run.intent.forced or run.intent.may_have_log(first.node.role))
+    if deciding is None and is_queue and first_way[0].node is second_way[0].node:
+        deciding = first_way[0], second_way[0]
+    if deciding is None or deciding[0].seen.number <= deciding[1].seen.number:
+        return None
+    had = deciding[1].node.name
+    text = f"{second.messages[0]} was taken after {first.messages[0]}, but {had} had it first"
+    return Deviation("overtaken:", first.node.name, tables[0], None, text)
+
+
+def _is_one_node(run: TaggedRun, step: Step, other: Step) -> bool:
+    if step.node is other.node:
+        return True
+    is_one_role = step.node.role == other.node.role
+    return is_one_role and run.speaks_for_copies(step) and run.speaks_for_copies(other)
+
+
+def _has_ordered(run: TaggedRun, step: Step, other: Step) -> bool:
+    """Return whether two steps of a node compete.  One step, or one tick, leaves no order open."""
+    if step.seen is other.seen:
+        return True
+    if run.intent.may_vote(step.node.role):
+        return False
+    first, second = sorted((step, other), key=lambda step: step.seen.number)
+    orders = _both_orders(first, second)
+    return orders is not None and orders[0] != orders[1]
+
+
+def _both_orders(first: Step, second: Step) -> tuple[Effect, Effect] | None:
+    """Return the effects of two steps in both orders, or None unless some rule competes."""
+    node = first.node
+    rows = second.rows if second.node is node else [*map(node.arrival_of, second.messages)]
+    forward = node.try_units(first.before, first.seen.time, first.rows, rows)
+    backward = node.try_units(first.before, first.seen.time, rows, first.rows)
+    if forward is None or backward is None:
+        return None
+    names = forward.fired | backward.fired
+    fired = (rule for rule in node.rules.program.rules if rule.name in names)
+    return (forward, backward) if any(map(node.rules.is_competing, fired)) else None
+
+
+def find_wrong_times(run: TaggedRun) -> Iterator[Deviation]:
+    """Yield the messages for which `now()` was before their sending, or after their arrival.
+
+    Call this only if all clocks are right.
+    """
+    for message, traffic, node in run.received:
+        timed = (
+            rule.name for rule in node.rules.rules_fired_by(message.wire) if mentions(rule, ir.Now)
+        )
+        if message.wire in run.untraced or node.replayed_rules.isdisjoint(timed):
+            continue
+        sending = traffic.only_sending
+        if sending and sending.is_due:
+            for seen in (step.seen for step in traffic.takes):
+                if not sending.seen.time <= seen.time <= seen.clock:
+                    text = f"its agreed time is {seen.time - seen.clock:+.6f} s off the clock"
+                    yield Deviation("false plan:", node.name, message.wire, message.values, text)

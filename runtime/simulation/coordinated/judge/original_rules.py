@@ -1,0 +1,123 @@
+"""Which rules of the original program a row can fire at one role."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from functools import cache
+
+from bloomish import ir
+from bloomish.checks.ephemeral_collections import SOURCES, is_ephemeral
+from bloomish.ir.memoization import once_per_program
+from bloomish.ir.variable_binding import is_positive
+from bloomish.ir.walk import atoms_of
+from bloomish.runtime.simulation.coordinated.judge.observations import wire_name
+
+TAP = "-tap."
+
+
+class OriginalRules:
+    """The rules of a role.  A *writer* is a rule that changes a table because of a row."""
+
+    def __init__(self, program: ir.Program) -> None:
+        self.program = program
+        self.declared = {collection.name: collection for collection in program.collections}
+        self.sources = {
+            wire_name(collection): collection
+            for collection in program.collections
+            if collection.kind in SOURCES
+        }
+        """The channels, inputs and timers, by wire name."""
+        self.tables = [name for name, table in self.declared.items() if table.kind == "table"]
+        self.durable_tables = {name for name in self.tables if self.declared[name].durable}
+        self.rules_fired_by = cache(self._rules_fired_by)
+        self.reads = cache(self._reads)
+        sending = [rule for rule in program.rules if rule.op == "<~"]
+        self.sent_wires = self.wires_of(sending)
+        self.standing_wires = self.wires_of(filter(self._needs_no_row, sending))
+        """The channels on which some rule sends for as long as its tables say so."""
+        self.timer_wires = self.wires_of(
+            rule
+            for wire, source in self.sources.items()
+            if source.kind == "periodic"
+            for rule in self.rules_fired_by(wire)
+        )
+
+    def wires_of(self, rules: Iterable[ir.Rule]) -> set[str]:
+        """Return the wire names of the channels on which some rules send."""
+        return {wire_name(self.declared[rule.head]) for rule in rules if rule.op == "<~"}
+
+    def _is_view(self, name: str) -> bool:
+        return self.declared[name].kind not in ("table", *SOURCES)
+
+    def _needs_no_row(self, rule: ir.Rule, above: frozenset[str] = frozenset()) -> bool:
+        """Return whether a rule can fire in a tick in which nothing arrives."""
+        for atom in filter(is_positive, rule.body):
+            name = atom.collection
+            if self.declared[name].kind in SOURCES or name in above:
+                return False
+            feeding = [other for other in self.program.rules if other.head == name]
+            if self._is_view(name) and feeding:
+                if not any(self._needs_no_row(other, above | {name}) for other in feeding):
+                    return False
+        return True
+
+    def _rules_fired_by(self, wire: str) -> list[ir.Rule]:
+        """Return the rules that need a row of a source, or of a view that such a row fills."""
+        fired: list[ir.Rule] = []
+        reached = [self.sources[wire].name]
+        for name in reached:  # the list grows while it is read
+            for rule in self.program.rules:
+                if any(is_positive(part) and part.collection == name for part in rule.body):
+                    fired.append(rule)
+                    if self._is_view(rule.head) and rule.head not in reached:
+                        reached.append(rule.head)
+        return fired
+
+    def _reads(self, rule: ir.Rule) -> set[str]:
+        """Return the collections that a rule reads, directly or through views."""
+        read = [atom.collection for atom in atoms_of(rule)]
+        for name in read:  # the list grows while it is read
+            for other in self.program.rules:
+                if other.head == name and self._is_view(name):
+                    read += {atom.collection for atom in atoms_of(other)} - set(read)
+        return set(read)
+
+    def writers(self, wire: str) -> list[ir.Rule]:
+        return [rule for rule in self.rules_fired_by(wire) if rule.head in self.tables]
+
+    def touched_tables(self, wire: str) -> set[str]:
+        """Return the tables that the rules for a row read or write."""
+        rules = self.rules_fired_by(wire)
+        names = {rule.head for rule in rules}.union(*map(self.reads, rules))
+        return names.intersection(self.tables)
+
+    def is_competing(self, writer: ir.Rule) -> bool:
+        """Return whether a writer overwrites or deletes a row, or adds one if none is there."""
+        if writer.op in ("<+-", "<-"):
+            return True
+        views = self.reads(writer) - {*self.tables}
+        behind = (rule for rule in self.program.rules if rule.head in views and rule.op != "<~")
+        has_negation = any(atom.negated for rule in (writer, *behind) for atom in atoms_of(rule))
+        return has_negation and writer.head in self.reads(writer)
+
+
+rules_of = once_per_program(OriginalRules)
+
+
+@once_per_program
+def add_taps(program: ir.Program) -> ir.Program:
+    """Give each writer a *tap*: a view that has a row in each tick in which the writer fires."""
+    tables = rules_of(program).tables
+    writers = [
+        rule for rule in program.rules if rule.head in tables and is_ephemeral(program, rule)
+    ]
+    columns = (ir.Column("fired", ir.Plain("int")),)
+    views = (ir.Collection(TAP + rule.name, "scratch", columns) for rule in writers)
+    taps = (
+        ir.Rule(TAP + rule.name, TAP + rule.name, (ir.Const(1),), "<=", rule.body)
+        for rule in writers
+    )
+    return replace(
+        program, collections=(*program.collections, *views), rules=(*program.rules, *taps)
+    )

@@ -1,0 +1,381 @@
+"""A node of the original takes the rows that a real node took, but one at a time.
+
+Each row gets a *step*: its tick, and all ticks that follow from it.  If the real node took a row
+beside another one, or before the last one had taken effect, some order of steps must give the same
+tables, events and messages.  By induction over the ticks, the whole run is then a serial run.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from itertools import combinations, islice, permutations
+
+from bloomish.checks.ephemeral_collections import is_volatile
+from bloomish.ir.text import row_text
+from bloomish.runtime.evaluate.evaluator import Arrival, Row, Tick, TickFailed
+from bloomish.runtime.simulation.coordinated.judge.author_intent import AuthorIntent
+from bloomish.runtime.simulation.coordinated.judge.observations import (
+    Deviation,
+    Message,
+    Observation,
+    ObservedNode,
+    arrived_message,
+    format_rows,
+    make_message,
+    wire_name,
+)
+from bloomish.runtime.simulation.coordinated.judge.original_rules import TAP, add_taps, rules_of
+
+MOST_TICKS = 200
+"""How many ticks the effects of one row may take."""
+MOST_ORDERS = 120
+"""How many orders of the rows of one tick are tried."""
+MOST_ROWS = 3_000_000
+"""How many rows of tables the judge reads at one node.  It reads all tables after each step."""
+
+Unit = Sequence[Arrival]
+"""Rows that take effect in one tick."""
+
+
+class CannotJudge(Exception):
+    """The serial run of a node cannot go on.  The text says why."""
+
+
+@dataclass(slots=True)
+class Effect:
+    """What some ticks did, and the tables after them."""
+
+    tables: Mapping[str, frozenset[Row]] = field(default_factory=dict)
+    shown: set[Arrival] = field(default_factory=set)
+    sent: set[Message] = field(default_factory=set)
+    fired: set[str] = field(default_factory=set)
+    """The names of the writers that have fired."""
+
+    def differing_tables(self, other: Effect) -> list[str]:
+        return [name for name, rows in self.tables.items() if rows != other.tables[name]]
+
+
+@dataclass(eq=False)
+class Step:
+    """One message that a node takes, with all that follows at this node.
+
+    A step has no rows if only the start of the node or its clock has caused it.
+    """
+
+    node: SerialNode
+    seen: Observation
+    rows: Unit
+    before: object
+    """A snapshot of the node."""
+    effect: Effect
+    changed: Mapping[str, frozenset[Row]]
+    """The rows that it has added or removed, by table."""
+    is_one_message: bool = True
+    """False if the rows of a tick could not be taken apart."""
+
+    @cached_property
+    def wires_sent_again(self) -> set[str]:
+        """The channels on which the node would send again if it took the same rows again."""
+        again = self.node.try_again(self) or self.effect
+        return {message.wire for message in again.sent}
+
+    @cached_property
+    def is_competing(self) -> bool:
+        """Whether it has overwritten or deleted a row, or has taken a free key."""
+        rules = self.node.rules
+        fired = (rule for rule in rules.program.rules if rule.name in self.effect.fired)
+        return any(map(rules.is_competing, fired))
+
+    @cached_property
+    def messages(self) -> list[Message]:
+        return [self.node.message_of(arrival) for arrival in self.rows]
+
+
+class SerialNode:
+    """Turns the observations of one node into steps, and runs trials on the states between them."""
+
+    def __init__(self, observed: ObservedNode, intent: AuthorIntent) -> None:
+        self.observed = observed
+        self.name = observed.name
+        self.role = observed.role
+        self.rules = rules_of(observed.program)
+        self.steps: list[Step] = []
+        self.objections: list[Deviation] = []
+        self.restarts: list[int] = []
+        """The numbers of the observations at which the node has restarted."""
+        self.also_sent: set[Message] = set()
+        """What the real node has sent.  A standing rule may send other rows in the serial run."""
+        self.doubts: set[str] = set()
+        self.why_stopped = ""
+        self.time = 0.0
+        self._intent = intent
+        program = add_taps(observed.replayable)
+        self.replayed_rules = {rule.name for rule in observed.replayable.rules}
+        self._taps = [rule.name for rule in program.rules if rule.name.startswith(TAP)]
+        self._reads_clock = any(map(is_volatile, program.rules))
+        self._evaluator = observed.make_evaluator(program)
+        self._fresh = self._evaluator.snapshot()
+        self.state = self._fresh
+        """A snapshot after the last tick that the real node took."""
+        self._last: Effect | None = None
+        """The tables that this state leads to, or None before the first tick."""
+        self._is_busy = True
+        self._next = 0
+        self._rows_read = 0
+
+    def message_of(self, arrival: Arrival) -> Message:
+        name, row = arrival
+        return arrived_message(self.name, self.rules.declared[name], row)
+
+    def arrival_of(self, message: Message) -> Arrival:
+        """Return a message as a row that arrives at this node."""
+        source = self.rules.sources[message.wire]
+        address = (self.name,) if source.kind == "channel" else ()
+        return source.name, (*address, *message.values)
+
+    # ------------------------------------------------------------------ trials
+
+    def try_units(self, state: object, time: float, *units: Unit) -> Effect | None:
+        """Take some units one after the other.  Return None if a tick fails."""
+        self._evaluator.restore(state)
+        effect = Effect()
+        try:
+            for unit in units:
+                self._take(unit, time, effect)
+        except TickFailed:
+            return None
+        return self._with_tables(effect)
+
+    def try_again(self, step: Step) -> Effect | None:
+        """Return what the rows of a step would do if they arrived again at once."""
+        if self.try_units(step.before, step.seen.time, step.rows) is None:
+            return None
+        return self.try_units(self._evaluator.snapshot(), step.seen.time, step.rows)
+
+    def try_message(self, state: object, time: float, unit: Unit) -> tuple[Effect, Effect] | None:
+        """Return what a state leads to without some rows, and with them.  None if a tick fails."""
+        without = self.try_units(state, time, ())
+        taken = without and self.try_units(self._evaluator.snapshot(), time, unit)
+        return (without, taken) if without and taken else None
+
+    def states_since(self, number: int) -> Iterator[tuple[object, float]]:
+        """Yield each state in which the node could have taken a message, with its time."""
+        yield self.state, self.time
+        for step in self.steps:
+            if step.seen.number >= number:
+                yield step.before, step.seen.time
+
+    def standing_messages(self) -> list[Message]:
+        """Return the messages that the original would now repeat for ever."""
+        self._evaluator.restore(self.state)
+        self._evaluator.resend()
+        return self._sends()
+
+    def _sends(self) -> list[Message]:
+        return [make_message(to, wire, row[1:]) for to, wire, row in self._evaluator.sends()]
+
+    def _tick(self, unit: Unit, time: float, effect: Effect) -> Tick:
+        for name, row in unit:
+            self._evaluator.insert(name, [row])
+        tick = self._evaluator.tick(time)
+        effect.shown.update((name, row) for name, rows in tick.events.items() for row in rows)
+        effect.sent.update(self._sends())
+        effect.fired.update(tap[len(TAP) :] for tap in self._taps if self._evaluator.count(tap))
+        return tick
+
+    def _take(self, unit: Unit, time: float, effect: Effect) -> None:
+        self._tick(unit, time, effect)
+        self._settle(time, effect)
+
+    def _settle(self, time: float, effect: Effect) -> None:
+        """Tick until nothing changes.  Only the next tick shows the rows of `<+`."""
+        for _ in range(MOST_TICKS):
+            if not self._tick((), time, effect).again:
+                return
+        raise CannotJudge("its rules keep changing tables although nothing arrives")
+
+    def _with_tables(self, effect: Effect) -> Effect:
+        contents = self._evaluator.contents
+        effect.tables = {name: frozenset(contents(name)) for name in self.rules.tables}
+        self._rows_read += sum(map(len, effect.tables.values()))
+        return effect
+
+    # ------------------------------------------------------------------ following the real node
+
+    def catch_up(self) -> None:
+        """Turn the new observations into steps."""
+        new = self.observed.observations[self._next :]
+        self._next += len(new)
+        try:
+            for seen in () if self.why_stopped else new:
+                if self._rows_read > MOST_ROWS:
+                    raise CannotJudge("the run is too long for the size of its tables")
+                if seen.what == "restarted":
+                    self._restart(seen)
+                elif seen.what == "taken":
+                    self._follow_tick(seen)
+        except CannotJudge as reason:
+            self.why_stopped = str(reason)
+        except TickFailed:
+            self.why_stopped = "a rule fails on its stored rows"
+
+    def _restart(self, seen: Observation) -> None:
+        self.restarts.append(seen.number)
+        self._evaluator.restore(self._fresh)
+        if seen.rows:
+            self._evaluator.load(seen.rows)
+        self.state = self._evaluator.snapshot()
+        self._last = None
+        self._is_busy = True
+
+    def _follow_tick(self, seen: Observation) -> None:
+        rows = [(name, row) for name in seen.rows for row in seen.rows[name]]
+        before = self.state
+        if self._last is None:
+            self.time = seen.time
+            self._evaluator.restore(before)
+            self._add_steps([self._take_step(seen, ())])
+        was_busy = self._is_busy
+        real = Effect()
+        self._evaluator.restore(before)
+        self._is_busy = self._tick(rows, seen.time, real).again
+        self.state = self._evaluator.snapshot()
+        self.also_sent |= real.sent
+        if rows or self._reads_clock:
+            self._settle(seen.time, real)
+            self._with_tables(real)
+            if len(rows) > 1 or (rows and was_busy):
+                self._add_steps(self._serial_steps(seen, rows, before, real))
+            else:
+                self._add_steps([Step(self, seen, rows, before, real, {})])
+        self.time = seen.time
+
+    def _take_step(self, seen: Observation, unit: Unit) -> Step:
+        before = self._evaluator.snapshot()
+        effect = Effect()
+        self._take(unit, seen.time, effect)
+        return Step(self, seen, unit, before, self._with_tables(effect), {})
+
+    def _add_steps(self, steps: Iterable[Step]) -> None:
+        for step in steps:
+            last = self._last or step.effect
+            tables = step.effect.tables
+            step.changed = {
+                name: tables[name] ^ last.tables[name]
+                for name in last.differing_tables(step.effect)
+            }
+            if step.rows or step.changed or step.effect.sent:
+                self.steps.append(step)
+            self._last = step.effect
+
+    def _serial_steps(
+        self, seen: Observation, rows: Unit, before: object, real: Effect
+    ) -> list[Step]:
+        """Return steps that have the effect of a real tick.  Object if there are none."""
+        self._evaluator.restore(before)
+        unfinished = Effect()
+        self._take((), self.time, unfinished)
+        settled = self._evaluator.snapshot()
+        found = self._find_order(seen, rows, settled, real, unfinished)
+        if isinstance(found, list):
+            return found
+        # If the rows have too many orders, two of them may still be in each other's way.
+        pairs = islice(combinations(rows, 2), MOST_ORDERS if found is None else 0)
+        for pair in pairs:
+            if together := self.try_units(settled, seen.time, pair):
+                found = self._find_order(seen, pair, settled, together, Effect())
+                if isinstance(found, Deviation):
+                    break
+        if isinstance(found, Deviation):
+            self.objections.append(found)
+        else:
+            self.doubts.add("a tick with several rows, because no serial order was found for it")
+        real.sent -= unfinished.sent
+        return [Step(self, seen, rows, settled, real, {}, is_one_message=False)]
+
+    def _find_order(
+        self, seen: Observation, rows: Unit, settled: object, real: Effect, unfinished: Effect
+    ) -> list[Step] | Deviation | None:
+        """Return steps with the effect `real`, or else an objection, or None if in doubt."""
+        differences = []
+        is_exhaustive = True
+        for units in self._ways_to_split(rows):
+            orders = [*islice(permutations(units), MOST_ORDERS + 1)]
+            is_exhaustive &= len(orders) <= MOST_ORDERS
+            for order in orders:
+                self._evaluator.restore(settled)
+                try:
+                    steps = [self._take_step(seen, unit) for unit in order]
+                except TickFailed:
+                    continue
+                serial = _sum_of([unfinished, *(step.effect for step in steps)])
+                if not (difference := self._difference(real, serial)):
+                    return steps
+                differences.append(difference)
+        if not (is_exhaustive and differences):
+            return None
+        if len(rows) > 1 and all(self.rules.declared[name].kind == "input" for name, _ in rows):
+            return None  # the inputs of one tick may act together, as on one machine
+        if self._only_see_each_other(rows, settled, seen.time, real, unfinished):
+            return None
+        name, how = differences[0]
+        taken = " and ".join(row_text(*arrival) for arrival in rows)
+        when = "in one tick" if len(rows) > 1 else "before the last row had taken effect"
+        text = f"it took {taken} {when}, and no order of single rows ends like that: {how}"
+        return Deviation("not one at a time:", self.name, name, None, text)
+
+    def _ways_to_split(self, rows: Unit) -> Iterator[list[Unit]]:
+        """Yield the rows one by one.  Then let those of FIFO messages and transactions be one."""
+        yield [[arrival] for arrival in rows]
+        bundle = [arrival for arrival in rows if self._may_be_bundled(arrival[0])]
+        if len(bundle) > 1:
+            yield [bundle, *([arrival] for arrival in rows if arrival not in bundle)]
+
+    def _may_be_bundled(self, name: str) -> bool:
+        source = self.rules.declared[name]
+        is_part = wire_name(source) in self._intent.transactional_wires
+        return source.fifo or is_part or self._intent.forced == "2pc"
+
+    def _results(self, effect: Effect) -> set[tuple[str, Row]]:
+        """Return the rows of tables, the events, and the messages that nobody repeats."""
+        repeated = self.rules.standing_wires | self.rules.timer_wires
+        held = {(name, row) for name, rows in effect.tables.items() for row in rows}
+        sent = {(wire, (to, *values)) for to, wire, values in effect.sent if wire not in repeated}
+        return held | effect.shown | sent
+
+    def _difference(self, real: Effect, serial: Effect) -> tuple[str, str] | None:
+        """Return a collection in which two effects differ, and a text that says how."""
+        ours = self._results(serial)
+        theirs = self._results(real)
+        for verb, results in (("lacks", ours - theirs), ("also has", theirs - ours)):
+            if results:
+                name = min(name for name, _ in results)
+                rows = (row for other, row in results if other == name)
+                return name, f"the node {verb} {format_rows(name, rows)}"
+        return None
+
+    def _only_see_each_other(
+        self, rows: Unit, settled: object, time: float, real: Effect, unfinished: Effect
+    ) -> bool:
+        """Return whether the rows of a tick only add rows, and each has seen what the others add.
+
+        A harmless second copy of each message has the same result.
+        """
+        units = [[arrival] for arrival in rows]
+        once = self.try_units(settled, time, *units)
+        twice = self.try_units(settled, time, *units, *units)
+        if once is None or twice is None:
+            return False
+        least, most = (self._results(_sum_of([unfinished, effect])) for effect in (once, twice))
+        return least <= self._results(real) <= most
+
+
+def _sum_of(effects: Sequence[Effect]) -> Effect:
+    """Return the effect of several steps in a row."""
+    return Effect(
+        effects[-1].tables,
+        {event for effect in effects for event in effect.shown},
+        {message for effect in effects for message in effect.sent},
+    )
