@@ -7,7 +7,8 @@ The first attempt must arrive once and in order, so the channel becomes FIFO.  A
 overtake an earlier row, so it stays on that channel.  But it may be lost.  So the second rule sends
 only one copy of a row to a bank that does not answer: see `programs/protocols/retries.py`.
 
-A channel that the author has declared durable keeps all its rows.
+A channel that the author has declared durable keeps all its rows.  So does one whose receiver
+counts each copy.
 """
 
 from __future__ import annotations
@@ -19,12 +20,10 @@ from bloomish import ir
 from bloomish.analysis.analysis_graph import SOURCES, AnalysisGraph, RuleNode
 from bloomish.analysis.coordination.log.command_submission import delivered_collection_name
 from bloomish.analysis.coordination.mechanisms.delivery import Delivery
-from bloomish.analysis.coordination.message_paths.node_visits import TableAccess, Visit
 from bloomish.analysis.coordination.message_paths.path_tracing import MessagePaths
-from bloomish.analysis.coordination.message_paths.rising_counters import (
-    derived_columns,
-    old_values,
-    rises,
+from bloomish.analysis.coordination.message_paths.repeated_rows import (
+    key_of_copies,
+    repeating_arrivals,
 )
 from bloomish.analysis.coordination.plan_attempt import PlanAttempt, analyse_deployment
 from bloomish.analysis.coordination.program_editing import (
@@ -38,7 +37,6 @@ from bloomish.analysis.coordination.template_instantiation import (
 )
 from bloomish.analysis.coordination.templates import retries as templates
 from bloomish.ir import origins
-from bloomish.ir.walk import conjuncts, mentions, variables_of
 from bloomish.notation.cluster import CompiledCluster
 
 MODULE = "bloomish.programs.protocols.retries"
@@ -100,103 +98,11 @@ def _retries_in(ways: MessagePaths, system: AnalysisGraph) -> Iterator[Retry]:
         for unit in system.units_of_rule(written.role, written.rule.name):
             if unit.op != "<~" or not system.nodes[unit.head].collection.durable:
                 continue
-            repeating = _names_in(system, unit.role, _repeating_arrivals(ways, written))
+            repeating = _names_in(system, unit.role, repeating_arrivals(ways, written))
             events = _triggering_events(system, unit)
             if not repeating.isdisjoint(events):
                 others = tuple(event for event in events if event not in repeating)
-                yield Retry(unit, _key_of_copies(ways, written), others)
-
-
-def _repeating_arrivals(ways: MessagePaths, sender: RuleNode) -> set[str]:
-    """Return the timers and channels for which a rule sends only rows that come again."""
-    visits = [visit for visit in ways.visits if visit.sender is sender]
-    if any(visit.table for visit in visits):
-        return set()  # a standing rule puts each row on a durable channel only once
-    causes = [(cause, visit) for visit in visits for cause in visit.causes]
-    once = {cause.arrival for cause, visit in causes if not _is_sent_again(ways, cause, visit)}
-    return {cause.arrival for cause, _ in causes} - once
-
-
-def _key_of_copies(ways: MessagePaths, sender: RuleNode) -> tuple[int, ...]:
-    """Return the columns of a rule's rows that hold no time, and no number of an attempt."""
-    system = ways.system
-    timers = [visit for visit in ways.visits if system.nodes[visit.arrival].kind == "periodic"]
-    rising = [(visit.arrival, 0) for visit in timers]
-    rising += (
-        (write.table, place)
-        for visit in timers
-        for write in visit.writes()
-        for place in system.nodes[write.table].plain_values
-        if write.how == "replace" and rises(system, write.unit, place)
-    )
-    counters = derived_columns(system, rising)
-    return tuple(
-        place
-        for place, arg in enumerate(sender.rule.args)
-        if place and (sender.head, place) not in counters and not mentions(arg, ir.Now)
-    )
-
-
-def _is_sent_again(ways: MessagePaths, cause: Visit, sent: Visit) -> bool:
-    """Return whether a row is repeated, be it at each firing or after a timeout."""
-    writes = [*cause.writes()]
-    return sent.is_repeated or (
-        ways.system.nodes[cause.arrival].kind == "periodic"
-        and all(_restarts_timeout(ways.system, cause, write) for write in writes)
-        and any(_is_deleted_by_answer(ways, sent, write.table) for write in writes)
-    )
-
-
-def _restarts_timeout(system: AnalysisGraph, firing: Visit, write: TableAccess) -> bool:
-    """Return whether a write only notes the time or number of an attempt, and sets no limit."""
-    unit = write.unit
-    changed = [
-        place
-        for place in system.nodes[write.table].plain_values
-        if unit.rule.args[place] not in old_values(unit, place)
-    ]
-    if write.how != "replace" or not all(rises(system, unit, place) for place in changed):
-        return False
-    for reader in system.readers[write.table]:
-        if reader.role != firing.role or reader.rule.name not in firing.rules:
-            continue
-        read = [
-            use.atom.args[place]
-            for use in reader.uses
-            if use.node == write.table
-            for place in changed
-        ]
-        names = {name for arg in read for name in variables_of(arg)}
-        tests = (test for condition in reader.conditions for test in conjuncts(condition.test))
-        if not all(isinstance(arg, (ir.Var, ir.Wild)) for arg in read) or any(
-            names & variables_of(test) and not mentions(test, ir.Now) for test in tests
-        ):
-            return False
-    return True
-
-
-def _is_deleted_by_answer(ways: MessagePaths, sent: Visit, table: str) -> bool:
-    """Return whether each sent row is answered, and only such answers delete rows of a table.
-
-    Otherwise each firing may be a message of its own, such as the bill for another month.
-    """
-    deleting = [(visit, touch) for visit, touch in ways.touches[table] if touch.how == "delete"]
-    return bool(deleting) and all(
-        visit.sender
-        and _fires_for_each_row(visit.sender, sent.arrival)
-        and _fires_for_each_row(touch.unit, visit.arrival)
-        for visit, touch in deleting
-    )
-
-
-def _fires_for_each_row(unit: RuleNode, channel: str) -> bool:
-    """Return whether a rule tests nothing, and reads only a channel and its own head."""
-    args = (arg for use in unit.positives for arg in use.atom.args)
-    return (
-        {use.node for use in unit.positives} - {unit.head} == {channel}
-        and len(unit.positives) == len(unit.body)
-        and all(isinstance(arg, (ir.Var, ir.Wild)) for arg in args)
-    )
+                yield Retry(unit, key_of_copies(ways, written), others)
 
 
 def _triggering_events(system: AnalysisGraph, unit: RuleNode) -> list[str]:

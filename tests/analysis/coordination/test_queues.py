@@ -134,6 +134,17 @@ def test_rows_that_are_no_retries_are_all_kept(change, written):
 
 
 @pytest.mark.slow
+def test_a_row_that_its_receiver_adds_up_each_time_is_never_held_back(written):
+    salary = "notin(seen(kiosk, id)) & credit => credit"
+    made = coordinate(written(variant("timers/top_ups", *AT_EACH_FIRING, salary)))
+    world = world_of(made, "restart office-0 0.1-30")
+    wait(world, 0.6)
+    world.insert("kiosk-0", "pay", [(1, "blue", 5)])
+    wait(world, 5)
+    assert kept_messages(world, "kiosk-0") == 11
+
+
+@pytest.mark.slow
 def test_gossip_is_not_kept_for_a_dead_peer():
     world = world_of(coordinate(str(ORDINARY / "timers/drones.py")), "crash drone-2 0.1")
     world.insert("drone-0", "measure", [(80,)])
