@@ -5,6 +5,7 @@ import json
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -16,6 +17,7 @@ from bloomish.analysis.checking import as_deployment
 from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.load import load_target, load_with_stored_plan, missing_coordination_warning
 from bloomish.cli.main import run
+from bloomish.runtime.node.replica.stored_plan import plan_like_stored
 from bloomish.targets.spec import TargetSpec
 from tests.analysis.audit import programs
 from tests.analysis.audit.deletions import SURVIVORS, open_needs, planned, survivors
@@ -287,3 +289,10 @@ def test_a_start_warns_also_from_the_cache_and_with_a_stored_plan(likes):
     spec = TargetSpec(likes, coordinate=True)
     for target in (load_target(spec), load_target(spec), load_with_stored_plan(spec, StoredPlan())):
         assert SHARED_TICK in missing_coordination_warning(target)
+
+
+@pytest.mark.slow
+def test_a_node_with_a_stored_plan_remarks_on_its_open_needs(likes):
+    file = SimpleNamespace(spec=TargetSpec(likes, True), nodes=["server-0", "phone-0", "phone-1"])
+    saved = as_deployment(likes).deployment.roles[0].program
+    assert SHARED_TICK in plan_like_stored(saved, saved, file, "server-0", frozenset()).remark
