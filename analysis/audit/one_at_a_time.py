@@ -12,7 +12,7 @@ from itertools import product
 import networkx as nx
 
 from bloomish.analysis.audit.effects import Arrival, Rules
-from bloomish.analysis.audit.mechanisms import COMMIT, LOG, QUEUE, Mechanisms
+from bloomish.analysis.audit.mechanisms import LOG, QUEUE, Mechanisms
 from bloomish.analysis.audit.messages import Message
 from bloomish.analysis.audit.needs import Need
 from bloomish.analysis.audit.terms import SEVERAL
@@ -125,7 +125,7 @@ def _atomic_message_needs(mechanisms: Mechanisms, messages: Sequence[Message]) -
     for message in messages:
         if not (message.send and declared[message.name].fifo) or message.is_repeated:
             continue
-        if mechanisms.order_of(message.arrival) in ("", COMMIT):
+        if mechanisms.order_of(message.arrival) not in (QUEUE, LOG):
             continue
         address, *values = message.send.row
         varying = {part for value in values for part in value.parts() if part.kind in SEVERAL}
