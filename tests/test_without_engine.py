@@ -62,7 +62,7 @@ def test_a_cluster_with_a_log_comes_to_rest_while_it_writes_a_trace(tmp_path, mo
     line = "run names.py --coordinate --feed claim=claims.csv --until-quiet --trace run.jsonl"
     assert run(line.split()) == 0
     out, err = capfd.readouterr()
-    assert out.count("jam") == 3 and "waiting until the cluster is at rest" in err
+    assert out.count("jam") == 3 and "waiting until the cluster is quiescent" in err
 
 
 @pytest.mark.parametrize("evaluator", ["engine", "reference"])

@@ -212,7 +212,7 @@ class ChannelGuarantees:
         """Return those of the replicas' messages whose copies may matter.
 
         `explore` and `ldfi` compare sets of rows, so they cannot tell how often a reply is shown.
-        One voice for such a reply would only multiply their states.
+        Output deduplication for such a reply would only multiply their states.
         """
         if not self._is_explored:
             return [*spoken]
@@ -221,7 +221,7 @@ class ChannelGuarantees:
     def echoes_without_a_log(self, logs: Logs) -> dict[RuleNode, str]:
         """Return the rules by which stated copies without a log each change another role's table.
 
-        Their own tables may need no order.  But only a log can give them one voice.
+        Their own tables may need no order.  But only a log can deduplicate their output.
         """
         ways = self.replication_analysis(logs).ways
         found: dict[RuleNode, str] = {}

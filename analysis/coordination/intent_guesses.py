@@ -134,7 +134,7 @@ def split_transaction_refusals(
 
 
 def unvoiced(points: Sequence[Point]) -> Iterator[str]:
-    """Yield a warning for each rule of stated copies that has got no log, and so no one voice."""
+    """Yield a warning for each rule of stated copies that has no log, and so no deduplication."""
     for point in points:
         yield f"{point.rule}: {point.why}: give each row an id, and ignore the ids that are known"
 

@@ -12,7 +12,7 @@ The mechanism depends on what the rule asks:
   sends messages to several nodes, and a node may refuse its message: atomic commit.
 - Does a rule pass on only the first of several messages?  An order, even if all replicas agree
   without one: two messages of one tick would both be the first.
-- Does each of several stated copies send a row that must count once?  A log, for its one voice.
+- Does each of several stated copies send a row that must count once?  A log, to deduplicate it.
 - Do two messages meet in one tick?  Nothing is inserted: the author must say how long one waits
   for the other.
 """

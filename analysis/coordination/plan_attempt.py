@@ -60,7 +60,7 @@ class PlanRequest:
     queued: Mapping[str, Sequence[str]] = field(default_factory=dict)
     """For some roles: arrivals that their first queue must take, so that they need no second."""
     may_wait: bool = True
-    """Whether waits for windows, rounds or rest may still be inserted."""
+    """Whether waits for windows, rounds or quiescence may still be inserted."""
     earlier_windows: bool = False
     """Whether a stream gets the windows and the order that release 0.7 gave it."""
     lookups_wait: bool = True
@@ -194,7 +194,7 @@ class PlanAttempt:
 
     @property
     def echoing(self) -> list[Point]:
-        """Return a point for each rule that needs a log only for one voice."""
+        """Return a point for each rule that needs a log only for output deduplication."""
         if not self.channel_guarantees.stated.tables:
             return []
         system = self.result.inference.system

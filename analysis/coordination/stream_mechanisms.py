@@ -5,7 +5,7 @@ mechanism, and the order of time before the order of arrival.
 
 Rounds wait for the end of all input.  So rounds replace a log, whose results depend on
 timing, only if the program has no input or says when its input ends.  Otherwise rounds are a last
-resort.  So is rest, for a final output that no seal and no rounds can settle.
+resort.  So is quiescence, for a final output that no seal and no rounds can settle.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ IN_A_CYCLE = (
     "and send what that table has"
 )
 NO_ORDER = "Its rows cannot have the order of time"
-NO_REST = "It cannot wait for the cluster to rest"
+NO_REST = "It cannot wait for quiescence"
 ENDLESS = (
     "it reads all earlier rows, so these are never deleted. Give the condition a second bound, as "
     "in `time - 86400 <= since`. Or keep one row for each key, and replace it with `<+-` when a "
@@ -246,7 +246,7 @@ def _final_outputs_with_verdict(result: AnalysedDeployment, word: str) -> list[s
 
 
 def with_quiescence_if_better(best: PlanAttempt, search: Search) -> PlanAttempt:
-    """Return an attempt that waits for rest if it is better than `best`; otherwise `best`."""
+    """Return an attempt that waits for quiescence if it is better than `best`; otherwise `best`."""
     start = best.start
     request = best.request
     roles = start.deployed.deployment.roles
@@ -255,7 +255,7 @@ def with_quiescence_if_better(best: PlanAttempt, search: Search) -> PlanAttempt:
         for role in roles
         for assumption in role.program.assumptions
     ):
-        return best  # the input ends job by job, and rest comes only once
+        return best  # the input ends job by job, and quiescence comes only once
     deployed = with_merging_channels(
         _with_end_of_stream_inputs(start.deployed, best.result.deployed)
     )

@@ -40,8 +40,8 @@ these arguments:
   in exactly one tick, so its steps are a source.  Rules may delete the rows that the cursor has
   reached, because the cursor never reads them again.
 - Queues.  Suppose that only arrivals fill a table, and that each tick deletes the rows that an
-  aggregate picks.  Then the table is empty at rest.  So each of its rows was taken in some tick,
-  and the taken rows are a source.
+  aggregate picks.  Then the table is empty at quiescence.  So each of its rows was taken in some
+  tick, and the taken rows are a source.
 - Logs.  A shipped log delivers only what was submitted, waits while `busy` has a row, and skips a
   command whose tick fails.  A snapshot brings the tables of another replica, but not the events of
   the commands that it replaces.  If a rule fills `touched`, any commands may share a tick.

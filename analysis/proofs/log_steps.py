@@ -178,7 +178,7 @@ def waiting(place: Place, within: bool) -> Premises:
     Premises: the log promises to wait while `busy` has a row.  `busy` has one in the first tick,
     after each command, and after each tick in which a staged rule changes something.
     Reason: a tick that changes nothing is the same as all empty ticks after it.  So each command
-    finds the one state in which the commands before it have come to rest.
+    finds the one state in which the commands before it have become quiescent.
     """
     require(is_ordered(place))
     logs = [source for source in slice_of(place) if source.arrives]

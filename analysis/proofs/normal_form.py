@@ -74,7 +74,7 @@ class Place:
     different sequences may share a tick."""
     restores: bool = False
     """Whether it holds the snapshots of a log.  The log promises that it takes each snapshot from a
-    state at rest."""
+    state at quiescence."""
     opaque: str = ""
     """The reason why nothing can be proved about its final rows, or ""."""
     is_fifo_log: bool = False

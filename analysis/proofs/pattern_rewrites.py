@@ -491,8 +491,8 @@ def _rewrite_queue_reads(queue: Place) -> None:
         first(min_(id)) <= jobs(id, _)
         jobs(id, text) <- first(id) & jobs(id, text)
 
-    Only arrivals fill the queue, so the queue is empty at rest.  Then each row that it ever had was
-    taken in some tick.  Unlike the steps of a cursor, these rows come in any order.
+    Only arrivals fill the queue, so the queue is empty at quiescence.  Then each row that it ever
+    had was taken in some tick.  Unlike the steps of a cursor, these rows come in any order.
     """
     role = queue.role
     adding = [rule for rule in queue.producing_rules if rule.op in ("<=", "<+")]

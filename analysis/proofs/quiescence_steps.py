@@ -1,8 +1,8 @@
 """The steps of a proof that ask the solver about several nodes.
 
-At rest, no table changes any more.  Messages still flow: timers fire, and rules repeat what they
-send.  `QuiescentMessages` describes some of these messages.  It follows each message through the
-rules that need no second message.
+At quiescence, no table changes any more.  Messages still flow: timers fire, and rules repeat what
+they send.  `QuiescentMessages` describes some of these messages.  It follows each message through
+the rules that need no second message.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ from bloomish.ir.walk import atoms_of, walk
 
 
 class QuiescentMessages:
-    """Describes the messages and other one-tick rows that are certain to occur at rest.
+    """Describes the messages and other one-tick rows that are certain to occur at quiescence.
 
     With `resent`, a message that is derived from state counts as one that comes again and again.
     """
@@ -196,11 +196,12 @@ def _without_randomness(rule: ir.Rule) -> ir.Rule:
 
 @proves(Fact.SHARED)
 def spreads(table: Place) -> Premises:
-    """Conclude that at rest each node has all that another one has in a table.
+    """Conclude that at quiescence each node has all that another one has in a table.
 
     Premises: the table loses no rows.  The solver shows that the messages which keep flowing bring
     each row and each part of a cell to any other node.  No conflict rejects them.
-    Reason: at rest these messages change nothing, so the other node already has all these rows.
+    Reason: at quiescence these messages change nothing, so the other node already has all these
+    rows.
     """
     require(table.table and not (table.loses_rows or table.given or table.senders))
     node = SymbolicNode(table.role)
@@ -274,12 +275,12 @@ def _messages_addressed_to(rows: SymbolicRelation, to: Term) -> SymbolicRelation
 
 @proves(Fact.FUNCTION)
 def drains(table: Place) -> Premises:
-    """Conclude that a table is empty at rest, because an answer deletes each row.
+    """Conclude that a table is empty at quiescence, because an answer deletes each row.
 
     Premises: only arrivals fill it.  The solver shows that each row is sent, and that the answer
     deletes it.  If the table only stores arrivals, it may keep the rows that no rule can ever
     delete.
-    Reason: at rest the messages still flow and change nothing, so no such row is left.
+    Reason: at quiescence the messages still flow and change nothing, so no such row is left.
     """
     role = table.role
     adding = [rule for rule in table.rules if rule.op != "<-"]

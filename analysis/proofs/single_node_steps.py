@@ -54,7 +54,7 @@ def merge(place: Place, pause: int) -> Premises:
 
     Premises: the solver shows that for any state and any two batches.  The node settles in `pause`
     empty ticks, and in as many after each timer.  It does not sleep before that.
-    Reason: take a run at rest, and merge its last two ticks, again and again.  One tick with all
+    Reason: take a quiescent run, and merge its last two ticks, again and again.  One tick with all
     arrivals is left.
     """
     node = SymbolicNode(place.role)
@@ -268,7 +268,7 @@ def refresh(place: Place) -> Premises:
 
     Premises: each place that the rules read is a FUNCTION, and KEEPS its rows or its keys.  The
     solver shows that the rules never stop deriving a key.
-    Reason: at rest the table has the rows that the rules derive from the final rows of those
+    Reason: at quiescence the table has the rows that the rules derive from the final rows of those
     places.  For all other keys it has its facts.
     """
     require(place.table and not (place.arrives or place.is_volatile))

@@ -67,7 +67,7 @@ def is_behind_a_log(place: Place) -> bool:
 
 
 def is_empty_at_quiescence(place: Place) -> bool:
-    """Return whether a place of one-tick rows is empty at rest.
+    """Return whether a place of one-tick rows is empty at quiescence.
 
     That holds if the place has rows only in ticks in which something arrives, and does not deliver
     these rows as events.
@@ -84,14 +84,14 @@ def empty(place: Place) -> Premises:
 
     Premises: each of its rows needs a table that only arrivals fill, and that each tick empties.
     No conflict stops its node.
-    Reason: at rest nothing new arrives, so that table is empty.
+    Reason: at quiescence nothing new arrives, so that table is empty.
     """
     require(ends_empty(place))
     yield from no_conflict_claims([place])
 
 
 def ends_empty(place: Place, depth: int = 3) -> bool:
-    """Return whether a place is empty at rest, because each tick empties a table that it needs.
+    """Return whether a place ends empty, because each tick empties a table that it needs.
 
     An example is a table of requests that are deleted as soon as they are answered.
     """
@@ -124,8 +124,8 @@ def composed(place: Place, shared: Sources | None = None) -> Premises:
     that feeds a cursor, queue or seal is a FUNCTION too, and KEEPS its rows.  A seal gets its rows
     IN TIME.  A view whose windows are closed is a FUNCTION.  No conflict loses an arrival.  For
     FOLLOWS, the `shared` places count as inputs, and must be SHARED.
-    Reason: no send is taken back, so each node's function is monotone.  At rest the messages are
-    the least fixed point of these functions (Kahn, 1974).
+    Reason: no send is taken back, so each node's function is monotone.  At quiescence the messages
+    are the least fixed point of these functions (Kahn, 1974).
     """
     normal = place.role.normal
     cut = upstream(normal.with_extra_sources(shared or frozenset()).own(place))
@@ -184,8 +184,8 @@ def view(place: Place) -> Premises:
 
     Premises: it is a constant, or has no rules.  Or it is a view that no passing row feeds, and
     each other place that feeds it is a FUNCTION.
-    Reason: at rest it follows from its facts, its arrivals, and the final rows of the places that
-    it reads.
+    Reason: at quiescence it follows from its facts, its arrivals, and the final rows of the places
+    that it reads.
     """
     if place.rules and not place.constant:
         places = reachable_from([place], lambda source: source.reads() if source.is_view else ())
@@ -199,7 +199,7 @@ def calm(place: Place, inner: Collection[Place], reads: Reads) -> Premises:
 
     Premises: each rule of the `inner` places RISES.  Every other place that these rules read is a
     FUNCTION, and either KEEPS its rows or has only one-tick rows.
-    Reason: no rule derives a row that the least fixed point lacks, and at rest each rule has
+    Reason: no rule derives a row that the least fixed point lacks, and at quiescence each rule has
     derived all of its rows.
     """
     require(place in inner)

@@ -19,7 +19,7 @@ emits the rows of each window once, when no row can change that window any more.
 | `time_order_queue.py` | inserts the queue that delivers these rows in the order of time |
 | `change_order.py` | which column orders the changes of one time in that queue? |
 | `round_barriers.py` | inserts a barrier for a cycle of messages that counts its rounds |
-| `quiescence.py` | lets the rules behind a final output wait until the cluster is at rest |
+| `quiescence.py` | lets the rules behind a final output wait until the cluster is quiescent |
 | `keys_as_invariants.py` | turns a key that cannot be proved into an invariant |
 | `watermark_advice.py` | what does `check` propose for a rule behind a watermark? |
 | `batch_form.py` | recognises the waits, and gives the prover the program over finished windows |

@@ -59,7 +59,7 @@ def with_checked_keys(
 
 
 def _without_upserts(deployed: CompiledCluster, waiting: DeploymentWithWaits) -> CompiledCluster:
-    """Replace `<+-` by `<=` where it stores only what one rule sends once the cluster rests.
+    """Replace `<+-` by `<=` where it stores only what one rule sends once the cluster is quiescent.
 
     That rule sends its rows once, so no later row replaces an earlier one.
     """

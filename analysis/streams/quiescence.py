@@ -1,4 +1,4 @@
-"""Lets the rules behind a final output wait until the whole cluster is at rest.
+"""Lets the rules behind a final output wait until the whole cluster is quiescent.
 
     labels(vertex, label) <= offer(_, vertex, label)                     # a falling `Min`
     member(master, vertex, label) <~ labels(vertex, label) & ...         # stratum 1
@@ -6,7 +6,7 @@
 
 No seal can count the messages of such a cycle.  But once all inputs have ended, there comes a time
 at which no node has work and no row is on its way.  `Resting` in `programs/protocols/streams.py`
-finds that time.  The rules of the first *stratum* then fire, once.  The cluster comes to rest
+finds that time.  The rules of the first *stratum* then fire, once.  The cluster becomes quiescent
 again, the next stratum fires, and so on.
 """
 
@@ -42,14 +42,14 @@ from bloomish.notation.cluster import CompiledCluster
 
 
 def with_quiescence_waits(deployed: CompiledCluster) -> DeploymentWithWaits:
-    """Let each rule that needs all rows wait for rest, if a final output depends on it.
+    """Let each rule that needs all rows wait for quiescence, if a final output depends on it.
 
-    Raise Untimed if the rules before these outputs may never come to rest.
+    Raise Untimed if the rules before these outputs may never become quiescent.
     """
     deployed = _without_delays_in_cycles(deployed)
     flow = StreamGraph(deployed.deployment)
     if any(program.guards for program in flow.programs.values()):
-        raise CannotWait("a protocol never comes to rest")
+        raise CannotWait("a protocol never becomes quiescent")
     region = _final_output_dependencies(flow)
     survey = WindowAnalysis(flow, set(), settled=region)
     sinks = [unit for unit in flow.rules if flow.head(unit) in region and survey.is_sink(unit)]

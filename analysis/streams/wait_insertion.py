@@ -402,7 +402,7 @@ class WaitInserter(ABC):
     ) -> list[ir.Atom]:
         """Return a literal that spares the times for which rules fill a table from constants.
 
-        These rules would derive each deleted row again, so the node would never come to rest.
+        These rules would derive each deleted row again, so the node would never become quiescent.
         `times` maps the timed columns to their variables.
         """
         flow = self.flow

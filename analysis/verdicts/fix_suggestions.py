@@ -74,7 +74,7 @@ def _fixes_by_kind(
 
 
 def gate_text(names: tuple[str, ...]) -> str:
-    """Return the columns of a gate as text."""
+    """Return the columns of a scope as text."""
     return f"({', '.join(names)})" if names else "the whole collection"
 
 

@@ -137,7 +137,7 @@ def check(
     report fits one screen, and has the worst cause first. --why also tries fixes, which takes
     longer.
 
-    A warning names a probable mistake, and its cure. If the statement is meant as it is, the
+    A warning names a probable mistake, and its fix. If the statement is meant as it is, the
     warning shows the comment that says so.
 
     A note on cost names a rule that may read many more rows than it derives. It does not change the

@@ -247,7 +247,7 @@ def _discard_output() -> None:
 
 
 def _report_unexpected_error(error: Exception, what: str, cure: str = "") -> None:
-    """Report an unexpected exception, with its cure or else the way to see its traceback."""
+    """Report an unexpected exception, with its fix or else the way to see its traceback."""
     if os.environ.get(TRACEBACK):
         traceback.print_exception(error)
     cure = cure or f"set {TRACEBACK}=1 to see the traceback"

@@ -114,7 +114,7 @@ CONVERGED = click.option(
     type=NameListType(),
     default="",
     metavar="TABLE,...",
-    help="Test that all nodes of a role hold the same rows of these collections at rest.",
+    help="Test that all nodes of a role hold the same rows of these collections at quiescence.",
 )
 SEED = click.option(
     "--seed",

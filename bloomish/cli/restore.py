@@ -145,7 +145,7 @@ def restore(
 
     BACKUP may also be the store of a stopped replica, the output of `bloomish data export`, or a
     folder of `bloomish backup --follow`. A folder gives its newest moment, unless you choose one.
-    A copy of a folder that was taken while the backup ran gives its last whole change.
+    A copy of a folder that was taken while the backup ran gives its last complete change.
 
     A store is several files: name NODE.sqlite, with all other files NODE.* beside it. If they do
     not show that the store has every commit, the command names the missing files, and refuses.
@@ -156,7 +156,7 @@ def restore(
     The groups of a partitioned service are only restored together, from a backup. If the program
     has another number of groups than the backup, each row goes to the group of its key.
 
-    Exit status of --list: 0 if all files are whole, 1 if one is damaged or missing.
+    Exit status of --list: 0 if all files are intact, 1 if one is damaged or missing.
     """
     until = (
         None if until_text is None else _parse_until(until_text, TimeParser(time_zone, time_unit))

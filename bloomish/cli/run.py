@@ -74,7 +74,7 @@ WATCHABLE = ("output", "invariant")
 FIRST_STATUS = 60.0
 """Seconds that a node may take to answer just after its start."""
 LAST_WORK = 10.0
-"""Seconds for which a run waits for rest after Ctrl-D."""
+"""Seconds for which a run waits for quiescence after Ctrl-D."""
 
 
 class _RunCommand(click.Command):
@@ -100,19 +100,19 @@ class _RunCommand(click.Command):
     metavar="NUMBER",
     help="Let --feed insert watermarks, this far behind the latest time of its rows: in the unit "
     "of that column, or in seconds for dates. A row that is further behind an earlier row of its "
-    "file is late. Without it, windows close when the feeds end.",
+    "file is late. Without it, windows close when the files end.",
 )
 @click.option(
     "--max-jump",
     type=SecondsType(),
     metavar="NUMBER",
-    help="Hold a row of --feed that is further ahead than this, and set it aside if the next 100 "
+    help="Hold a row of --feed that is further ahead than this, and reject it if the next 100 "
     "rows stay behind it. In the unit of --lateness.",
 )
 @click.option(
     "--keep-open",
     is_flag=True,
-    help="Do not end the input when the feeds end, so that a later run with --data can go on.",
+    help="Do not end the input when the files end, so that a later run with --data can go on.",
 )
 @TIME_ZONE
 @TIME_UNIT
@@ -128,7 +128,7 @@ class _RunCommand(click.Command):
 @click.option(
     "--until-quiet",
     is_flag=True,
-    help="Stop when all feeds have been read and the cluster is at rest.",
+    help="Stop when all file inputs have been read and the cluster is quiescent.",
 )
 @click.option(
     "--reload",
@@ -240,7 +240,7 @@ def run(
     """
     if reload:
         if on or any(text.endswith("=-") for text in feeds):
-            raise BadOption("--reload needs nodes on this machine, and feeds that are files")
+            raise BadOption("--reload needs nodes on this machine, and files for --feed")
         from bloomish.cli.hot_reload import run_reloading
 
         arguments = click.get_current_context().meta["arguments"]
@@ -515,7 +515,7 @@ class _ClusterRun:
         problems = len(self.output.problems)
         if ends.latest and self.keeps_data and ends.rows(self._fed_nodes()):
             self.output.print_message(
-                "NOTE: the feeds have ended, so all windows close, and later rows will be late\n"
+                "NOTE: the files have ended, so all windows close, and later rows will be late\n"
                 "  help: add --keep-open to go on with this data in another run"
             )
         for name, collection, rows in ends.rows(self._fed_nodes()):
@@ -535,7 +535,7 @@ class _ClusterRun:
             )
 
     async def _take_typed_rows(self, cluster: RunningCluster, nodes: dict[str, RemoteNode]) -> None:
-        """Insert each row that the user types.  After Ctrl-D, end the run once it is at rest."""
+        """Insert each row that the user types.  After Ctrl-D, end the run once it is quiescent."""
         from bloomish.cli.dashboard import print_counters
 
         ends = self._end_of_input()
@@ -589,7 +589,7 @@ class _ClusterRun:
     # -- ending
 
     async def _wait_for_end(self, cluster: RunningCluster, feeding: asyncio.Future[None]) -> None:
-        """Wait for a signal, the time limit, a cluster at rest, or the end of the last node."""
+        """Wait for a signal, the time limit, a quiescent cluster, or the end of the last node."""
         ends = [
             asyncio.ensure_future(self.ended.wait()),
             asyncio.ensure_future(cluster.all_gone()),
@@ -607,7 +607,7 @@ class _ClusterRun:
         await _cancel_tasks(ends)
 
     def _progress_text(self, feeding: asyncio.Future[None]) -> str:
-        doing = "waiting until the cluster is at rest" if feeding.done() else "feeding"
+        doing = "waiting until the cluster is quiescent" if feeding.done() else "feeding"
         return f"{doing}; rows fed: {self.output.fed:,}"
 
     async def _check_eventually(self, cluster: RunningCluster, nodes: Container[str]) -> None:

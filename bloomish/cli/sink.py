@@ -28,7 +28,9 @@ from bloomish.runtime.operate.pipes.sink_runner import run_sink
     "this column.",
 )
 @click.option(
-    "--until-quiet", is_flag=True, help="Stop when the cluster is at rest, and has no result left."
+    "--until-quiet",
+    is_flag=True,
+    help="Stop when the cluster is quiescent, and has no result left.",
 )
 def sink(pair: str, cluster_file: str, table: str, since: str, until_quiet: bool) -> int:
     """Store the results of a running cluster in a file, table or topic, exactly once.

@@ -502,7 +502,7 @@ class Assume:
     - "ends": a row of this input says that the node's client has no more rows for that `key`.
     - "watermark": a row of this input says the same of all rows below a time, in the column `key`.
     - "changes": this input is a change log of rows with that `key`.
-    - "converged": at rest, all nodes of the role hold the same rows.
+    - "converged": at quiescence, all nodes of the role hold the same rows.
     - "ghost": only tests need the collection, and only other ghosts read it.
 
     Only the analysis states the last two kinds: see `analysis/streams/batch_form.py`.

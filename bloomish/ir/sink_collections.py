@@ -18,7 +18,7 @@ IDLE = f"{PIPES}.idle"
 PUT_ASIDE = f"{PIPES}.put_aside"
 ASIDE = f"{PIPES}.aside"
 KEPT = 1_000
-"""How many of the rows that were set aside or dropped a node keeps."""
+"""How many of the rows that were rejected or dropped a node keeps."""
 DROPPING = f"{PIPES}.dropping"
 """The path of the collections for the rows that a node drops."""
 DROP = f"{DROPPING}.drop"

@@ -236,7 +236,7 @@ def make_node(
         handover.store = store
         handover.evaluator = evaluator_of(newest)
     # A service keeps reporting its changes even without a store, because watched queries need them.
-    # So does a keeper, whose member waits for its commits.
+    # So does a storage node, whose member waits for its commits.
     if store is None and program.service is None and not hosted_text(program):
         evaluator.keep_to_itself()
     is_empty = store is None or store.is_new
@@ -312,8 +312,8 @@ def load_node_program(
 ) -> tuple[Roles, Version]:
     """Load all roles, and the program of one node.  `data` is the folder of its store.
 
-    For a member of a group, the program is the keeper.  `exported` names the tables of an export
-    that is to become the node's store.
+    For a member of a group, the program is the storage program.  `exported` names the tables of an
+    export that is to become the node's store.
     """
     refusal = None
     try:
@@ -582,7 +582,7 @@ async def run_until_stopped(
         while True:
             stopped.clear()
             own = options
-            if role.groups:  # a keeper is not traced, and a seed shows that its group is not empty
+            if role.groups:  # members are not traced, and a seed shows that a group is not empty
                 waits = (
                     options.waits_for_founding and find_initial_store(options.data, group) is None
                 )
@@ -683,7 +683,7 @@ async def _run_node(
     """Run a node until one of the `events` is set.
 
     The listener stays open, so a restart refuses no client.  A hosted node has none, and gets its
-    connections from the keeper.  A keeper has a `member`.
+    connections from the storage node.  A storage node has a `member`.
     """
     loop = asyncio.get_running_loop()
     assert isinstance(node.transport, Transport)

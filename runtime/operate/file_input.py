@@ -74,7 +74,7 @@ class Feed:
 
     @property
     def name(self) -> str:
-        """What messages call the feed."""
+        """What messages call the file input."""
         return STANDARD_INPUT if self.source == "-" else self.source
 
 
@@ -186,7 +186,7 @@ async def run_feed(
     holds_back: Callable[[Row, Sequence[str]], bool],
     jumps: InputOutlierFilter,
 ) -> AsyncIterator[Sequence[Row]]:
-    """Insert the rows of a feed.  Yield each batch when the nodes have it.
+    """Insert the rows of a file input.  Yield each batch when the nodes have it.
 
     Invalid lines of the standard input, and rows that a node rejects, are reported and skipped.
     `holds_back` sees each row with its nodes, and may take that row over.

@@ -17,7 +17,7 @@ Sorted = tuple[Sequence[Row], Sequence[tuple[Row, str]]]
 
 
 class InputOutlierFilter:
-    """Filters the rows of one feed.  Without a `bound`, or without a watermark, all rows pass."""
+    """Filters the rows of one file input.  Without a `bound` or a watermark, all rows pass."""
 
     def __init__(self, declared: Roles, node: str, input: str, bound: float | None) -> None:
         covering = (
@@ -36,7 +36,7 @@ class InputOutlierFilter:
         )
 
     def end(self) -> Sorted:
-        """Return the rows that are still held at the end of the feed."""
+        """Return the rows that are still held at the end of the file input."""
         return _split_by_plausibility(self._jumps.end())
 
 

@@ -34,36 +34,37 @@ class WatermarkAdvance(NamedTuple):
 
 @dataclass
 class _Watermark:
-    """A watermark of a role, and the feeds whose rows it covers."""
+    """A watermark of a role, and the file inputs whose rows it covers."""
 
     end: EndInput
     nodes: Sequence[str]
     places: dict[int, int]
-    """Maps the number of each unfinished feed to the position of its time column."""
+    """Maps the number of each unfinished file input to the position of its time column."""
     trackers: dict[int, LatenessTracker]
-    """Each follows the rows that have been read from one feed."""
+    """Each follows the rows that have been read from one file input."""
     marks: dict[int, Any] = field(default_factory=dict)
-    """The mark of each feed, as of the rows that the nodes have got."""
+    """The mark of each file input, as of the rows that the nodes have got."""
     sent: Any = None
     held: list[tuple[Any, int, Sequence[str], str, Row]] = field(default_factory=list)
     """A heap of the late rows: time, serial number, nodes, input and row."""
 
 
 class InputWatermarks:
-    """Computes watermarks: the latest time of the slowest feed, minus the `lateness`."""
+    """Computes watermarks: the latest time of the slowest file input, minus the `lateness`."""
 
     def __init__(
         self, declared: Roles, feeds: Sequence[Feed], lateness: float | None, closes: bool = True
     ) -> None:
         """Raise BadOption if `lateness` is given, but there is no watermark to apply it to.
 
-        Unless the end of a feed `closes` it, the feed holds the watermark back after its end, too.
+        Unless the end of a file input `closes` it, the file input holds the watermark back after
+        its end, too.
         """
         self.closes = closes
         self._feeds = feeds
         self._serial = count()
         self.late = Counter[int]()
-        """How many rows of each feed were late."""
+        """How many rows of each file input were late."""
         self._marks = [] if lateness is None else [*_role_watermarks(declared, feeds, lateness)]
         if lateness is not None and not self._marks:
             raise BadOption(
@@ -75,9 +76,9 @@ class InputWatermarks:
     def hold_if_late(
         self, feed: int, say: Callable[[str], None], row: Row, nodes: Sequence[str]
     ) -> bool:
-        """Note the next row of a feed.  If the row is late, keep it, and return True.
+        """Note the next row of a file input.  If the row is late, keep it, and return True.
 
-        `say` is told of each feed's first late row.
+        `say` is told of each file input's first late row.
         """
         times: list[tuple[_Watermark, Any]]
         times = [
@@ -100,7 +101,7 @@ class InputWatermarks:
         return False
 
     def advance(self, feed: int, has_ended: bool = False) -> list[WatermarkAdvance]:
-        """Note that the nodes have the rows of a feed so far.  Return the watermarks that rise."""
+        """Note that the nodes have a file's rows so far.  Return the watermarks that rise."""
         risen = []
         for watermark in self._marks:
             if feed not in watermark.places:

@@ -22,8 +22,8 @@ from bloomish.checks.rule_types import RuleChecker
 COMMAND = ir.Var("command")
 """The variable that stands for the command in the expressions of its keys."""
 NONE: frozenset[str] = frozenset()
-# The module that sends the replies of replicas with one voice, and its collection for them.  The
-# name of the view that replaces a channel of replies begins with `REPLY`, too.
+# The module that sends the replies of replicas with output deduplication, and its collection for
+# them.  The name of the view that replaces a channel of replies begins with `REPLY`, too.
 REPLY_SENDER = "bloomish.programs.log.voice:ReplySender"
 REPLY = "reply"
 
@@ -99,7 +99,7 @@ class CommandEffects:
     def protocol_inputs(self) -> frozenset[str]:
         """The collections where rules hand rows to a protocol, such as the log.
 
-        Handing a row over counts as sending a message.  So does a reply with one voice: all
+        Handing a row over counts as sending a message.  So does a deduplicated reply: all
         replicas have the same rounds, so they give the replies of a round the same number.
         """
         program = self.system.program(self.role)
@@ -117,7 +117,7 @@ class CommandEffects:
 
     @cached_property
     def _reply_senders(self) -> list[str]:
-        """The paths of the modules that send replies with one voice."""
+        """The paths of the modules that send deduplicated replies."""
         modules = self.system.program(self.role).modules
         return [module.path for module in modules if module.source == REPLY_SENDER]
 

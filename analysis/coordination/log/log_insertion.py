@@ -365,7 +365,8 @@ class _LogInserter:
     def _key(self, entries: Sequence[str]) -> ShardKey:
         """Return the columns within which the order of these entries matters.
 
-        For a single log, only the user's rules count: one voice numbers the rows of all keys.
+        For a single log, only the user's rules count: output deduplication numbers the rows of all
+        keys.
         """
         system = self.inference.system
         original = self.options.channel_guarantees.system

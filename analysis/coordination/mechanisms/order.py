@@ -150,7 +150,7 @@ class Log(Order):
             gain = "lets each node follow its order" if self.apart else "keeps the replicas equal"
             advice = (
                 f"{self.only_sender} sends all writes, so `--with fifo` {gain} without a log. "
-                "Then there is no failover, and no cure for a lost disk"
+                "Then there is no failover, and no recovery from a lost disk"
             )
             yield "cheaper", advice
 

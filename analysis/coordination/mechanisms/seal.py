@@ -61,7 +61,7 @@ class Seal(Mechanism):
             terms.append(f"2 * producers * consumers {often}")
         if self.cycles:
             terms.append(
-                "2 * nodes * (nodes - 1) when all are at rest, and more whenever one moves again"
+                "2 * nodes * (nodes - 1) when all are quiescent, and more whenever one moves again"
             )
         return "; ".join((*terms, "the rows themselves cost the same as before"))
 

@@ -133,7 +133,7 @@ class Timeline:
     def command_inputs(self) -> list[str]:
         """The collections into which the user's rules put the commands for a protocol.
 
-        Those of one voice have the receiver of a row in a first column.
+        Those of deduplicated channels have the receiver of a row in a first column.
         """
         rules = self.rules.program.rules
         protocols = self.rules.protocols

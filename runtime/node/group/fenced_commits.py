@@ -1,12 +1,12 @@
 """The commits of a hosted node, and the fence that makes a deposed primary harmless.
 
 Whatever the node says, to a peer or to a client, waits for a commit that begins afterwards.  That
-commit has all changes so far, and may be empty.  The log takes it only from the present reign.  So
+commit has all changes so far, and may be empty.  The log takes it only from the present term.  So
 the node says nothing that its group could forget.  And it shows no rows that were already outdated
 when the request arrived, because no later primary had begun by then.
 
 One commit is under way at a time, and all ticks meanwhile share the next one.  Nothing here blocks,
-because the keeper runs in the same event loop.
+because the storage node runs in the same event loop.
 """
 
 from __future__ import annotations

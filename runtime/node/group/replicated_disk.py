@@ -37,10 +37,10 @@ def tables_for_version(
 
 
 class GroupDisk:
-    """The disk of one reign.  It has the members of `Store` that a running node uses.
+    """The disk of one term.  It has the members of `Store` that a running node uses.
 
-    `submit` takes a row for the keeper's input `commit`.  `path` is the member's own store.  The
-    first commit converts the `stored` rows if another version has written them.
+    `submit` takes a row for the storage node's input `commit`.  `path` is the member's own store.
+    The first commit converts the `stored` rows if another version has written them.
     """
 
     needs_checkpoint = is_erasing = False
@@ -60,9 +60,9 @@ class GroupDisk:
         self.reign = reign
         self._submit = submit
         self.number = 0
-        """How many commits the group has taken in this reign."""
+        """How many commits the group has taken in this term."""
         self.commands = 0
-        """How many commands this reign has submitted.  A commit has one or more."""
+        """How many commands this term has submitted.  A commit has one or more."""
         self.is_committing = False
         self.on_note: Callable[[], None] = lambda: None
         """Called when a note needs a commit."""
@@ -122,7 +122,7 @@ class GroupDisk:
         self.set_note(BEGUN, "yes")
 
     def reclaim_space(self) -> bool:
-        """Do nothing: the keeper looks after its own store."""
+        """Do nothing: the storage node looks after its own store."""
         return False
 
     def close(self) -> None:
@@ -136,7 +136,7 @@ class GroupDisk:
         return bool(self._pending or self._writes.contents)
 
     def start_commit(self) -> None:
-        """Begin to commit all changes.  Without any, the commit only confirms the reign."""
+        """Begin to commit all changes.  Without any, the commit only confirms the term."""
         is_idle = not self.is_committing and not self._parts
         require_invariant(is_idle, "a commit begins after the last one has ended", self.path)
         pending, self._pending = self._pending, []

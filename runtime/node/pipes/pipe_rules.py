@@ -86,7 +86,7 @@ def _column_variables(collection: ir.Collection) -> tuple[ir.Var, ...]:
 
 
 def _add_source_rules(program: ir.Program) -> ir.Program:
-    """Keep the positions of sources, and set aside each row that the node refuses as late."""
+    """Keep the positions of sources, and list each late row as rejected."""
     names = {collection.name for collection in program.collections}
     rules = []
     for input in program.collections:
@@ -101,7 +101,7 @@ def _add_source_rules(program: ir.Program) -> ir.Program:
 
 
 def _with_dropping(program: ir.Program) -> ir.Program:
-    """Count the rows that the node drops, and set them aside."""
+    """Count the rows that the node drops, and list them as rejected."""
     names = {collection.name for collection in program.collections}
     if DROP in names:
         return program

@@ -1,6 +1,6 @@
 """Lets a replica offer a version only when the receivers of its messages can read that version.
 
-A new release may give one voice to a channel.  A receiver with an earlier release cannot read those
+A new release may deduplicate a channel.  A receiver with an earlier release cannot read those
 messages.  So the replica goes on with its old rules while such a node answers.  A node that is down
 holds nothing up, because it may have left for good.
 """
@@ -27,14 +27,14 @@ POLL_SECONDS = 1.0
 
 
 def gains_one_voice(running: ir.Program, newest: ir.Program) -> bool:
-    """Return whether a new version sends some channel with one voice, and the running one not."""
+    """Return whether a new version deduplicates a channel, and the running one does not."""
     if running is newest:
         return False
     return bool(_voiced_channels(newest) - _voiced_channels(running))
 
 
 def _voiced_channels(program: ir.Program) -> set[object]:
-    """Return the labels of the channels on which a program sends with one voice."""
+    """Return the labels of the deduplicated channels on which a program sends."""
     rules = [rule for rule in program.rules if rule.origin == OUTPUT_DEDUPLICATION]
     sending = [rule for rule in rules if rule.head.endswith((".say", ".reply"))]
     constants = [

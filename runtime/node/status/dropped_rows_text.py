@@ -42,7 +42,7 @@ def drop_text(key: DropKey, rows: int) -> str:
 
 
 def drop_warnings(status: Status) -> Iterator[tuple[str, str]]:
-    """Yield each warning about a node's dropped rows, with its cure.
+    """Yield each warning about a node's dropped rows, with its fix.
 
     Late rows have a warning of their own.  Rejected rows that can be replayed are a problem.
     """

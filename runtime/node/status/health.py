@@ -4,8 +4,8 @@ A cluster is *healthy* if it works, and would survive as many failures as its si
 member must be up, have its vote, and be heard by the others.  A *warning* is a finding that is not
 urgent.
 
-Each finding has a *cure*: the advice on how to fix it.  `bloomish status`, the console and errors
-take the cure from here.
+Each finding has a *fix*: the advice on how to fix it.  `bloomish status`, the console and errors
+take the fix from here.
 """
 
 from __future__ import annotations
@@ -272,22 +272,22 @@ def fully_stopped_groups(statuses: Statuses) -> dict[str, list[str]]:
 
 
 def lost_disk_cure(name: str) -> str:
-    """Return the cure for a member that runs with an empty disk."""
+    """Return the fix for a member that runs with an empty disk."""
     return f"if its disk was lost, `bloomish members replace {name}`"
 
 
 def newcomer_cure(name: str) -> str:
-    """Return the cure for a replica that is no member."""
+    """Return the fix for a replica that is no member."""
     return f"`bloomish members add {name}`, or delete it from the cluster file"
 
 
 def unlisted_cure(name: str) -> str:
-    """Return the cure for a member that the cluster file lacks."""
+    """Return the fix for a member that the cluster file lacks."""
     return f"write it into the file, or `bloomish members remove {name}`"
 
 
 def foreign_disk_cure(name: str) -> str:
-    """Return the cure for a replica that runs with a disk of another cluster."""
+    """Return the fix for a replica that runs with a disk of another cluster."""
     return (
         f"start {name} with its own data folder. If that is lost, start it with an empty "
         f"one, then `bloomish members replace {name}`"
@@ -295,7 +295,7 @@ def foreign_disk_cure(name: str) -> str:
 
 
 def stale_disk_cure(name: str, status: Status) -> str:
-    """Return the cure for a replica that runs with an older copy of its disk."""
+    """Return the fix for a replica that runs with an older copy of its disk."""
     pending = service_status_of(status).get("pending")
     wait = f"wait until the log has its {pluralize(pending, 'free call')}; then " if pending else ""
     return (
@@ -527,7 +527,7 @@ def _hidden_data_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
 
 
 def _restart_cure(name: str, statuses: Statuses) -> str:
-    """Return the cure for a node that is down.  The others may show whether it keeps a log."""
+    """Return the fix for a node that is down.  The others may show whether it keeps a log."""
     role = role_name(name)
     up = {other: status for other, status in statuses.items() if not isinstance(status, str)}
     alike = [status for other, status in up.items() if role_name(other) == role]
@@ -545,13 +545,13 @@ def _restart_cure(name: str, statuses: Statuses) -> str:
     if alike:
         return f"{cure} --empty`. It {loss}"
     late = (other for other, status in statuses.items() if isinstance(status, NoAnswer))
-    if role in map(role_name, late):  # their answers will show which cure is safe
+    if role in map(role_name, late):  # their answers will show which fix is safe
         return start
     return f"{cure}`. For a node without a log, add `--empty`; such a node {loss}"
 
 
 def _node_problems(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
-    """Yield each problem of one node, with its cure."""
+    """Yield each problem of one node, with its fix."""
     status = _status_with_heartbeat_hint(name, statuses)
     if isinstance(status, str):
         cure = status.cure if isinstance(status, NoAnswer) else ""
@@ -581,7 +581,7 @@ def _node_problems(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
     if (waited := status.get("undecided_seconds", 0)) > STUCK:
         yield (
             f"none of its commands has got through the log for {waited:.0f} s",
-            "the replicas are slow, or too few of them reach each other. Cure the other problems",
+            "the replicas are slow, or too few of them reach each other. Fix the other problems",
         )
     for log in status["logs"]:
         if log["demanded"]:
@@ -630,7 +630,7 @@ def snapshot_text(snapshot: SnapshotStatus) -> str:
 
 
 def _node_warnings(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]]:
-    """Yield each warning about one node, with its cure."""
+    """Yield each warning about one node, with its fix."""
     if warning := expiry_warning(status.get("certificate_days")):
         yield warning, RENEW
     if (usage := status.get("memory_usage")) and memory_usage.MemoryUsage(
@@ -725,9 +725,9 @@ def _node_warnings(status: Status, statuses: Statuses) -> Iterator[tuple[str, st
 def _awaited_members(
     status: Status, log: LogStatus, statuses: Statuses
 ) -> Iterator[tuple[str, str]]:
-    """Yield each member that a leader waits for, with the cure.
+    """Yield each member that a leader waits for, with the fix.
 
-    The cure suggests a removal only for a member that is down.
+    The fix suggests a removal only for a member that is down.
     """
     if not log["leads"]:
         return
@@ -736,7 +736,7 @@ def _awaited_members(
         if isinstance(other, str) and not is_silent_but_maybe_running(other):
             yield name, f"start {name}, or `bloomish members remove {name}` if it is gone for good"
         elif isinstance(other, str) or not has_votes(other) or name in status["unreachable"]:
-            yield name, f"cure the problem of {name}"
+            yield name, f"fix the problem of {name}"
 
 
 def _all_log_findings(statuses: Statuses) -> tuple[list[Finding], set[str]]:
@@ -820,7 +820,7 @@ def _log_problems(
 def _member_problems(
     name: str, status: Status | None, states: Mapping[str, LogStatus], voters: Sequence[str]
 ) -> Iterator[tuple[str, str]]:
-    """Yield each reason why a running member cannot do its part, with the cure."""
+    """Yield each reason why a running member cannot do its part, with the fix."""
     versions = {states[voter]["version"] for voter in voters}
     if status is None:
         yield "a member, but not in the cluster file", unlisted_cure(name)
@@ -845,7 +845,7 @@ def _member_problems(
         if states[name].get("unconfirmed"):
             yield (
                 "does not vote until the others confirm its disk, after a start or a snapshot",
-                "wait. If this stays, cure the problems of the other members",
+                "wait. If this stays, fix the problems of the other members",
             )
         if cut := set(voters).intersection(states[name]["silent"], status["unreachable"]):
             yield f"cannot reach {', '.join(sorted(cut))}", SLOW_OR_CUT

@@ -41,7 +41,7 @@ def sink_text(sink: SinkStatus) -> str:
 
 
 def pipe_warnings(status: Status) -> Iterator[tuple[str, str]]:
-    """Yield each warning about a node's sources and sinks, with its cure."""
+    """Yield each warning about a node's sources and sinks, with its fix."""
     sources = status.get("sources", ())
     for source in sources:
         is_empty = source["time"] is None and not source["lag"]
@@ -59,7 +59,7 @@ def pipe_warnings(status: Status) -> Iterator[tuple[str, str]]:
             )
         if counts := [f"{source[kind]:,} {kind}" for kind in SET_ASIDE if source[kind]]:
             yield (
-                f"has set aside records of {source['name']}: {', '.join(counts)}",
+                f"has rejected records of {source['name']}: {', '.join(counts)}",
                 "`bloomish rejected` prints the latest ones",
             )
     awaited = (

@@ -10,7 +10,7 @@
 
 A node of a pipeline has tables for them: see `Dropping` in `templates/pipes.py`.  A row enters
 these tables in the very tick that drops it, so no crash can lose the row but keep its effect on a
-position.  Late rows, and the records that a source sets aside, are kept in the same table.  Other
+position.  Late rows, and the records that a source rejects, are kept in the same table.  Other
 nodes keep their dropped rows in memory.
 
 A service needs none of this, because it answers each call that fails.  Messages of a log are left

@@ -287,7 +287,7 @@ class _DependencyGraph:
             if not self.is_view(rule.head):
                 if self._has_log or self._protocol_of(rule.head) is not None:
                     return None
-                if self._barrier and self._barrier not in found.views:  # the node is not at rest
+                if self._barrier and self._barrier not in found.views:  # the node is not quiescent
                     found.views.add(self._barrier)
                     work += self.reading[self._barrier]
             elif rule.head not in found.views:

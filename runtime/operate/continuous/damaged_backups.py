@@ -47,7 +47,7 @@ def intact_restore_point(
 ) -> RestorePoint:
     """Return a moment as `RestorePoint.choose` does, from a full copy that is whole.
 
-    The newest moment is that of the last whole change.  `warn` is told what is left out.
+    The newest moment is that of the last complete change.  `warn` is told what is left out.
     """
     moment, damages = _from_intact_copy(folder, until, before, file)
     if until is None and before is None:

@@ -143,7 +143,7 @@ def is_permanent(driver: str, error: Any) -> bool:
 def translate(driver: str, error: Any, where: str, cure: str = "") -> BloomishError:
     """Return an error with the driver's own words.  It is `Unreachable` if a retry may help.
 
-    `where` begins the message.  `cure` is for a permanent error that has no cure of its own.
+    `where` begins the message.  `cure` is for a permanent error that has no fix of its own.
     """
     words = error.str() if driver == KAFKA else str(error)
     what = f"{where}: {' '.join(words.split())}"

@@ -1,4 +1,4 @@
-"""Decides which records of a partition become rows, and which are set aside.
+"""Decides which records of a partition become rows, and which are rejected.
 
 That depends on the earlier records of the same partition, and all that is known of these is in its
 `Partition`.  So neither batches nor a restart change a decision.  Other partitions matter in two

@@ -52,7 +52,7 @@ NAP = 0.25
 FEW = 1_000
 """A sink sleeps only if no node has had this many results."""
 QUIET = 0.5
-"""Seconds without news after which a cluster is at rest."""
+"""Seconds without news after which a cluster is quiescent."""
 BATCH = 10_000
 """How many results one write has at most."""
 LISTED = "`bloomish rejected` prints the latest ones"
@@ -294,7 +294,7 @@ class _SinkRunner:
         return len(offered)
 
     async def _is_done(self, rest: QuiescenceDetector) -> bool:
-        """Return whether the cluster is at rest, and has no result left for this sink."""
+        """Return whether the cluster is quiescent, and has no result left for this sink."""
         with suppress(NodeUnavailable):
             asked = time.monotonic()
             statuses = {name: await self._nodes.ask(name, "status") for name in self._nodes.names}

@@ -25,7 +25,7 @@ class PackedBatchRows(NamedTuple):
 
 
 class RejectedRecord(NamedTuple):
-    """A record that is set aside.  A client gets it as a `RejectedRow`."""
+    """A record that is rejected.  A client gets it as a `RejectedRow`."""
 
     input: str
     row: Row

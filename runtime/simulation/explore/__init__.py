@@ -19,7 +19,7 @@ The counterexamples of `bloomish check`:
 - `assumption_checks.py`: whether a run keeps the assumptions on which verdicts rest.
 - `counterexamples.py`: two schedules of the same messages that end differently.
 - `counterexample_page.py`: draws them as an HTML page.
-- `schedule_walks.py`: follows single schedules until all nodes are at rest.
+- `schedule_walks.py`: follows single schedules until all nodes are quiescent.
 - `races.py`: searches for two such runs after which a flagged collection differs.
 - `scripted_runs.py`: runs the requests of a scenario serially, concurrently, or with one fault.
 - `anomalies.py`: what can be wrong with those runs.

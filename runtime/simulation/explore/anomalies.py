@@ -116,7 +116,7 @@ def broken_invariants(run: ScriptedRun) -> Iterator[Anomaly]:
 def replicated_pairs(
     view: ComparisonView, serial: ScriptedRun
 ) -> list[tuple[NodeCollection, NodeCollection]]:
-    """Return the pairs of collections that change, and are equal whenever a serial run rests."""
+    """Return the pairs of collections that change, but are equal in a quiescent serial run."""
     rests = [view.compared_rows(content) for content in serial.rests]
     histories: dict[Hashable, list[NodeCollection]] = {}
     for place in view.compared:

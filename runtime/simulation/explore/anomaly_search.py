@@ -65,7 +65,7 @@ from bloomish.runtime.simulation.world.workload import Insert
 AT_ONCE = (Script("interleaved"), Script("crossed"), Script("overtaken"), Script("batched"))
 OF_COPIES = ("copies differ", "lost message")
 RESTLESS = 3
-"""The search ends after this many scenarios in a row whose serial run never comes to rest."""
+"""The search ends after this many scenarios in a row whose serial run never becomes quiescent."""
 Key = tuple[str, str]
 """A kind of anomaly, and its point of order or its subject.  A report has one for each key."""
 
@@ -188,7 +188,7 @@ class AnomalySearch:
     # ------------------------------------------------------------- one scenario
 
     def _search_scenario(self, scenario: Scenario) -> list[FoundAnomaly] | None:
-        """Return what the runs of a scenario show, or None if its serial run finds no rest."""
+        """Return what the runs of a scenario show, or None if its serial run stays busy."""
         inserts = scenario.inserts()
         if inserts is None or not (
             (is_honest := self._keeps_client_promises(inserts)) or scenario.is_update

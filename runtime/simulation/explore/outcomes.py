@@ -1,4 +1,4 @@
-"""How schedules end: the states in which runs come to rest, and what the nodes hold there.
+"""How schedules end: the states in which runs become quiescent, and what the nodes hold there.
 
 If all schedules of the same messages end alike, their order does not matter.
 
@@ -64,7 +64,7 @@ def compare_endings(space: StateSpace) -> Endings:
     """Compare how the schedules end.
 
     If a schedule ends in a cycle, the states of that cycle count as one outcome.  Collections that
-    change along the cycle never come to rest, so they say nothing about the order of messages.
+    change along the cycle never become quiescent, so they say nothing about the order of messages.
     """
     by_content: dict[Any, ExploredOutcome] = {}
     restless: set[tuple[str, str]] = set()
@@ -132,7 +132,7 @@ class ReplicaComparisons:
     apart: list[tuple[Disagreement, ExploredOutcome]] = field(default_factory=list)
     """For each collection that did not converge: two differing replicas, and their outcome."""
     tested: set[str] = field(default_factory=set)
-    """The collections that several nodes held at rest."""
+    """The collections that several nodes held at quiescence."""
 
 
 def compare_replicas(

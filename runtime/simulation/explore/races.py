@@ -471,7 +471,7 @@ class RaceSearch:
     def _run_trial(
         self, trial: RaceTrial, wanted: frozenset[NodeCollection] = frozenset()
     ) -> TrialRuns:
-        """Run a trial, and return the runs that come to rest and satisfy the program's assumptions.
+        """Run a trial, and return the quiescent runs that satisfy the program's assumptions.
 
         No more styles are tried once two runs differ in a `wanted` collection, and no node stops.
         """
@@ -484,7 +484,7 @@ class RaceSearch:
         for number, style in enumerate(filter(walker.is_style_useful, trial.styles)):
             end = walker.walk(style, trial.faults if number else NO_FAULTS, chance)
             if end is None:
-                break  # the other schedules would hardly come to rest either
+                break  # the other schedules would hardly become quiescent either
             if not has_failed(end) and keeps_assumptions(space, end):
                 ends.append(end)
                 pair = (ends[0], end)

@@ -1,4 +1,4 @@
-"""Follows single schedules of an input until all nodes are at rest.
+"""Follows single schedules of an input until all nodes are quiescent.
 
 The explorer tries all schedules, and so gets only a few ticks deep.  Two runs that end differently
 are found sooner by following a few very different schedules to their end.
@@ -54,7 +54,7 @@ class WalkStyle:
     is_impatient: bool = False
     """Whether the timers of a node fire after each row from outside."""
     silence: int | None = None
-    """Once the cluster is first at rest, each node takes this many ticks without any message, and
+    """Once the cluster is first quiescent, each node takes this many ticks without any message, and
     then its timers fire.
     """
     delay: int = 0
@@ -75,7 +75,7 @@ NO_FAULTS = WalkFaults()
 
 
 class UnusableRun(Exception):
-    """A run does not come to rest, or a node stops for another reason than a key conflict."""
+    """A run does not become quiescent, or a node stops for another reason than a key conflict."""
 
 
 class ScheduleWalker(Explorer):
@@ -326,7 +326,7 @@ class ScheduleWalker(Explorer):
                     self._deliver_all(style, NO_FAULTS, chance)
 
     def _timeless_state(self, state: int) -> object:
-        """Return a state without clocks and tick numbers.  At rest, this part must not change."""
+        """Return a state without clocks and tick numbers.  At quiescence, it must not change."""
         if self._is_timeless:
             return self.space.states[state].locals
         return comparable_rows(content_of(self.space, state), self._watched)

@@ -90,7 +90,7 @@ class ScriptedRun:
     script: Script
     end: ExploredOutcome
     rests: list[Content]
-    """What the nodes hold at the start, and whenever they are at rest between requests."""
+    """What the nodes hold at the start, and whenever they are quiescent between requests."""
     deliveries: list[Delivery] = field(default_factory=list)
     violated: list[tuple[int, ReachedViolation]] = field(default_factory=list)
     """Each row of an invariant, with the state in which it has appeared."""
@@ -119,7 +119,7 @@ class ScriptWalker(ScheduleWalker):
         self.later = cache(self._state_after_timeouts)
 
     def play(self, script: Script) -> ScriptedRun | None:
-        """Return the run of a script, or None if it does not come to rest."""
+        """Return the run of a script, or None if it does not become quiescent."""
         try:
             if script.order == "late":
                 before = self._prepare(idle=1)
@@ -212,7 +212,7 @@ class ScriptWalker(ScheduleWalker):
         causes: dict[int | FifoBatch, tuple[int, int]] = {
             request: (0, index) for index, request in enumerate(requests)
         }
-        """The depth of each parcel that is under way, and the request that has caused it."""
+        """The depth of each message that is under way, and the request that has caused it."""
         routes: dict[int | FifoBatch, tuple[int, ...]] = dict.fromkeys(requests, ())
         """The nodes that the request has passed before each parcel, with its sender last."""
         route: tuple[int, ...] = ()

@@ -135,7 +135,7 @@ class ServiceWorld(World):
         verdict = check_history(replicas.machine, replicas.history)
         findings = [*replicas.findings, *verdict.findings]
         if self._majorities_kept_disks(replicas) and not self.violations:
-            findings += [ServiceViolation("never came to rest", left)] if left else []
+            findings += [ServiceViolation("never became quiescent", left)] if left else []
         found = [
             Violation(f"{finding.promise}:", "", "", None, self.now, finding.text)
             for finding in findings

@@ -59,7 +59,7 @@ class Fate(Enum):
     ALARM = "needs coordination, but all explored schedules ended alike"
     PROMISES_NOTHING = "no verdict promises one outcome, and none needs coordination"
     VACUOUS = "the collections that have a verdict stayed empty"
-    RESTLESS = "it never came to rest within the limits"
+    RESTLESS = "it never became quiescent within the limits"
     INVALID = "not a valid program"
 
 

@@ -1,4 +1,4 @@
-"""A final output waits until the cluster is at rest, and then has the rows of a batch."""
+"""A final output waits until the cluster is quiescent, and then has the rows of a batch."""
 
 from collections import Counter
 from random import Random
@@ -156,7 +156,7 @@ def test_a_suspended_rule_holds_back_the_result(send, tmp_path):
 def test_a_timer_before_the_output_is_named(tmp_path):
     shard = "beat = periodic(1); Wire.found(to, a, count()) <~ pairs(a, _) & masters(to) & beat(_)"
     made = coordinate(program(tmp_path, shard, PROGRAMS[busiest][1]))
-    assert any("It cannot wait for the cluster to rest" in one.why for one in made.plan.refusals)
+    assert any("It cannot wait for quiescence" in one.why for one in made.plan.refusals)
 
 
 @pytest.mark.slow

@@ -131,7 +131,7 @@ TRAPS = {
         without("admitted_call", negation_of("answers")),
         CUT,
         one_key_at_two_replicas,
-        "never came to rest",  # the id conflicts with itself, so the log skips the bundle
+        "never became quiescent",  # the id conflicts with itself, so the log skips the bundle
     ),
     "the view keeps a second copy": (
         without("pending_call", negation_of("answers")),
@@ -161,13 +161,13 @@ TRAPS = {
         without_rule("submitted_call", "installed"),
         "oneway a>c 1.0-1.1; oneway b>c 1.0-1.1; partition c|a,b 1.1-4.0",
         refused_before_a_cut,
-        "never came to rest",
+        "never became quiescent",
     ),
     "a sender is only a name": (
         changed("order.sender", by_name_alone),
         "losedisk c 2.0-2.5",
         claim_with_two_disks,
-        "never came to rest",
+        "never became quiescent",
     ),
     "a bundle fails": (
         without_rule("local.failure"),

@@ -24,7 +24,7 @@ from tests.services.simulated import fire_without_violations
 FIRST, LAST = (",".join(f"bank{group}-{n}" for n in range(3)) for group in range(2))
 NO_VISIT, NO_FINISH = f"oneway {FIRST}>{LAST}", f"oneway {LAST}>{FIRST} 1.0-4.0"
 POWER_CUT = "; ".join(f"restart bank0-{n} 1.5-1.6" for n in range(3))
-UNORDERED, STUCK = "not strictly serializable", "never came to rest"
+UNORDERED, STUCK = "not strictly serializable", "never became quiescent"
 
 
 @cache
