@@ -64,7 +64,7 @@ class AnalysisGraph(DependencyGraph):
     def _add_role_rules(self, role: ir.Role) -> None:
         framed = frame_persisted_collections(role.program)
         for name in framed:
-            id = self.id(role.name, name)
+            id = self.collection_id(role.name, name)
             self.nodes[id] = replace(self.nodes[id], persisted=True)
             self._has_frames = True
         for rule in role.program.rules:
@@ -107,7 +107,7 @@ class AnalysisGraph(DependencyGraph):
         return any(facts.at not in (None, 1) for facts in self.facts.get(id, ()))
 
     @cached_property
-    def external(self) -> frozenset[str]:
+    def external_collections(self) -> frozenset[str]:
         """Collections filled from outside: inputs, and channels on which no rule sends."""
         return frozenset(
             id
@@ -134,12 +134,12 @@ class AnalysisGraph(DependencyGraph):
         return id in self.views and self.nodes[id].collection.final
 
     @cached_property
-    def asynchronous(self) -> frozenset[str]:
+    def asynchronous_collections(self) -> frozenset[str]:
         """Collections that messages reach: channels, inputs, and everything derived from them."""
         sources = ("input", "channel")
         first = [id for id, node in self.nodes.items() if node.kind in sources]
         first += [unit.head for unit in self.units if unit.op == "<~"]
-        return self.downstream((*first, *self.given))
+        return self.downstream_collections((*first, *self.given))
 
     def shrinking_table_read_by(self, unit: RuleNode) -> str:
         """Return a table with deletions that the rule reads, directly or through views, or ""."""
@@ -155,9 +155,9 @@ class AnalysisGraph(DependencyGraph):
                 return id
         return ""
 
-    def is_async(self, unit: RuleNode) -> bool:
+    def reads_messages(self, unit: RuleNode) -> bool:
         """Return whether messages reach the body of the rule."""
-        return any(use.node in self.asynchronous for use in unit.uses)
+        return any(use.node in self.asynchronous_collections for use in unit.uses)
 
     @cached_property
     def digraph(self) -> nx.DiGraph:
@@ -171,7 +171,7 @@ class AnalysisGraph(DependencyGraph):
         return graph
 
     @cached_property
-    def components(self) -> list[frozenset[str]]:
+    def strong_components(self) -> list[frozenset[str]]:
         """Groups of collections that depend on each other, in the order of their dependencies."""
         condensed = list(nx.strongly_connected_components(self.digraph))
         condensed.reverse()
@@ -179,7 +179,7 @@ class AnalysisGraph(DependencyGraph):
 
     @cached_property
     def component(self) -> dict[str, int]:
-        return {id: index for index, members in enumerate(self.components) for id in members}
+        return {id: index for index, members in enumerate(self.strong_components) for id in members}
 
     @cached_property
     def temporal_cycle_components(self) -> frozenset[int]:
@@ -215,7 +215,7 @@ class AnalysisGraph(DependencyGraph):
         )
 
     @cached_property
-    def sinks(self) -> list[str]:
+    def judged_collections(self) -> list[str]:
         """The collections that get a verdict: outputs, durable tables, and unread collections.
 
         A group of collections that only read each other also counts as unread. The group's
@@ -223,7 +223,9 @@ class AnalysisGraph(DependencyGraph):
         one.
         """
         judged: dict[str, None] = {}
-        unread = {id for component in self.components for id in self._unread_collections(component)}
+        unread = {
+            id for component in self.strong_components for id in self._unread_collections(component)
+        }
         for id, node in self.nodes.items():
             if node.kind in MONITORS:
                 continue

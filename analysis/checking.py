@@ -64,7 +64,7 @@ def _impurity_warnings(source: LoadedTarget, system: AnalysisGraph) -> Iterator[
     """Yield a warning for each function behind a log whose result may differ between replicas."""
     for role, (program, externals) in zip(system.roles, source.programs, strict=False):
         guards = system.program(role).guards
-        commands = [system.id(role, name) for guard in guards for name in guard.ordered]
+        commands = [system.collection_id(role, name) for guard in guards for name in guard.ordered]
         if commands and (externals := externals or find_externals(program)):
             rules = (unit.rule for unit in rules_behind_log(system, role, commands))
             yield from impure_warnings(program, externals, rules)

@@ -140,13 +140,13 @@ def coordinate_deployment(deployed: CompiledCluster, request: PlanRequest) -> Co
             "  help: pip install z3-solver"
         )
     best = plan_coordination(start, request)
-    found = _finished(start, best)
+    found = _finish_result(start, best)
     if not found.runs and (
         rivals := rivals_by_role(best.channel_guarantees).keys() - request.kept.own_timers
     ):
         # A guess must not refuse a program.  Without it, the plan warns.
         kept = replace(request.kept, own_timers=request.kept.own_timers | rivals)
-        without_guess = _finished(start, plan_coordination(start, replace(request, kept=kept)))
+        without_guess = _finish_result(start, plan_coordination(start, replace(request, kept=kept)))
         found = without_guess if without_guess.runs else found
     if not found.runs:
         return found
@@ -170,7 +170,7 @@ def plan_data(original: ir.Deployment, result: Coordinated, request: PlanRequest
     )
 
 
-def _finished(start: AnalysedDeployment, best: PlanAttempt) -> Coordinated:
+def _finish_result(start: AnalysedDeployment, best: PlanAttempt) -> Coordinated:
     """Return the result of the planner, with its guesses, warnings and refusals."""
     best.result = replace(best.result, report=best.result.whole)
     after = best.result.report

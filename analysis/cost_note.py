@@ -27,6 +27,6 @@ class CostNote:
     """In a service: the operations and queries that run the rule."""
 
 
-def likely_first(notes: Iterable[CostNote]) -> tuple[CostNote, ...]:
+def sort_notes_by_likelihood(notes: Iterable[CostNote]) -> tuple[CostNote, ...]:
     """Return notes without repetitions: the likely ones, and then the others."""
     return tuple(sorted(dict.fromkeys(notes), key=lambda note: not note.is_likely))

@@ -42,7 +42,7 @@ class CollectionNode:
         return tuple(i for i, column in enumerate(self.columns) if column.key)
 
     @property
-    def plain_values(self) -> tuple[int, ...]:
+    def plain_value_columns(self) -> tuple[int, ...]:
         """The columns outside a declared key that are not lattices."""
         if not self.keys:
             return ()
@@ -186,7 +186,7 @@ class DependencyGraph:
 
     # ------------------------------------------------------------ questions
 
-    def id(self, role: str, collection: str) -> str:
+    def collection_id(self, role: str, collection: str) -> str:
         """Return the id of a role's collection in this graph."""
         return self._ids[role, collection]
 
@@ -199,11 +199,11 @@ class DependencyGraph:
         return [unit for unit in self.units if unit.head not in self.given]
 
     @cached_property
-    def checkers(self) -> dict[str, RuleChecker]:
+    def type_checkers(self) -> dict[str, RuleChecker]:
         """The type checker of each role."""
         return {name: RuleChecker(role.program) for name, role in self.roles.items()}
 
-    def downstream(
+    def downstream_collections(
         self, ids: Iterable[str], through: Callable[[RuleNode], bool] = lambda unit: True
     ) -> frozenset[str]:
         """Return `ids`, and all collections that depend on them by rules that `through` accepts."""
@@ -213,7 +213,7 @@ class DependencyGraph:
             )
         )
 
-    def upstream(self, ids: Iterable[str], past: Callable[[str], bool]) -> list[str]:
+    def upstream_collections(self, ids: Iterable[str], past: Callable[[str], bool]) -> list[str]:
         """Return `ids` and the collections that feed them, the nearest first.
 
         The search follows the sources of a collection only if `past` returns True for it.

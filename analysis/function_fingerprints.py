@@ -47,7 +47,7 @@ class _NotSelfContained(Exception):
     """A function reads something that may be different the next time."""
 
 
-def fingerprint(programs: Iterable[tuple[ir.Program, Externals | None]]) -> str | None:
+def fingerprint_functions(programs: Iterable[tuple[ir.Program, Externals | None]]) -> str | None:
     """Return a digest of the Python that rules call, or None if some is not self-contained.
 
     The function of a task does not count, because no check runs it.

@@ -69,7 +69,7 @@ def load_with_stored_plan(spec: TargetSpec, kept: StoredPlan) -> Target | None:
     return _load_for_store(spec, str(kept), kept=kept)
 
 
-def guessed_rivals(spec: TargetSpec) -> dict[str, str]:
+def tables_logged_for_timers(spec: TargetSpec) -> dict[str, str]:
     """Return the tables that get a log only because each node's timer decides them, by role."""
     plain = load(spec.text)
     if plain.cluster is None or any(compiled.program.service for compiled in plain.programs):

@@ -70,7 +70,7 @@ def infer_modes(
     first_case: dict[int, RuleContext] = {}
     logs = known.lineage.logs
     position = {id: number for number, id in enumerate(system.nodes)}
-    for component in system.components:
+    for component in system.strong_components:
         # Findings depend on the order of evaluation, and a set has no stable order.
         ids = sorted(component, key=position.__getitem__)
         units = [
@@ -91,7 +91,7 @@ def infer_modes(
                 break
             known.proved |= proved
             modes.update({id: initial_mode(known, id) for id in ids})
-            evaluation.invalidate(units)
+            evaluation.invalidate_rules(units)
             flagged = evaluation.run_to_fixpoint(units)
             unasked = [id for id in unasked if id not in asked]
         first_case |= flagged
@@ -127,7 +127,7 @@ def _mode_after_union(system: AnalysisGraph, id: str, before: Mode, new: Mode) -
     """
     node = system.nodes[id]
     if {before, new} == {SEQ, EVENT} and node.kind == "output" and id not in system.views:
-        if not (system.readers[id] or node.plain_values or node.lattices):
+        if not (system.readers[id] or node.plain_value_columns or node.lattices):
             return SEQ
     return worst_mode((before, new))
 
@@ -192,7 +192,7 @@ class ModeSolver:
                     again = is_cycle
         return flagged
 
-    def invalidate(self, units: Iterable[RuleNode]) -> None:
+    def invalidate_rules(self, units: Iterable[RuleNode]) -> None:
         """Let these rules be evaluated again, because more is known about their heads."""
         for unit in units:
             self._done.pop(unit.id, None)

@@ -74,7 +74,7 @@ _AT_LEAST_AS_GOOD: dict[Mode, frozenset[Mode]] = {
 }
 
 
-def leq(a: Mode, b: Mode) -> bool:
+def promises_at_least(a: Mode, b: Mode) -> bool:
     """Return whether `a` promises everything that `b` promises."""
     return a in _AT_LEAST_AS_GOOD[b]
 
@@ -83,9 +83,9 @@ def worst_mode(modes: Iterable[Mode]) -> Mode:
     """Return the mode of a union of collections: the best mode that each of `modes` implies."""
     union = CONST
     for mode in modes:
-        if leq(union, mode):
+        if promises_at_least(union, mode):
             union = mode
-        elif not leq(mode, union):
+        elif not promises_at_least(mode, union):
             union = NONDET
     return union
 

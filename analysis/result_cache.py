@@ -56,12 +56,12 @@ def plan_cache_file(plain: Target, spec: TargetSpec, log: LogKind, *more: str) -
 
 
 def _cache_file_for(*question: str, suffix: str = ".json") -> Path:
-    text = "\n".join([source_version(), *question])
+    text = "\n".join([bloomish_source_fingerprint(), *question])
     return cache_folder() / f"{blake2b(text.encode(), digest_size=16).hexdigest()}{suffix}"
 
 
 @cache
-def source_version() -> str:
+def bloomish_source_fingerprint() -> str:
     """Return a text that changes with every change of bloomish."""
     files = []
     for name in ("analysis", "bloomish", "programs", "runtime"):

@@ -95,7 +95,7 @@ def _log_delivery_collections(system: AnalysisGraph, input: str) -> Iterator[str
                 if other.collection.name == f"{path}{ORDERED}{flat}":
                     yield other.id
                 elif other.collection.name == f"{path}{SEEN}{flat}":
-                    yield system.id(node.role, f"{path}.submit")
+                    yield system.collection_id(node.role, f"{path}.submit")
 
 
 def _submitted_command_label(unit: RuleNode) -> str:

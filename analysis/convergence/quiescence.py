@@ -27,7 +27,7 @@ class QuiescenceAnalysis:
     def endless_collections(self) -> frozenset[str]:
         """Collections that depend on a rule that is endless."""
         first = (unit.head for unit in self.system.judged_rules if self._is_endless_source(unit))
-        return self.system.downstream(first, lambda unit: not self._is_triggered(unit))
+        return self.system.downstream_collections(first, lambda unit: not self._is_triggered(unit))
 
     def is_endless(self, unit: RuleNode) -> bool:
         """Return whether a rule may derive new rows for ever."""
@@ -80,7 +80,7 @@ class QuiescenceAnalysis:
         return self._once[node]
 
     def _compute_externally_triggered(self, node: str) -> bool:
-        if node in self.system.external:
+        if node in self.system.external_collections:
             return True
         units = self.system.producers[node]
         passing = self.system.nodes[node].kind in ("scratch", "channel", "output")

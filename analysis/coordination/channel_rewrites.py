@@ -77,7 +77,7 @@ def _preserves_semantics(system: AnalysisGraph, fix: Fix) -> bool:
         and all(
             isinstance(edit.part, ir.Collection)
             and edit.part.kind in ("channel", "scratch")
-            and bool(system.readers[system.id(edit.role, edit.name)])
+            and bool(system.readers[system.collection_id(edit.role, edit.name)])
             for edit in fix.edits
         )
     )

@@ -89,7 +89,7 @@ def _arrives(system: AnalysisGraph, collection: str) -> bool:
 
 def _sources(system: AnalysisGraph, collections: list[str]) -> set[str]:
     """Return some collections, and all that they depend on at their own node."""
-    return {*system.upstream(collections, lambda id: not _arrives(system, id))}
+    return {*system.upstream_collections(collections, lambda id: not _arrives(system, id))}
 
 
 def _tells(system: AnalysisGraph, message: Visit, role: str, decision: Set[str]) -> bool:

@@ -26,7 +26,7 @@ class DeclaredIntent:
             declared = {collection.name for collection in role.program.collections}
             for line in role.program.intents:
                 ids = [
-                    system.id(name, collection_name)
+                    system.collection_id(name, collection_name)
                     for collection_name in line.collections
                     if collection_name in declared
                 ]

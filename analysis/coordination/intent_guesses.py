@@ -83,7 +83,10 @@ def _guess_about_tables(
 def _guess_about_messages(system: AnalysisGraph, group: TransactionCandidate) -> Guess:
     role = group.cause.role
     program = system.program(role)
-    declared = {system.id(role, collection.name): collection for collection in program.collections}
+    declared = {
+        system.collection_id(role, collection.name): collection
+        for collection in program.collections
+    }
     names = [source_name_of(program, declared[id]) for id in group.collections]
     together = Answer(assume_line_text("together", names), TOGETHER)
     apart = Answer(assume_line_text("apart", names), APART)

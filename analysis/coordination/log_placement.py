@@ -221,7 +221,7 @@ def is_protocol_owned(system: AnalysisGraph, role: str, node: str) -> bool:
     names = [
         collection.name
         for collection in program.collections
-        if system.id(role, collection.name) == node
+        if system.collection_id(role, collection.name) == node
     ]
     units = [unit for unit in (*system.readers[node], *system.producers[node]) if unit.role == role]
     packers = {module.path for module in program.modules if module.source == PACKER}

@@ -334,7 +334,7 @@ def _channels_read_by(
     return [
         collection
         for collection in system.program(role).collections
-        if system.id(role, collection.name) in read
+        if system.collection_id(role, collection.name) in read
     ]
 
 

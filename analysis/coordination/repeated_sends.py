@@ -108,7 +108,7 @@ def _retries_in(ways: MessagePaths, system: AnalysisGraph) -> Iterator[Retry]:
 def _triggering_events(system: AnalysisGraph, unit: RuleNode) -> list[str]:
     """Return the arrivals that a rule reads, itself or through the user's views."""
     names = {
-        system.id(unit.role, collection.name): collection.name
+        system.collection_id(unit.role, collection.name): collection.name
         for collection in system.program(unit.role).collections
     }
 
@@ -120,7 +120,7 @@ def _triggering_events(system: AnalysisGraph, unit: RuleNode) -> list[str]:
         is_delivered = system.nodes[id].kind == "scratch" and "." in names[id]
         return system.nodes[id].kind in SOURCES or (is_delivered and not is_view(id))
 
-    behind = system.upstream((use.node for use in unit.positives), is_view)
+    behind = system.upstream_collections((use.node for use in unit.positives), is_view)
     return [names[id] for id in behind if is_event(id)]
 
 
@@ -128,7 +128,7 @@ def _names_in(system: AnalysisGraph, role: str, arrivals: Collection[str]) -> se
     """Return a role's names for some arrivals, also those behind a queue or a log."""
     program = system.program(role)
     declared = (collection.name for collection in program.collections)
-    names = {name for name in declared if system.id(role, name) in arrivals}
+    names = {name for name in declared if system.collection_id(role, name) in arrivals}
     scopes = [guard.scope for guard in program.guards]
     return names | {delivered_collection_name(scope, name) for scope in scopes for name in names}
 

@@ -100,7 +100,7 @@ class ReplicationAnalysis:
         volatile = (
             unit.head for unit in self.system.units if is_volatile(unit.rule) and unit.op != "<~"
         )
-        self._timed = self.system.downstream(volatile, lambda unit: unit.op != "<~")
+        self._timed = self.system.downstream_collections(volatile, lambda unit: unit.op != "<~")
         self.tables = {
             id: self._classify_table(id) for id in ways.touches if self._depends_on_order(id)
         }
@@ -142,7 +142,7 @@ class ReplicationAnalysis:
         for varying in self.stated.tables:
             if nodes[varying].role != role or self.stated.declared_kind(varying) != "varies":
                 continue
-            derived = self.system.downstream(
+            derived = self.system.downstream_collections(
                 [varying], lambda unit: unit.op != "<~" and unit.head not in copies
             )
             for collection in sorted({varying, *derived}):

@@ -63,7 +63,7 @@ class _SingleMessageTick:
         return solve(self.encoder.theory, goal, RLIMIT).result == "unsat"
 
     def _relation_for_atom(self, atom: ir.Atom) -> SymbolicRelation:
-        id = self.system.id(self.role, atom.collection)
+        id = self.system.collection_id(self.role, atom.collection)
         if id not in self._relations:
             self._relations[id] = self._build_relation(id)
         return self._relations[id]

@@ -39,12 +39,12 @@ def key_declaration_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix
             yield _key_fix(system, id, len(keys | address))
     for id, keys in places:
         node = system.nodes[id]
-        if id in system.external or (
+        if id in system.external_collections or (
             node.keys and not (node.lattices or _has_update_rule(system, id))
         ):
             yield _dependency_assumption_fix(system, unit.role, id, keys)
     head = system.nodes[unit.head]
-    is_computed = any(_is_computed(system, head.id, place) for place in head.plain_values)
+    is_computed = any(_is_computed(system, head.id, place) for place in head.plain_value_columns)
     if is_computed and not _has_update_rule(system, head.id):
         yield _dependency_assumption_fix(system, unit.role, head.id, frozenset(head.keys))
 
@@ -163,7 +163,7 @@ def _key_declaration_sites(
                 yield from (
                     declaration
                     for declaration in found
-                    if arrives or declaration[0] in system.external
+                    if arrives or declaration[0] in system.external_collections
                 )
     first = 1 if node.kind == "channel" else 0
     keys = {key for key in keys if key >= first}

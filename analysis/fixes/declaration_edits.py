@@ -51,5 +51,5 @@ def _with_columns(system: AnalysisGraph, id: str, columns: tuple[ir.Column, ...]
 def _declarations_by_role(system: AnalysisGraph, id: str) -> Iterator[tuple[str, ir.Collection]]:
     for role in system.roles.values():
         for collection in role.program.collections:
-            if system.id(role.name, collection.name) == id:
+            if system.collection_id(role.name, collection.name) == id:
                 yield role.name, collection

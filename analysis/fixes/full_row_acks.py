@@ -86,7 +86,7 @@ class _AckWidening:
         head = self.system.nodes[self.sending.head]
         for role in self.system.roles.values():
             for collection in role.program.collections:
-                if self.system.id(role.name, collection.name) in self.widened:
+                if self.system.collection_id(role.name, collection.name) in self.widened:
                     names = self.missing_column_names(
                         [column.name for column in collection.columns]
                     )

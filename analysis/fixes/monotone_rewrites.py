@@ -22,7 +22,7 @@ def lattice_merge_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """
     node = system.nodes[unit.head]
     reads_own = any(use.node == unit.head for use in unit.positives)
-    if not node.persisted or not node.lattices or node.plain_values or reads_own:
+    if not node.persisted or not node.lattices or node.plain_value_columns or reads_own:
         return
     own = [use for use in unit.negatives if use.node == unit.head]
     if unit.op not in ("<+", "<+-") and not own:

@@ -62,7 +62,7 @@ def t4_threshold(case: RuleContext) -> None:
             why = revealing[0].blame if revealing else "its lattice column is compared for equality"
             tested = bool(revealing) and revealing[0].tested
             _record_lattice_reveal(case, use, mode, f"{use.atom.collection}: {why}", tested)
-        elif mode is EVENT and use.node in case.system.asynchronous:
+        elif mode is EVENT and use.node in case.system.asynchronous_collections:
             partial = [cell for cell in case.cells_of(use) if cell.is_whole]
             if partial:
                 case.effective[use.index] = NONDET
@@ -90,7 +90,7 @@ def _numbered_tick_mode(use: BodyAtom) -> Mode:
 
 def _judge_numbered_tick_read(case: RuleContext, use: BodyAtom, mode: Mode) -> None:
     """Judge `p(x)@3`, which reads the rows of one numbered tick."""
-    if use.node not in case.system.asynchronous:
+    if use.node not in case.system.asynchronous_collections:
         case.effective[use.index] = _numbered_tick_mode(use)
         return
     case.effective[use.index] = NONDET
@@ -355,7 +355,11 @@ def t2_negation(case: RuleContext) -> None:
             continue
         mode = case.modes[use.node]
         if use.atom.at is not None and not case.reads_constant(use):
-            mode = NONDET if use.node in case.system.asynchronous else _numbered_tick_mode(use)
+            mode = (
+                NONDET
+                if use.node in case.system.asynchronous_collections
+                else _numbered_tick_mode(use)
+            )
         if mode is CONST or case.mode is NONDET or case.local:
             continue
         gate = case.gate_of(use)
@@ -394,7 +398,7 @@ def _crash_losing_table(case: RuleContext, use: BodyAtom) -> str:
     names_the_receiver = variables_of(case.unit.rule.args[0]) <= variables_of(use.atom)
     if not names_the_receiver or case.known.lineage.copied_columns(use.node, channel) is None:
         return ""
-    in_memory = system.downstream(
+    in_memory = system.downstream_collections(
         [channel], lambda unit: unit.op != "<~" and not system.nodes[unit.head].collection.durable
     )
     return next((id for id in system.nodes if id in in_memory and system.nodes[id].persisted), "")

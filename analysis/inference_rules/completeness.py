@@ -71,7 +71,7 @@ def r13_assumed(case: RuleContext) -> None:
     for assumption in program.assumptions:
         if assumption.kind != "sealed":
             continue
-        node = case.system.id(case.unit.role, assumption.collection)
+        node = case.system.collection_id(case.unit.role, assumption.collection)
         reason = (
             f"the program assumes that {assumption.collection} is complete per "
             f"{', '.join(assumption.key)}"
@@ -182,7 +182,7 @@ def _has_one_value_per_key(case: RuleContext, complete: frozenset[int]) -> bool:
         case.unit, keys, DependencyScope.NODE, complete
     )
     alone = len(case.system.producers[case.head.id]) == 1 and not case.has_facts
-    return alone and bool(keys) and determined >= frozenset(case.head.plain_values)
+    return alone and bool(keys) and determined >= frozenset(case.head.plain_value_columns)
 
 
 def _guard_covers_leaf(case: RuleContext, guard: BodyAtom, leaf: SupportLeaf) -> bool:

@@ -79,7 +79,7 @@ def t5_irreversible(case: RuleContext) -> None:
         if case.is_send:
             why = "what is sent depends on a clock, or on when this node ticks"
             case.flag_point_of_order(PointKind.CLOCK, "T13", why)
-        elif case.head.id in case.system.asynchronous:
+        elif case.head.id in case.system.asynchronous_collections:
             why = "a clock, or when this node ticks, decides what joins data from messages"
             case.flag_point_of_order(PointKind.CLOCK, "T13", why)
 
@@ -136,7 +136,7 @@ def t6_accumulate(case: RuleContext) -> None:
         mode = GROW
     if unit.op == "<+" and mode is CONST:
         mode = GROW
-    if mode is DET and head.id in case.system.asynchronous:
+    if mode is DET and head.id in case.system.asynchronous_collections:
         mode = EVENT
     if mode is not case.mode:
         case.set_mode(mode, "T6", f"{_head_action_text(case)} {head.collection.name}")
@@ -162,7 +162,7 @@ def t7_deletion(case: RuleContext) -> None:
     head = case.head
     if unit.op != "<-":
         return
-    if head.id not in case.system.asynchronous:
+    if head.id not in case.system.asynchronous_collections:
         case.set_mode(DET, "T7", "deletes from a table that no message reaches")
         return
     if case.mode is NONDET:
@@ -257,7 +257,7 @@ def t8_overwrite(case: RuleContext) -> None:
     """
     if case.unit.op != "<+-":
         return
-    if case.head.id not in case.system.asynchronous:
+    if case.head.id not in case.system.asynchronous_collections:
         case.set_mode(DET, "T8", "overwrites a table that no message reaches")
         return
     if case.mode in CERTAIN and case.is_excused("overwrite"):
@@ -288,7 +288,9 @@ def _reads_its_head(case: RuleContext) -> bool:
     """Return whether a rule reads the table that it fills, directly or through scratches."""
     system = case.system
     read = (use.node for use in case.unit.uses)
-    return case.head.id in system.upstream(read, lambda id: system.nodes[id].kind == "scratch")
+    return case.head.id in system.upstream_collections(
+        read, lambda id: system.nodes[id].kind == "scratch"
+    )
 
 
 def t11_key_race(case: RuleContext) -> None:
@@ -303,18 +305,18 @@ def t11_key_race(case: RuleContext) -> None:
     Source: Bailis et al., "Coordination Avoidance in Database Systems" (VLDB 2015), on uniqueness.
     """
     head = case.head
-    if case.unit.op not in INSERTS or not head.plain_values or case.is_excused("key"):
+    if case.unit.op not in INSERTS or not head.plain_value_columns or case.is_excused("key"):
         return
-    if case.mode is NONDET and not case.system.is_async(case.unit):
+    if case.mode is NONDET and not case.system.reads_messages(case.unit):
         return
-    if head.id not in case.system.asynchronous or case.is_monitor:
+    if head.id not in case.system.asynchronous_collections or case.is_monitor:
         return
     if case.mode is CONST and case.unit.op == "<=":
         return  # constant rows are there before any other row
     if case.proved.has_its_key and not _has_self_negation_guard(case):
         case.record_step("T15", "the key is proved to reject the same rows in every run")
         return
-    values = ", ".join(head.columns[i].name for i in head.plain_values)
+    values = ", ".join(head.columns[i].name for i in head.plain_value_columns)
     why = f"if two rows with the same key differ in {values}, the first one to arrive wins"
     rejects = not case.proved.has_its_key
     through = _changing_collection(case) or _lossy_collection(case)
@@ -331,7 +333,7 @@ def _has_self_negation_guard(case: RuleContext) -> bool:
     system = case.system
     units = (
         producer
-        for id in system.components[system.component[case.head.id]]
+        for id in system.strong_components[system.component[case.head.id]]
         for producer in system.producers[id]
     )
     return any(system.is_recursive_use(unit, use) for unit in units for use in unit.negatives)

@@ -97,10 +97,10 @@ def r4_once_per_key(case: RuleContext) -> None:
             _names_the_row(case, use) or _blocks_only_duplicates(case, use)
         ):
             case.excuse(("negation", use.index), "R4", reason)
-    if not head.plain_values:
+    if not head.plain_value_columns:
         return
     determined = _determined_head_columns(case, frozenset(head.keys), False)
-    if determined >= frozenset(head.plain_values) and _is_only_writer(case, head.keys):
+    if determined >= frozenset(head.plain_value_columns) and _is_only_writer(case, head.keys):
         if not case.has_facts or _adds_to_facts(case):
             case.excuse("key", "R4", reason)
         if determined >= frozenset(head.lattices):

@@ -148,7 +148,7 @@ class RuleContext:
         self.modes = modes
         self.cell_modes = known.cell_modes
         self.head: CollectionNode = known.system.nodes[unit.head]
-        self.local = not known.system.is_async(unit)
+        self.local = not known.system.reads_messages(unit)
         """Whether no message reaches the rule."""
         self.typing = known.lattice_usage(unit, modes)
         self.cells: tuple[LatticeVariable, ...] = self.typing.cells if self.typing else ()
@@ -295,7 +295,9 @@ class RuleContext:
 
     def is_in_message_cycle(self, use: BodyAtom) -> bool:
         """Return whether messages reach the atom, and it depends on this rule's head in turn."""
-        return use.node in self.system.asynchronous and self.system.is_recursive_use(self.unit, use)
+        return use.node in self.system.asynchronous_collections and self.system.is_recursive_use(
+            self.unit, use
+        )
 
     def gate_of(self, use: BodyAtom) -> tuple[str, ...]:
         """Return the columns of an atom that the rule names: the group that must be complete."""

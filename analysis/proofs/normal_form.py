@@ -207,7 +207,7 @@ class NormalRole:
         self.known: dict[object, Any] = {}
         """A cache for the results that other files compute about the role."""
         for collection in program.collections:
-            id = normal.system.id(name, collection.name)
+            id = normal.system.collection_id(name, collection.name)
             self.add(id, replace(collection, kind="scratch") if id in normal.views else collection)
         for rule in program.rules:
             if head_name(rule) not in self.places:

@@ -40,7 +40,9 @@ class FunctionalDependencies:
         for role in system.roles.values():
             for assumption in role.program.assumptions:
                 if assumption.kind == "fd":
-                    self._add_assumption(system.id(role.name, assumption.collection), assumption)
+                    self._add_assumption(
+                        system.collection_id(role.name, assumption.collection), assumption
+                    )
 
     def _add_assumption(self, node: str, assumption: ir.Assume) -> None:
         names = [column.name for column in self.system.nodes[node].columns]
@@ -85,7 +87,7 @@ class FunctionalDependencies:
         declared = self.system.nodes[node]
         if level is DependencyScope.TICK or declared.kind == "const":
             return True
-        if node in self.system.external:  # the sender promises it
+        if node in self.system.external_collections:  # the sender promises it
             return level is DependencyScope.NODE or declared.kind == "channel"
         if not declared.persisted:
             return False
@@ -104,7 +106,11 @@ class FunctionalDependencies:
             if not facts or self.system.nodes[node].kind in ("input", "channel"):
                 return frozenset()
             return _determined_in_rows([row for part in facts for row in part.rows], start)
-        if facts or node in self.system.external or self.system.nodes[node].kind == "input":
+        if (
+            facts
+            or node in self.system.external_collections
+            or self.system.nodes[node].kind == "input"
+        ):
             return frozenset()
         if len(units) > MOST_RULES:
             return frozenset()

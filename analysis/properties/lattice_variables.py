@@ -71,7 +71,9 @@ class LatticeUsage:
             head = ()
         elif unit.op == "<-":  # a deletion merges nothing
             head = tuple(replace(column, type=BOOL) for column in head)
-        self._found = found = MonotonicityChecker(system.checkers[unit.role], rule, growing, head)
+        self._found = found = MonotonicityChecker(
+            system.type_checkers[unit.role], rule, growing, head
+        )
         self.reveals = {
             index for index in found.compared if system.nodes[uses[index].node].lattices
         }

@@ -81,7 +81,7 @@ class Lineage:
         system = self.system
         if system.nodes[node].kind == "periodic":
             return node
-        if node in system.asynchronous or system.nodes[node].persisted:
+        if node in system.asynchronous_collections or system.nodes[node].persisted:
             return ""
         if system.nodes[node].kind != "scratch" or len(system.producers[node]) != 1:
             return ""
@@ -137,7 +137,7 @@ class Lineage:
             id: frozenset((id,)) if node.kind == "periodic" else frozenset[str]()
             for id, node in system.nodes.items()
         }
-        queue = [unit for unit in system.units if unit.head not in system.asynchronous]
+        queue = [unit for unit in system.units if unit.head not in system.asynchronous_collections]
         while queue:
             unit = queue.pop()
             causes = found[unit.head].union(*(found[use.node] for use in unit.uses))
@@ -152,7 +152,7 @@ class Lineage:
                 queue += (
                     reader
                     for reader in system.readers[unit.head]
-                    if reader.head not in system.asynchronous
+                    if reader.head not in system.asynchronous_collections
                 )
         return found
 
@@ -212,7 +212,7 @@ class Lineage:
         for role in self.system.roles.values():
             for guard in role.program.guards:
                 for name in guard.ordered:
-                    declared.add(self.system.id(role.name, name))
+                    declared.add(self.system.collection_id(role.name, name))
         return frozenset(declared)
 
     @cached_property
@@ -297,7 +297,7 @@ class Lineage:
         for role in self.system.roles.values():
             for guard in role.program.guards:
                 if guard.scope and ONE_SLOT in guard.by:
-                    logs |= {self.system.id(role.name, name) for name in guard.ordered}
+                    logs |= {self.system.collection_id(role.name, name) for name in guard.ordered}
         return frozenset(id for id in logs if not self.system.nodes[id].persisted)
 
     def log_mode(self, node: str, persisted: bool) -> Mode:
@@ -328,7 +328,7 @@ class Lineage:
     def depends_on_several_logs(self, unit: RuleNode) -> bool:
         """Return whether a rule depends on several logs, which replicas may apply unevenly."""
         mixed = [use.node for use in unit.uses]
-        if unit.op in ("<+-", "<-") or self.system.nodes[unit.head].plain_values:
+        if unit.op in ("<+-", "<-") or self.system.nodes[unit.head].plain_value_columns:
             mixed.append(unit.head)  # the head's rows replace each other
         return len(frozenset().union(*map(self._logs_by_collection.__getitem__, mixed))) > 1
 
@@ -344,7 +344,7 @@ class Lineage:
         for name, role in system.roles.items():
             for guard in role.program.guards:
                 for log_name in guard.ordered:
-                    log = system.id(name, log_name)
+                    log = system.collection_id(name, log_name)
                     if not system.nodes[log].persisted:
                         found[log] = frozenset(((name, re.sub(r"_\d+$", "", guard.scope)),))
         for id in self.cursors:
@@ -371,7 +371,7 @@ class Lineage:
             return False
         return any(
             modes[use.node] is SEQ
-            for member in system.components[system.component[unit.head]]
+            for member in system.strong_components[system.component[unit.head]]
             for producer in system.producers[member]
             for use in producer.uses
         )
@@ -399,7 +399,7 @@ class Lineage:
             return {i: frozenset((i,)) for i in range(len(self.system.nodes[node].columns))}
         system = self.system
         units = [unit for unit in system.producers[node] if unit.op != "<-"]
-        if not units or node in system.facts or node in system.external:
+        if not units or node in system.facts or node in system.external_collections:
             return None
         result: dict[int, frozenset[int]] | None = None
         for unit in units:

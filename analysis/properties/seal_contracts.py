@@ -42,7 +42,9 @@ class SealContracts:
         for name, role in system.roles.items():
             for guard in role.program.guards:
                 for rows, complete in guard.sealed:
-                    contract = self._make_contract(system.id(name, rows), system.id(name, complete))
+                    contract = self._make_contract(
+                        system.collection_id(name, rows), system.collection_id(name, complete)
+                    )
                     self.by_rows[contract.rows] = contract
                     self.by_complete[contract.complete] = contract
                 if guard.sealed:

@@ -25,7 +25,7 @@ def stratum_numbers(system: AnalysisGraph) -> dict[str, int]:
             for member in component:
                 local[member] = level
         for collection, level in local.items():
-            id = system.id(name, collection)
+            id = system.collection_id(name, collection)
             numbers[id] = max(numbers.get(id, 0), level)
     return numbers
 
@@ -39,7 +39,7 @@ def temporal_clusters(system: AnalysisGraph) -> list[frozenset[str]]:
     """
     clusters = []
     for number in sorted(system.temporal_cycle_components):
-        component = system.components[number]
+        component = system.strong_components[number]
         inner = [
             (unit, use)
             for unit in system.units

@@ -75,7 +75,7 @@ def _persisted_rows(catalog: Catalog) -> Iterator[Row]:
 
 
 def _asynchronous_rows(catalog: Catalog) -> Iterator[Row]:
-    return ((id,) for id in catalog.system.nodes if id in catalog.system.asynchronous)
+    return ((id,) for id in catalog.system.nodes if id in catalog.system.asynchronous_collections)
 
 
 def _rule_rows(catalog: Catalog) -> Iterator[Row]:

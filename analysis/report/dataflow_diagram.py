@@ -242,7 +242,9 @@ def _rule_connectors(system: AnalysisGraph, unit: RuleNode) -> list[Connector]:
     lines: dict[Connector, None] = {}
     for part in unit.rule.body:
         if isinstance(part, ir.Atom):
-            lines[Connector(system.id(unit.role, part.collection), id, part.negated)] = None
+            lines[Connector(system.collection_id(unit.role, part.collection), id, part.negated)] = (
+                None
+            )
     lines[Connector(id, unit.head, False, unit.rule.op != "<=")] = None
     return list(lines)
 

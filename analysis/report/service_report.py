@@ -10,7 +10,7 @@ from itertools import chain
 from typing import Any
 
 from bloomish import ir
-from bloomish.analysis.cost_note import likely_first
+from bloomish.analysis.cost_note import sort_notes_by_likelihood
 from bloomish.analysis.report.dataflow_diagram import Box, Connector, Picture
 from bloomish.analysis.report.json import as_json
 from bloomish.analysis.report.sarif import location
@@ -296,7 +296,7 @@ def with_verdicts(report: Report, services: Sequence[Explained]) -> Report:
         points=(*report.points, *points),
         warnings=(*report.warnings, *(text for service in services for text in service.warnings)),
         services=tuple(services),
-        costs=likely_first(
+        costs=sort_notes_by_likelihood(
             (*report.costs, *(note for service in services for note in service.costs))
         ),
     )

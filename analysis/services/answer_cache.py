@@ -15,7 +15,7 @@ from typing import Any
 from bloomish.analysis.cache_folder import cache_folder
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.logic.solver_cache_file import answer_file
-from bloomish.analysis.result_cache import source_version
+from bloomish.analysis.result_cache import bloomish_source_fingerprint
 from bloomish.analysis.services.footprints import Footprints
 from bloomish.analysis.services.solver_budget import has_solver_budget
 from bloomish.ir.json import to_json
@@ -58,7 +58,7 @@ class AnswerCache:
         minted = sorted((place, sorted(prefixes)) for place, prefixes in footprints.minted.items())
         declared = (service.counters, service.stale, program.functions, program.lattices)
         return _digest(
-            source_version(),
+            bloomish_source_fingerprint(),
             solver_version(),
             repr((self._shared, minted, footprints.invariants)),
             to_json(declared, spans=False),

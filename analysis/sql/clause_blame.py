@@ -95,9 +95,11 @@ class ClauseBlame:
     def _proved_double_negations(self) -> dict[str, ProvedProperties]:
         """Return the views with a double negation that are proved to keep their rows."""
         system = self.system
-        denying = system.downstream(unit.head for unit in system.units if unit.negatives)
-        fixed = (id for id in system.nodes if id not in system.asynchronous)
-        of_constants = system.downstream(fixed)
+        denying = system.downstream_collections(
+            unit.head for unit in system.units if unit.negatives
+        )
+        fixed = (id for id in system.nodes if id not in system.asynchronous_collections)
+        of_constants = system.downstream_collections(fixed)
         asked = dict.fromkeys(
             unit.head
             for unit in system.units

@@ -42,7 +42,7 @@ class StreamGraph:
         self.readers = {name: graph.readers[id] for name, id in self.ids.items()}
 
     def name(self, role: str, collection: str) -> CollectionName:
-        return self._names[self._graph.id(role, collection)]
+        return self._names[self._graph.collection_id(role, collection)]
 
     def local_declaration(self, role: str, name: CollectionName) -> ir.Collection:
         """Return the declaration that a role has of a collection.  Roles name a channel freely."""
@@ -64,7 +64,7 @@ class StreamGraph:
 
     def type_of(self, unit: RuleNode, value: ir.Expr) -> ir.Type:
         """Return the type of an expression in a rule."""
-        checker = self._graph.checkers[unit.role]
+        checker = self._graph.type_checkers[unit.role]
         return checker.type_of(value, checker.rule(unit.rule))
 
     def is_event(self, role: str, atom: ir.Atom) -> bool:
@@ -79,12 +79,14 @@ class StreamGraph:
         self, names: Iterable[CollectionName], through: Callable[[RuleNode], bool] = lambda _: True
     ) -> set[CollectionName]:
         """Return `names`, and all collections that they feed by rules that `through` accepts."""
-        found = self._graph.downstream((self.ids[name] for name in names), through)
+        found = self._graph.downstream_collections((self.ids[name] for name in names), through)
         return {self._names[id] for id in found}
 
     def upstream(self, names: Iterable[CollectionName]) -> set[CollectionName]:
         """Return `names`, and all collections that feed them."""
-        found = self._graph.upstream((self.ids[name] for name in names), lambda id: True)
+        found = self._graph.upstream_collections(
+            (self.ids[name] for name in names), lambda id: True
+        )
         return {self._names[id] for id in found}
 
     @cached_property

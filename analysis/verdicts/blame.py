@@ -142,16 +142,16 @@ class Blame:
         origin = self.retraction_origin(finding)
         system = self.system
         starts = [origin.node if origin else "", finding.through]
-        starts = [start for start in starts if start in system.asynchronous][:1]
+        starts = [start for start in starts if start in system.asynchronous_collections][:1]
         if not starts:
-            starts = [use.node for use in unit.uses if use.node in system.asynchronous]
+            starts = [use.node for use in unit.uses if use.node in system.asynchronous_collections]
         way = _shortest_path(
             starts,
             lambda node: (
                 (use.node, producer)
                 for producer in system.producers[node]
                 for use in producer.uses
-                if use.node in system.asynchronous
+                if use.node in system.asynchronous_collections
             ),
             lambda node: system.nodes[node].kind in ("channel", "input"),
         )

@@ -32,7 +32,7 @@ def divergence_labels(inference: Inference, replicas: dict[str, int]) -> dict[st
     """Return the labels of collections by name; empty if no role is replicated."""
     if not any(count > 1 for count in replicas.values()):
         return {}
-    judged = set(inference.system.sinks)
+    judged = set(inference.system.judged_collections)
     streams = blazes.label_streams(blazes_dataflow(inference, replicas))
     found = {name: str(label) for name, label in streams.items() if name in judged}
     return dict.fromkeys(inference.system.given, "Run") | found
@@ -53,7 +53,7 @@ def blazes_dataflow(inference: Inference, replicas: dict[str, int]) -> blazes.Da
 
 def _declared_seals(system: AnalysisGraph) -> dict[str, blazes.StreamLabel]:
     return {
-        system.id(role.name, assumption.collection): blazes.seal_label(*assumption.key)
+        system.collection_id(role.name, assumption.collection): blazes.seal_label(*assumption.key)
         for role in system.roles.values()
         for assumption in role.program.assumptions
         if assumption.kind == "sealed"
@@ -89,7 +89,7 @@ def _component_paths(inference: Inference, role: str) -> list[blazes.ComponentPa
     entries = [
         id for id in steps if system.nodes[id].kind in ("channel", "input") or id in system.given
     ]
-    sinks = set(system.sinks)
+    sinks = set(system.judged_collections)
     paths: dict[blazes.ComponentPath, None] = {}
 
     @cache  # most states are reached from many entries

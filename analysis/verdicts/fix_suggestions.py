@@ -91,7 +91,7 @@ def _event_names_text(system: AnalysisGraph, unit: RuleNode) -> str:
     passing = [
         _collection_name(system, use.node)
         for use in unit.positives
-        if not system.nodes[use.node].persisted and use.node in system.asynchronous
+        if not system.nodes[use.node].persisted and use.node in system.asynchronous_collections
     ]
     return " and ".join(dict.fromkeys(passing))
 
@@ -115,7 +115,9 @@ def _joining_rule(system: AnalysisGraph, unit: RuleNode) -> RuleNode:
     """Return the rule that joins the arriving rows: this rule, or one that feeds it."""
     units = [unit]
     for candidate in units:
-        arriving = [use.node for use in candidate.positives if use.node in system.asynchronous]
+        arriving = [
+            use.node for use in candidate.positives if use.node in system.asynchronous_collections
+        ]
         if len(arriving) > 1:
             return candidate
         passing = (id for id in arriving if not system.nodes[id].persisted)
@@ -172,7 +174,7 @@ def _overwrite_fixes(system: AnalysisGraph, unit: RuleNode, finding: OrderFindin
             f"if the order of the changes does not matter, store each change of {name} as a row "
             f"with an id of its own, and derive {values} from all of them: {name} is then eventual",
         )
-    elif system.nodes[unit.head].plain_values:
+    elif system.nodes[unit.head].plain_value_columns:
         value = f"({values})" if ", " in values else values
         yield Fix(
             "rewrite",
@@ -197,12 +199,16 @@ def _old_values(system: AnalysisGraph, unit: RuleNode) -> Iterator[tuple[RuleNod
         return system.nodes[id].kind == "scratch"
 
     keys = system.nodes[unit.head].keys
-    views = filter(is_view, system.upstream((use.node for use in unit.positives), is_view))
+    views = filter(
+        is_view, system.upstream_collections((use.node for use in unit.positives), is_view)
+    )
     for rule in (unit, *(producer for id in views for producer in system.producers[id])):
         for use in rule.positives:
             if use.node == unit.head:
                 yield rule, [arg for place, arg in enumerate(use.atom.args) if place not in keys]
-            elif is_view(use.node) and unit.head in system.upstream([use.node], is_view):
+            elif is_view(use.node) and unit.head in system.upstream_collections(
+                [use.node], is_view
+            ):
                 yield rule, [arg for arg in use.atom.args if _occurrences(arg, rule) == 1]
 
 
@@ -259,7 +265,7 @@ def _key_race_fixes(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding
         f"let one log {_per_group_text(finding.gate)} order the competing rows, so that the first "
         "one wins",
     )
-    if not is_refilled(system, unit.head) and system.nodes[unit.head].plain_values:
+    if not is_refilled(system, unit.head) and system.nodes[unit.head].plain_value_columns:
         yield Fix(
             "rewrite",
             f"keep all competing rows: merge {values} into a column of type `SetUnion({type_})`; "
@@ -346,7 +352,11 @@ def _triggering_sources(system: AnalysisGraph, unit: RuleNode) -> list[str]:
     for view in views:
         for use in view.positives:
             node = system.nodes[use.node]
-            if use.node in passed or node.persisted or use.node not in system.asynchronous:
+            if (
+                use.node in passed
+                or node.persisted
+                or use.node not in system.asynchronous_collections
+            ):
                 continue
             passed.add(use.node)
             if node.kind in ("channel", "input"):
@@ -485,7 +495,7 @@ def _recursion_operators(system: AnalysisGraph, id: str) -> frozenset[str]:
     """Return the operators of the rules through which a collection depends on itself."""
     if id not in system.component:
         return frozenset()
-    cycle = system.components[system.component[id]]
+    cycle = system.strong_components[system.component[id]]
     return frozenset(
         unit.op
         for node in cycle

@@ -89,7 +89,7 @@ def _is_view(system: AnalysisGraph, id: str) -> bool:
 def _shrinking_dependency(inference: Inference, id: str) -> str:
     """Return the name of a collection that can lose a row, and on which `id` depends; or ""."""
     system = inference.system
-    for node_id in system.upstream([id], lambda node_id: _is_view(system, node_id)):
+    for node_id in system.upstream_collections([id], lambda node_id: _is_view(system, node_id)):
         units = system.producers[node_id]
         negated = (use for unit in units if _is_view(system, node_id) for use in unit.negatives)
         shrinks = any(inference.modes[use.node] is not CONST for use in negated)

@@ -114,8 +114,8 @@ class VerdictJudge:
         self.deliveries = MessageLossAnalysis(self.inference)
         self.protocols = ProtocolJudge(self.inference, evidence)
         self.points: dict[tuple[OrderFinding, bool], Point] = {}
-        self.after_logs = self.system.downstream(inference.known.lineage.logs)
-        self.split = self.system.downstream(self._rules_for_some_nodes())
+        self.after_logs = self.system.downstream_collections(inference.known.lineage.logs)
+        self.split = self.system.downstream_collections(self._rules_for_some_nodes())
         """Collections that depend on log entries which only some of the replicas apply."""
         self._labels: dict[Blame, dict[str, str]] = {}
         self._guess = cache(self._expected_verdict)
@@ -124,7 +124,9 @@ class VerdictJudge:
         )
 
     def report(self) -> Report:
-        sinks = [id for id in self.system.sinks if not self.system.is_inserted_for_wait(id)]
+        sinks = [
+            id for id in self.system.judged_collections if not self.system.is_inserted_for_wait(id)
+        ]
         verdicts = tuple(map(self.verdict, iterate_with_progress("judging", sinks)))
         flagged = (verdict for verdict in verdicts if verdict.word == FLAGGED)
         report = Report(
@@ -153,7 +155,11 @@ class VerdictJudge:
         Other collections are not judged, which saves time.  Nor are the inner collections of a
         protocol that comes with bloomish, which its user cannot change.
         """
-        own = (id for id in self.system.sinks if not _enclosing_shipped_protocol(self.system, id))
+        own = (
+            id
+            for id in self.system.judged_collections
+            if not _enclosing_shipped_protocol(self.system, id)
+        )
         return [id for id in own if self._may_be_flagged(id) and self._is_flagged(id)]
 
     def agreed_points(self, report: Report) -> list[Point]:

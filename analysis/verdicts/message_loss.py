@@ -70,7 +70,7 @@ class MessageLossAnalysis:
         def differing(id: str) -> list[int]:
             return [loss.unit.id for loss in self._losses_by_table.get(id, ()) if loss.differs]
 
-        nearest = self.system.upstream([collection], lambda id: not differing(id))
+        nearest = self.system.upstream_collections([collection], lambda id: not differing(id))
         units = sorted({unit for id in nearest for unit in differing(id)})
         return [self._finding(self.losses[unit]) for unit in units]
 

@@ -57,7 +57,7 @@ class OutboxAnalysis:
 
     def _removing_rules(self, use: BodyAtom) -> Iterator[RuleNode]:
         """Yield the rules that delete a row which the atom `use` reads, or overwrite its values."""
-        values = self.system.nodes[use.node].plain_values
+        values = self.system.nodes[use.node].plain_value_columns
         for unit in self.system.producers[use.node]:
             replaces = unit.op == "<+-" and any(
                 not isinstance(use.atom.args[i], ir.Wild) for i in values
@@ -154,7 +154,7 @@ class OutboxAnalysis:
         named = {i for i, arg in enumerate(args) if not isinstance(arg, ir.Wild)}
         if system.nodes[answer.node].kind == "channel":
             named.add(0)  # a channel's first column is known: it is this node's address
-        effects = system.downstream(
+        effects = system.downstream_collections(
             [sending.head], lambda unit: unit.head != answer.node and unit.op != "<-"
         )
         return len(
@@ -164,7 +164,7 @@ class OutboxAnalysis:
             and not system.nodes[id].collection.durable
             and system.readers[id]
             and self._returns_to_sender(sending, id)
-            for id in effects.intersection(system.sinks)
+            for id in effects.intersection(system.judged_collections)
         )
 
 

@@ -114,5 +114,5 @@ def _nearest_non_monotone_finding(
     else:
         kind = PointKind.EXPORT if unit.op == "<~" else PointKind.LATCH
     through = (use.node for use in (*unit.negatives, *unit.positives))
-    changing = next((id for id in through if id in system.asynchronous), "")
+    changing = next((id for id in through if id in system.asynchronous_collections), "")
     return OrderFinding(unit.id, kind, "T5", gap_text(gap), through=changing, is_gap=True)

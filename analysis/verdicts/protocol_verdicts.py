@@ -60,7 +60,7 @@ class ProtocolJudge:
             conclusion.unit.head for conclusion in inference.conclusions if conclusion.findings
         }
         logs = inference.known.lineage.logs
-        reached = self.system.downstream(doubtful, lambda unit: unit.head not in logs)
+        reached = self.system.downstream_collections(doubtful, lambda unit: unit.head not in logs)
         self.heirs = {id for id in reached - racing if inference.modes[id] is NONDET}
         """The collections that are `Nondet` only because a protocol feeds them, and that have no
         point of order of their own."""
@@ -72,7 +72,7 @@ class ProtocolJudge:
             if all(LOCAL_ORDER in protocol_descriptions(inference, unit) for unit in units)
         }
         """The channels that lead only into queues.  Sending on one is like submitting to a log."""
-        self._fed = self.system.downstream(self.promises)
+        self._fed = self.system.downstream_collections(self.promises)
         self._cuts: dict[frozenset[str], VerdictEvidence] = {}
 
     def is_in_log_module(self, node: CollectionNode) -> bool:
@@ -99,7 +99,7 @@ class ProtocolJudge:
         arriving = {id for id, node in system.nodes.items() if node.kind in SOURCES}
         timed = {unit.head for unit in system.units if lineage.clock_expressions(unit)}
         own = (racing | arriving | timed) - self.promises.keys()
-        free = system.downstream(own, lambda unit: unit.head not in self.promises)
+        free = system.downstream_collections(own, lambda unit: unit.head not in self.promises)
         return {
             id
             for id in self.heirs - timed
@@ -108,7 +108,7 @@ class ProtocolJudge:
 
     def findings(self, id: str) -> tuple[OrderFinding, ...]:
         """Return the protocol-guarded points of order that affect a collection."""
-        behind = self.promises.keys() & self.system.upstream([id], lambda _: True)
+        behind = self.promises.keys() & self.system.upstream_collections([id], lambda _: True)
         declared = (
             conclusion
             for conclusion in self.inference.conclusions
@@ -153,7 +153,7 @@ class ProtocolJudge:
         nodes = self.system.nodes
         producers = self.system.producers
         logs = {log for log in self.inference.known.lineage.logs if nodes[log].role}
-        behind = self.system.upstream([id], lambda node_id: node_id not in logs)
+        behind = self.system.upstream_collections([id], lambda node_id: node_id not in logs)
         inner = {*sources, *self.promises, *((self.heirs | self._queued) - {id})}
         units = (
             producer

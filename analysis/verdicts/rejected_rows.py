@@ -60,14 +60,14 @@ def _may_conflict(inference: Inference, unit: RuleNode) -> bool:
     determined = dependencies.determined_head_columns(
         unit, frozenset(head.keys), DependencyScope.TICK
     )
-    return not determined.issuperset(head.plain_values) or not all(
+    return not determined.issuperset(head.plain_value_columns) or not all(
         have_disjoint_keys(unit, rival, head.keys) for rival in rivals
     )
 
 
 def _collections_missing_row(system: AnalysisGraph, race: RuleNode) -> Iterable[str]:
     """Return the collections that miss a row if a rule with a key race makes a node reject it."""
-    return system.downstream(
+    return system.downstream_collections(
         reader.head
         for read, entry in _rejectable_atoms(system, race)
         for reader in system.readers[entry.node]

@@ -87,7 +87,7 @@ class RetransmissionAnalysis:
         """
         if use.atom.negated:
             return change.op != "<-"
-        values = (use.atom.args[i] for i in self.system.nodes[use.node].plain_values)
+        values = (use.atom.args[i] for i in self.system.nodes[use.node].plain_value_columns)
         replaced = not all(isinstance(value, ir.Wild) for value in values)
         return change.op == "<-" or (change.op == "<+-" and replaced)
 

@@ -49,7 +49,7 @@ class VerdictEvidence:
             name: frozenset(
                 collection.name
                 for collection in role.program.collections
-                if system.id(name, collection.name) in sources
+                if system.collection_id(name, collection.name) in sources
             )
             for name, role in system.roles.items()
         }
@@ -154,7 +154,7 @@ class VerdictEvidence:
         """Return what is proved about the rules of a collection, if anything is."""
         found = self.proved_mode(id) or ProvedProperties()
         places = self._non_protocol_places(id)
-        if places and self.system.nodes[id].plain_values:
+        if places and self.system.nodes[id].plain_value_columns:
             has_its_key = all(map(self.prover.prove_no_conflict, self.places(id)))
             found = replace(found, has_its_key=has_its_key)
         rules = [(place, i, rule.name) for place in places for i, rule in enumerate(place.rules)]

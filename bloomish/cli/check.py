@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from bloomish.analysis.function_fingerprints import fingerprint
+from bloomish.analysis.function_fingerprints import fingerprint_functions
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.result_cache import cached_json
 from bloomish.analysis.services.lock_file import lock_file
@@ -252,7 +252,11 @@ def report_and_status(program: Checkable, asked: CheckOptions) -> tuple[str, int
     source = load_for_analysis(program)
     programs = [compiled_program for compiled_program, _ in source.programs]
     is_large = sum(len(compiled_program.rules) for compiled_program in programs) >= LARGE
-    if asked.form not in FORMATS or not is_large or not (python := fingerprint(source.programs)):
+    if (
+        asked.form not in FORMATS
+        or not is_large
+        or not (python := fingerprint_functions(source.programs))
+    ):
         return find_out()
     files = (
         lock_file(compiled_program) for compiled_program in programs if is_source(compiled_program)

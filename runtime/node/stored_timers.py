@@ -19,7 +19,7 @@ from pathlib import Path
 
 from bloomish import ir
 from bloomish.analysis.coordination.stored_plan import StoredPlan
-from bloomish.analysis.load import guessed_rivals, load_with_stored_plan
+from bloomish.analysis.load import load_with_stored_plan, tables_logged_for_timers
 from bloomish.ir.json import parse_stored_program
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.keeper_program import hosted_text
@@ -44,7 +44,7 @@ class TimerPlan:
 
 def plan_for_store(newest: Target, file: ClusterFile, name: str, data: Path) -> TimerPlan:
     """Return the plan that gives a stored node no log which is only guessed from a timer."""
-    if not (file.spec.coordinate and guessed_rivals(file.spec)):
+    if not (file.spec.coordinate and tables_logged_for_timers(file.spec)):
         return TimerPlan(newest)
     if (saved := saved_program(data / f"{name}.sqlite")) is None:
         return TimerPlan(newest)
@@ -66,7 +66,7 @@ def plan_for_store(newest: Target, file: ClusterFile, name: str, data: Path) -> 
 
 def plan_for_export(newest: Target, file: ClusterFile, name: str, tables: Set[str]) -> TimerPlan:
     """Return the same for an export with these tables.  One without inserted tables starts anew."""
-    if not (file.spec.coordinate and guessed_rivals(file.spec)):
+    if not (file.spec.coordinate and tables_logged_for_timers(file.spec)):
         return TimerPlan(newest)
 
     def tables_of(target: Target) -> set[str]:
@@ -85,7 +85,7 @@ def plan_for_export(newest: Target, file: ClusterFile, name: str, tables: Set[st
 def _candidate_plans(newest: Target, file: ClusterFile) -> Iterator[TimerPlan]:
     """Yield the newest plan, and then one for each set of roles that could do without its guess."""
     yield TimerPlan(newest)
-    rivals = guessed_rivals(file.spec)
+    rivals = tables_logged_for_timers(file.spec)
     for size in range(1, len(rivals) + 1):
         for own_timers in combinations(sorted(rivals), size):
             if target := load_with_stored_plan(

@@ -78,7 +78,7 @@ def is_confluent(
     something = False
     passing = _passing(inference, report)
     for _ in range(sets):
-        rows = arrivals(program, inference.system.external, rng)
+        rows = arrivals(program, inference.system.external_collections, rng)
         rows = [_with_constants(program, name, row, rng) for name, row in rows]
         outcomes = []
         for done in _runs(program, rows, rng):

@@ -256,7 +256,7 @@ class Judge:
             for history in histories
         ]
         system = self.inference.system
-        if name in system.external or system.nodes[name].kind == "periodic":
+        if name in system.external_collections or system.nodes[name].kind == "periodic":
             return ""
         if mode is CONST:
             contents = {content for history in histories for content in history}

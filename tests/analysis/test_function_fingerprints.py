@@ -4,7 +4,7 @@ from textwrap import dedent
 
 import pytest
 
-from bloomish.analysis.function_fingerprints import fingerprint
+from bloomish.analysis.function_fingerprints import fingerprint_functions
 from bloomish.analysis.services import prover
 from bloomish.analysis.services.plan import classify_operation
 from bloomish.analysis.services.prover import PairQuestion
@@ -31,7 +31,7 @@ class P(Program):
 def printed(tmp_path, before, result):
     file = tmp_path / "app.py"
     file.write_text(PROGRAM.format(before=dedent(before), result=result))
-    return fingerprint(load_for_analysis(str(file)).programs)
+    return fingerprint_functions(load_for_analysis(str(file)).programs)
 
 
 @pytest.mark.parametrize(

@@ -187,7 +187,7 @@ class _CommitInserter:
         ]
         self.trials = {role: self._dry_runs(role) for role in self.participants}
         self.meddling = {
-            (role, self.system.id(role, name))
+            (role, self.system.collection_id(role, name))
             for role, trials in self.trials.items()
             for trial in trials
             for name in trial.interfering_sources()
@@ -199,7 +199,11 @@ class _CommitInserter:
     def _is_submitted(self, role: str, node: str) -> bool:
         """Return whether an entry's rows become transactions at the node that they reach."""
         kind = self.system.nodes[node].kind
-        return kind != "channel" or node in self.system.external or (role, node) in self.home
+        return (
+            kind != "channel"
+            or node in self.system.external_collections
+            or (role, node) in self.home
+        )
 
     def _participant_fan_out(self, fan_out: FanOut) -> FanOut:
         """Return `fan_out` without its broadcasts to roles that are not participants.
@@ -219,15 +223,17 @@ class _CommitInserter:
     def _dry_runs(self, role: str) -> list[DryRun]:
         """Return a trial for each group of a role's entries that can share a transaction."""
         names = {
-            self.system.id(role, entry.name): entry.name for entry in self._entries_of_role(role)
+            self.system.collection_id(role, entry.name): entry.name
+            for entry in self._entries_of_role(role)
         }
         together = nx.Graph()
         together.add_nodes_from(names)
         for fan_out in self.fan_outs:
             parts = [
-                self.system.id(fan_out.role, message.rule.head) for message in fan_out.messages
+                self.system.collection_id(fan_out.role, message.rule.head)
+                for message in fan_out.messages
             ]
-            trigger = self.system.id(fan_out.role, fan_out.trigger)
+            trigger = self.system.collection_id(fan_out.role, fan_out.trigger)
             parts += [trigger] * ((fan_out.role, trigger) in self.home)
             nx.add_path(together, [part for part in parts if part in names])
         program = self.system.program(role)
@@ -319,7 +325,7 @@ class _CommitInserter:
         for fan_out in self.fan_outs:
             role = fan_out.role
             program = self.system.program(role)
-            at_home = (role, self.system.id(role, fan_out.trigger)) in self.home
+            at_home = (role, self.system.collection_id(role, fan_out.trigger)) in self.home
             message = broadcasts_by_role(program, fan_out).get(role)
             if message is None or at_home:
                 continue
@@ -354,7 +360,7 @@ class _CommitInserter:
         return [
             collection
             for collection in collections
-            if self.system.id(role, collection.name) in nodes
+            if self.system.collection_id(role, collection.name) in nodes
         ]
 
     def _add_participant_rules(self, deployed: CompiledCluster, role: str) -> CompiledCluster:
@@ -398,12 +404,12 @@ class _CommitInserter:
         arriving = {
             entry.name: entry
             for entry in entries
-            if self._is_submitted(role, self.system.id(role, entry.name))
+            if self._is_submitted(role, self.system.collection_id(role, entry.name))
             or row_label(entry) in self.unvoted
         }
         for fan_out in self.fan_outs:
             if fan_out.role == role:
-                at_home = (role, self.system.id(role, fan_out.trigger)) in self.home
+                at_home = (role, self.system.collection_id(role, fan_out.trigger)) in self.home
                 own = arriving.pop(fan_out.trigger, None) if at_home else None
                 # The rules of a participant were already rewritten to read committed rows.  Only a
                 # trigger in `home` is still read as it arrives.
@@ -467,7 +473,7 @@ def _describe_insertion(
 ) -> AtomicCommit:
     parts = [
         len(fan_out.messages)
-        + ((fan_out.role, work.system.id(fan_out.role, fan_out.trigger)) in work.home)
+        + ((fan_out.role, work.system.collection_id(fan_out.role, fan_out.trigger)) in work.home)
         for fan_out in work.fan_outs
     ]
     nodes = max(parts, default=1)

@@ -81,7 +81,10 @@ def with_one_trigger(
     wires = {system.nodes[id].collection.wire for id in channels if id in system.nodes}
     unfolding = ViewUnfolder(system)
     for name, role in system.roles.items():
-        events = {system.id(name, event_name) for event_name in ephemeral_collections(role.program)}
+        events = {
+            system.collection_id(name, event_name)
+            for event_name in ephemeral_collections(role.program)
+        }
         whole = system.nodes.keys() - events
         groups = [*fan_outs(name, role.program, wires)]
         roots = [

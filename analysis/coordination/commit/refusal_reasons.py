@@ -39,7 +39,9 @@ def split_transaction_reason(
             continue
         for name, role in system.roles.items():
             for fan_out in fan_outs(name, role.program, wires | {trigger.wire}):
-                heads = {system.id(name, message.rule.head) for message in fan_out.messages}
+                heads = {
+                    system.collection_id(name, message.rule.head) for message in fan_out.messages
+                }
                 if node in heads and (
                     len(fan_out.messages) > 1 or reaches_several_nodes(system, fan_out)
                 ):
@@ -63,15 +65,15 @@ def stale_send_reason(
     A trigger at `home` sends its messages when it arrives, and takes effect only at its commit.
     """
     for fan_out in sending:
-        if (fan_out.role, system.id(fan_out.role, fan_out.trigger)) not in home:
+        if (fan_out.role, system.collection_id(fan_out.role, fan_out.trigger)) not in home:
             continue
         own = (node for role, node in entries if role == fan_out.role)
-        changed = system.downstream(own, lambda unit: unit.op != "<~")
+        changed = system.downstream_collections(own, lambda unit: unit.op != "<~")
         for message in fan_out.messages:
             for atom in atoms_of(message.rule):
                 if atom == message.trigger:
                     continue
-                if system.id(fan_out.role, atom.collection) in changed:
+                if system.collection_id(fan_out.role, atom.collection) in changed:
                     return (
                         f"{message.rule.name} reads {atom.collection} when {fan_out.trigger} "
                         f"arrives, but other transactions may change {atom.collection} before this "

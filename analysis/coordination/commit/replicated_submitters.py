@@ -93,12 +93,12 @@ def _route_to_coordinator(
     for role, template in ((speaker, templates.Proposed), (keeper, templates.Resubmitted)):
         part = instantiate_template(template, path, names)
         deployed = insert_rules(deployed, role, part.collections, part.rules, OUTPUT_DEDUPLICATION)
-    caused = system.downstream(
-        [system.id(speaker, f"{logs[0]}.deliver")], lambda unit: unit.op != "<~"
+    caused = system.downstream_collections(
+        [system.collection_id(speaker, f"{logs[0]}.deliver")], lambda unit: unit.op != "<~"
     )
     moved = {
         unit.rule.name: [replace(unit.rule, head=f"{path}.transaction")]
-        for unit in system.producers[system.id(speaker, names["submit"])]
+        for unit in system.producers[system.collection_id(speaker, names["submit"])]
         if any(use.node in caused for use in unit.positives)
     }
     deployed = replace_rules(deployed, speaker, moved)

@@ -238,7 +238,7 @@ class TransactionAnalysis:
         name = next(
             channel_name
             for channel_name in names
-            if self.system.id(visit.role, channel_name) == visit.arrival
+            if self.system.collection_id(visit.role, channel_name) == visit.arrival
         )
         return MessageEffects(program, frozenset({name})), name
 
@@ -354,14 +354,14 @@ class TransactionAnalysis:
             for fan_out in fan_outs(name, role.program, wires)
         ]
         parts_of_others = {
-            system.id(fan_out.role, message.rule.head)
+            system.collection_id(fan_out.role, message.rule.head)
             for fan_out in every
             if reaches_several_nodes(system, fan_out)
             for message in fan_out.messages
         }
         home: set[RoleAndCollection] = set()
         for fan_out in every:
-            node = system.id(fan_out.role, fan_out.trigger)
+            node = system.collection_id(fan_out.role, fan_out.trigger)
             if (
                 fan_out.role,
                 node,

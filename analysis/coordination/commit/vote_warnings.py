@@ -88,7 +88,9 @@ def diverging_copy_warnings(guarantees: ChannelGuarantees, committed: Set[str]) 
             continue
         for rule in effects.rules_despite_refusal(name):
             if (
-                guarantees.stated.declared_kind(table := guarantees.system.id(role, rule.head))
+                guarantees.stated.declared_kind(
+                    table := guarantees.system.collection_id(role, rule.head)
+                )
                 == "copies"
             ):
                 yield (
@@ -107,7 +109,8 @@ def _voting_entries(
     for role in system.roles:
         program = system.program(role)
         ids = {
-            collection.name: system.id(role, collection.name) for collection in program.collections
+            collection.name: system.collection_id(role, collection.name)
+            for collection in program.collections
         }
         voted = [
             name

@@ -107,7 +107,7 @@ class CommandEffects:
         replies = tuple(f"{path}.{REPLY}" for path in self._reply_senders)
         own = (f"{self.path}.submit", f"{self.path}.keep")
         return frozenset(
-            self.system.id(self.role, collection.name)
+            self.system.collection_id(self.role, collection.name)
             for collection in program.collections
             if collection.name in own
             or collection.name.startswith(replies)
@@ -177,7 +177,7 @@ class CommandEffects:
             if unit.head in read
             or self.sends_or_outputs(unit)
             or self.system.nodes[unit.head].persisted
-            or (self.triggering_commands(unit) and self.system.nodes[unit.head].plain_values)
+            or (self.triggering_commands(unit) and self.system.nodes[unit.head].plain_value_columns)
         ]
         return kept if len(kept) == len(units) else self._without_unread_views(kept)
 

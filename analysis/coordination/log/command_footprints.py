@@ -53,7 +53,7 @@ def keys_of_commands(after: Inference, role: str, path: str) -> dict[str, frozen
     """
     if multi_tick_rules(after, role):
         return {}
-    roots = list(command_collections(after, after.system.id(role, f"{path}.deliver")))
+    roots = list(command_collections(after, after.system.collection_id(role, f"{path}.deliver")))
 
     def search(shared: Iterable[str]) -> dict[str, frozenset[RowKey]]:
         return _CommandKeySearch(CommandEffects(after, role, path, roots, shared)).find()

@@ -44,7 +44,7 @@ def log_determined_tables(inference: Inference, role: str) -> set[str]:
         collection.name
         for collection in inference.system.program(role).collections
         if collection.kind == "table"
-        and inference.modes[inference.system.id(role, collection.name)] is SEQ
+        and inference.modes[inference.system.collection_id(role, collection.name)] is SEQ
     }
 
 
@@ -53,7 +53,7 @@ def multi_tick_rules(after: Inference, role: str) -> list[RuleNode]:
     system = after.system
     units = {unit.id: unit for unit in effect_rules(after, role)}
     logs = (log for log in after.known.lineage.logs if system.nodes[log].role == role)
-    reached = system.downstream(logs, lambda unit: unit.id in units and unit.op != "<~")
+    reached = system.downstream_collections(logs, lambda unit: unit.id in units and unit.op != "<~")
     return [
         unit
         for unit in units.values()

@@ -355,7 +355,7 @@ class _LogInserter:
             if collection.kind in SOURCES
         )
         ids = (
-            system.id(self.role, collection.name)
+            system.collection_id(self.role, collection.name)
             for collection in declared
             if row_label(collection) in commands
         )
@@ -405,7 +405,9 @@ class _LogInserter:
             delivered_collection_name(paths[0], system.nodes[entry].collection.name)
             for entry in entries
         )
-        rules = rules_to_wait_for(after, role, (after.system.id(role, name) for name in names))
+        rules = rules_to_wait_for(
+            after, role, (after.system.collection_id(role, name) for name in names)
+        )
         if wait:
             deployed = with_waiting_logs(deployed, after, rules, role, paths, ORIGIN)
             after = infer_modes(AnalysisGraph(deployed.deployment))
@@ -548,7 +550,7 @@ class _LogInserter:
         found = next(
             collection
             for collection in system.program(role).collections
-            if system.id(role, collection.name) == node
+            if system.collection_id(role, collection.name) == node
         )
         is_channel = found.kind == "channel"
         if is_channel and log.outbox:
@@ -557,7 +559,11 @@ class _LogInserter:
         copies = self.options.copies(role)
         is_spread = node not in copies.logged(role) and copies.ways.is_spread(role, node)
         return LogEntrySource(
-            node, found, is_channel and node in system.external, key.column_indices(node), is_spread
+            node,
+            found,
+            is_channel and node in system.external_collections,
+            key.column_indices(node),
+            is_spread,
         )
 
     def _entry_guarantee(self, entry: str) -> Guarantee | None:
@@ -661,7 +667,7 @@ class _LogInserter:
         if fifo := next(filter(self._is_fifo, trial.entries), None):
             return f"{fifo} is a FIFO channel, and several logs would not keep its order"
         names = {
-            system.id(self.role, collection.name): collection.name
+            system.collection_id(self.role, collection.name): collection.name
             for collection in system.program(self.role).collections
         }
         gateless = min(self.points, key=lambda point: len(point.gate))
@@ -688,7 +694,7 @@ def _replica_specific_entries(
         name = system.nodes[entry].collection.name
         if FOR_SOME not in sending.forms.get(name, ()) or name in forwarded:
             continue
-        ordered = system.id(role, delivered_collection_name(path, name))
+        ordered = system.collection_id(role, delivered_collection_name(path, name))
         if any(nx.has_path(system.digraph, ordered, table) for table in tables):
             apart.append(entry)
     return tuple(apart)
@@ -807,7 +813,11 @@ def _with_snapshotted_tables(
     for table in program.collections:
         if table.name not in state:
             continue
-        places = key.column_indices(inference.system.id(role, table.name)) if len(paths) > 1 else ()
+        places = (
+            key.column_indices(inference.system.collection_id(role, table.name))
+            if len(paths) > 1
+            else ()
+        )
         for number, path in enumerate(paths):
             saved = instantiate_template(
                 templates.Saved,
@@ -844,7 +854,9 @@ def with_unproved_tables(
                 for atom in atoms_of(rule)
             )
             names = {atom.collection for atom in saved if atom.collection != f"{path}.imaged"}
-            tables = sorted(name for name in names if system.id(role.name, name) in doubted)
+            tables = sorted(
+                name for name in names if system.collection_id(role.name, name) in doubted
+            )
             if tables:
                 column = ir.Column("table", ir.Plain("str"))
                 listing = ir.Collection(f"{path}.{UNPROVED}", "const", (column,))

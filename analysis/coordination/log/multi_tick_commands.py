@@ -43,7 +43,7 @@ def rules_to_wait_for(after: Inference, role: str, commands: Iterable[str]) -> l
     def is_done_at_once(unit: RuleNode) -> bool:
         if unit.id in later or not system.nodes[unit.head].persisted:
             return False
-        reached = system.downstream([unit.head])
+        reached = system.downstream_collections([unit.head])
         others = (other for other in staged.values() if other is not unit)
         return not any(use.node in reached for other in others for use in other.uses)
 

@@ -72,7 +72,7 @@ def _refusal_reason(
         )
     if left:
         return left
-    if not any(map(inference.system.is_async, goals)):
+    if not any(map(inference.system.reads_messages, goals)):
         return "no channel and no input leads to it, so there are no messages to put in order"
     restless = find_endless_rule(
         inference, multi_tick_rules(inference, point.role)
@@ -114,12 +114,14 @@ def _spontaneous_writer(inference: Inference, goals: Iterable[RuleNode]) -> Rule
     system = inference.system
     modes = inference.modes
     for goal in goals:
-        cycle = system.components[system.component[goal.head]]
-        local = (use.node for use in goal.uses if use.node not in system.asynchronous)
+        cycle = system.strong_components[system.component[goal.head]]
+        local = (use.node for use in goal.uses if use.node not in system.asynchronous_collections)
         read = sorted(node for node in local if modes[node] is not CONST)
         for node_id in (*sorted(cycle), *read):
             for unit in system.producers[node_id]:
                 if unit.role == goal.role and unit.op in ("<+", "<+-") and unit.positives:
-                    if not any(use.node in system.asynchronous for use in unit.positives):
+                    if not any(
+                        use.node in system.asynchronous_collections for use in unit.positives
+                    ):
                         return unit
     return None

@@ -37,7 +37,8 @@ def find_shard_key(
     """
     program = system.program(role)
     names = {
-        system.id(role, collection.name): collection.name for collection in program.collections
+        system.collection_id(role, collection.name): collection.name
+        for collection in program.collections
     }
     columns = system.nodes[written].columns
     kept = []
@@ -51,5 +52,5 @@ def find_shard_key(
         )
         if places is not None:
             kept.append(name)
-            all_places.append({system.id(role, name): at for name, at in places.items()})
+            all_places.append({system.collection_id(role, name): at for name, at in places.items()})
     return ShardKey(tuple(kept), tuple(all_places))

@@ -30,7 +30,7 @@ def with_volatile_commands(deployed: CompiledCluster, system: AnalysisGraph) -> 
     """
     for role in deployed.deployment.roles:
         for path, rule in _submitting_rules(role.program):
-            entry = system.nodes[system.id(role.name, atoms_of(rule)[0].collection)]
+            entry = system.nodes[system.collection_id(role.name, atoms_of(rule)[0].collection)]
             if _may_be_lost(system, entry) or _is_read(system, role.name, path, rule):
                 label = {"entry": ir.Const(row_label(entry.collection))}
                 marking = instantiate_template(templates.Volatile, path, {}, texts=label)
@@ -58,9 +58,9 @@ def _may_be_lost(system: AnalysisGraph, entry: CollectionNode) -> bool:
 def _is_read(system: AnalysisGraph, role: str, path: str, submitting: ir.Rule) -> bool:
     """Return whether the commands of a rule leave nothing that must survive a crash."""
     name = atoms_of(submitting)[0].collection
-    is_message = system.nodes[system.id(role, name)].kind == "channel"
-    delivered = system.id(role, delivered_collection_name(path, name))
-    reached = system.downstream(
+    is_message = system.nodes[system.collection_id(role, name)].kind == "channel"
+    delivered = system.collection_id(role, delivered_collection_name(path, name))
+    reached = system.downstream_collections(
         [delivered], lambda unit: unit.role == role and not unit.rule.head.startswith(f"{path}.")
     )
     return not any(_must_be_kept(system.nodes[id], is_message) for id in reached)

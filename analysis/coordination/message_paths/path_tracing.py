@@ -87,7 +87,7 @@ class MessagePaths:
         self.runs: list[list[Visit]] = []
         """The visits of each input row."""
         for id, node in system.nodes.items():
-            if id in system.external or node.kind == "periodic":
+            if id in system.external_collections or node.kind == "periodic":
                 self._trace_from_source(id)
         for id, node in system.nodes.items():  # what protocols and facts send
             if node.kind in SOURCES and not any(
@@ -360,7 +360,7 @@ class MessagePaths:
         determined = self.known.dependencies.determined_columns(
             head.id, head.keys, DependencyScope.RUN
         )
-        return "merge" if determined.issuperset(head.plain_values) else "fill"
+        return "merge" if determined.issuperset(head.plain_value_columns) else "fill"
 
 
 def _visit_identity(visit: Visit) -> tuple[object, ...]:

@@ -86,7 +86,7 @@ def key_of_copies(ways: MessagePaths, sender: RuleNode) -> tuple[int, ...]:
         (write.table, place)
         for visit in timers
         for write in visit.writes()
-        for place in system.nodes[write.table].plain_values
+        for place in system.nodes[write.table].plain_value_columns
         if write.how == "replace" and rises(system, write.unit, place)
     )
     counters = derived_columns(system, rising)
@@ -112,7 +112,7 @@ def _restarts_timeout(system: AnalysisGraph, firing: Visit, write: TableAccess) 
     unit = write.unit
     changed = [
         place
-        for place in system.nodes[write.table].plain_values
+        for place in system.nodes[write.table].plain_value_columns
         if unit.rule.args[place] not in old_values(unit, place)
     ]
     if write.how != "replace" or not all(rises(system, unit, place) for place in changed):

@@ -25,7 +25,7 @@ GREATEST = ("Max", "Lex")
 def is_superseded(system: AnalysisGraph, overwrite: RuleNode, sender: RuleNode) -> bool:
     """Return whether the rows that `sender` sends after an overwrite make up for earlier rows."""
     table = overwrite.head
-    places = system.nodes[table].plain_values
+    places = system.nodes[table].plain_value_columns
     if any(isinstance(overwrite.rule.args[place], ir.Const) for place in places):
         return False  # the timer resets a total, which the next row then lacks
     rising = [(table, place) for place in places if rises(system, overwrite, place)]
@@ -33,7 +33,9 @@ def is_superseded(system: AnalysisGraph, overwrite: RuleNode, sender: RuleNode) 
     changing = derived_columns(system, [(table, place) for place in places])
     effects = (
         unit
-        for node in system.downstream([sender.head], lambda unit: _passes_on(system, unit))
+        for node in system.downstream_collections(
+            [sender.head], lambda unit: _passes_on(system, unit)
+        )
         for unit in system.readers[node]
         if not _passes_on(system, unit)
     )
@@ -103,9 +105,11 @@ def _keeps_greatest(
     maxima = {
         place for place, type_ in types if isinstance(type_, ir.Lattice) and type_.name in GREATEST
     }
-    if not changing <= {*head.plain_values, *(maxima & counters)}:
+    if not changing <= {*head.plain_value_columns, *(maxima & counters)}:
         return False  # each firing gets a row of its own
-    if not all(isinstance(args[place], (ir.Var, ir.Const, ir.Now)) for place in head.plain_values):
+    if not all(
+        isinstance(args[place], (ir.Var, ir.Const, ir.Now)) for place in head.plain_value_columns
+    ):
         return False  # the rule may add up the rows
     if changing <= maxima or any(use.node == unit.head for use in unit.negatives):
         return True

@@ -36,14 +36,14 @@ class CollectionFacts:
         self.dependencies = FunctionalDependencies(system)
         sources = [id for id, node in system.nodes.items() if node.kind in SOURCES]
         sources += (unit.head for unit in system.units if is_volatile(unit.rule))
-        self.changing = system.downstream(sources)
+        self.changing = system.downstream_collections(sources)
         self.events = frozenset(
-            system.id(name, collection)
+            system.collection_id(name, collection)
             for name, role in system.roles.items()
             for collection in ephemeral_collections(role.program)
         )
         local = (unit.head for unit in system.units if mentions(unit.rule, ir.Here))
-        self.of_the_node = system.downstream(local) | self.changing
+        self.of_the_node = system.downstream_collections(local) | self.changing
         """The collections whose rows may differ from node to node."""
         self.tables_behind = cache(self._underlying_tables)
 
@@ -54,7 +54,7 @@ class CollectionFacts:
         def is_view(node_id: str) -> bool:
             return not nodes[node_id].persisted and nodes[node_id].kind != "channel"
 
-        behind = self.system.upstream([id], is_view)
+        behind = self.system.upstream_collections([id], is_view)
         return [
             node_id for node_id in behind if nodes[node_id].persisted and node_id in self.changing
         ]

@@ -460,7 +460,7 @@ class SealRewriter:
         self, role: str, atom: ir.Atom, needed: set[str], question: WaitingRule | None
     ) -> list[ir.Literal]:
         """Return the literals that replace an atom in the rewritten rule."""
-        node = self.system.id(role, atom.collection)
+        node = self.system.collection_id(role, atom.collection)
         sealed = self.streams.get(node)
         passing = question is not None and any(use.node == node for use in question.passing)
         if sealed is None:
@@ -495,7 +495,7 @@ class SealRewriter:
 
     def _rewrite_send(self, role: str, rule: ir.Rule, counts: dict[str, int]) -> ir.Rule:
         """Rewrite a rule that sends on a sealed channel, so that it sends through the module."""
-        sealed = self.streams.get(self.system.id(role, rule.head))
+        sealed = self.streams.get(self.system.collection_id(role, rule.head))
         if sealed is None or not sealed.is_channel or rule.op != "<~":
             return rule
         head = f"{sealed.path}.send"

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.cost_note import CostNote, likely_first
+from bloomish.analysis.cost_note import CostNote, sort_notes_by_likelihood
 from bloomish.analysis.shipped_programs import is_library_file
 from bloomish.analysis.target_loading import LoadedTarget
 from bloomish.checks.ephemeral_collections import SOURCES, ephemeral_collections
@@ -150,7 +150,7 @@ def cost_notes(source: LoadedTarget) -> tuple[CostNote, ...]:
     found: list[CostNote] = []
     for program, externals in own or source.programs:
         found += notes_on_program(program, externals or find_externals(program))
-    return likely_first(found)
+    return sort_notes_by_likelihood(found)
 
 
 def notes_on_program(program: ir.Program, externals: Externals | None) -> tuple[CostNote, ...]:
@@ -243,7 +243,9 @@ class _CostNoteWriter:
             )
             for alike_notes in notes.values()
         )
-        return likely_first(sorted(best, key=lambda note: (note.span.file, note.span.line)))
+        return sort_notes_by_likelihood(
+            sorted(best, key=lambda note: (note.span.file, note.span.line))
+        )
 
     def _is_for_a_failure(self, waste: WastedRead) -> bool:
         """Return whether rows are read only to find out why a kept sum has failed."""

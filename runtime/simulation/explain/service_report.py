@@ -10,7 +10,7 @@ from functools import cache, cached_property, partial
 from itertools import chain, islice
 
 from bloomish import ir
-from bloomish.analysis.function_fingerprints import fingerprint
+from bloomish.analysis.function_fingerprints import fingerprint_functions
 from bloomish.analysis.progress import iterate_with_progress
 from bloomish.analysis.services.compiler.pagination_warnings import skipped_tie_warnings
 from bloomish.analysis.services.conflict_causes import find_conflict_cause
@@ -77,7 +77,7 @@ class ServiceExplainer:
         self._tour = StateTour(self.machine, self._nouns)
         self._witness = cache(self._cached_counterexample)
         self._on_tour = cache(self._tour_counterexample)
-        self._python = fingerprint([(service.program, service.externals)])
+        self._python = fingerprint_functions([(service.program, service.externals)])
         """A digest of the functions that calls run, or None if their results may change."""
         if self._python is not None:
             self.prover.is_refuted = self._is_refuted

@@ -59,7 +59,7 @@ def as_copies(target, nodes=1):
         tables = tuple(
             one.name
             for one in role.program.collections
-            for touches in (ways.touches.get(system.id(role.name, one.name), ()),)
+            for touches in (ways.touches.get(system.collection_id(role.name, one.name), ()),)
             if any(
                 t.writes and (role.size == 1 or ways.why_written_at_two_nodes(v, t))
                 for v, t in touches

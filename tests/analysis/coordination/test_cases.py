@@ -91,7 +91,7 @@ class Answers:
             dict.fromkeys(rule.head for rule in self.program.rules),
         )
         return listed(
-            f"{head} {rates.rows_per_operation(system.id(self.role.name, head)):g}"
+            f"{head} {rates.rows_per_operation(system.collection_id(self.role.name, head)):g}"
             for head in heads
         )
 

@@ -195,5 +195,5 @@ def test_rows_add_up_only_if_one_operation_sends_them_together(name, servers):
     done(k, v) <= b(_, k, v)
 """
     system = AnalysisGraph(as_deployment(Case("", text, {}).cluster(), 1).deployment)
-    channel = system.id("client", "b")
+    channel = system.collection_id("client", "b")
     assert count_rows_per_operation(MessagePaths(system), [channel]) == rows * servers

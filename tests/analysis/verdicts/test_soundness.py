@@ -87,7 +87,11 @@ def _is_known_to_fail(inference: Inference, done: Run) -> bool:
     where = {name for name, _ in done.failed.rows}
     if any(inference.modes[name] is SEQ for name in where):
         return True
-    if not done.contents or any(name not in system.asynchronous for name in where) or where & logs:
+    if (
+        not done.contents
+        or any(name not in system.asynchronous_collections for name in where)
+        or where & logs
+    ):
         return True
     facts = {(id, tuple(r)) for id in where for one in system.facts.get(id, ()) for r in one.rows}
     if facts & {(name, tuple(row)) for name, row in done.failed.rows}:
@@ -98,7 +102,7 @@ def _is_known_to_fail(inference: Inference, done: Run) -> bool:
 
 def from_outside(program: ir.Program, given: list[tuple[str, Row]]) -> list[tuple[str, Row]]:
     """Return up to three rows that clients may send, at most one per key."""
-    external = AnalysisGraph(program).external
+    external = AnalysisGraph(program).external_collections
     declared = {c.name: c for c in program.collections}
     found: dict[tuple[str, Row], tuple[str, Row]] = {}
     for name, row in given:
@@ -115,7 +119,9 @@ def mutant_keeps_its_promises(
     seed: int, nodes: Sequence[str], kinds: Sequence[Change] = ()
 ) -> None:
     program = mutant(seed, kinds)
-    rows = arrivals(program, AnalysisGraph(program).external, random.Random(seed), nodes)
+    rows = arrivals(
+        program, AnalysisGraph(program).external_collections, random.Random(seed), nodes
+    )
     event(verify(program, rows, seed, schedules=SCHEDULES // len(nodes), nodes=nodes))
 
 
@@ -161,7 +167,7 @@ def test_the_micro_programs_themselves(seed: int) -> None:
     from tests.programs.micro.expected import EXPECTED
 
     program = EXPECTED[seed % len(EXPECTED)].program.ir
-    rows = arrivals(program, AnalysisGraph(program).external, random.Random(seed))
+    rows = arrivals(program, AnalysisGraph(program).external_collections, random.Random(seed))
     verify(program, rows, seed)
 
 
