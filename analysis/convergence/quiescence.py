@@ -29,7 +29,7 @@ class QuiescenceAnalysis:
         first = (unit.head for unit in self.system.judged_rules if self._is_endless_source(unit))
         return self.system.downstream_collections(first, lambda unit: not self._is_triggered(unit))
 
-    def is_endless(self, unit: RuleNode) -> bool:
+    def may_derive_forever(self, unit: RuleNode) -> bool:
         """Return whether a rule may derive new rows for ever."""
         return self._is_endless_source(unit) or (
             not self._is_triggered(unit)

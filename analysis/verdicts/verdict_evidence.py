@@ -268,7 +268,7 @@ class VerdictEvidence:
         """Return whether a source stops changing in the end, and no crash loses a row of it."""
         if place.senders:
             units = self.system.producers[place.id]
-            if any(map(self._rest.is_endless, units)):
+            if any(map(self._rest.may_derive_forever, units)):
                 return False
             if place.collection.durable:
                 return True
