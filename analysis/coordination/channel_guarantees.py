@@ -106,7 +106,10 @@ class ChannelGuarantees:
     def message_depth(self, role: str, arrivals: Collection[str]) -> int:
         """Count the messages on the shortest way of an input row to some arrivals."""
         return min(
-            (len(visit.path_from_input) for visit in self.message_paths.visits_at(role, arrivals)),
+            (
+                len(visit.path_from_input)
+                for visit in self.message_paths.visits_at_role(role, arrivals)
+            ),
             default=0,
         )
 
@@ -121,7 +124,7 @@ class ChannelGuarantees:
         """
         ways = self.replication_analysis(logs, role).ways
         guarantee: Guarantee | None = None
-        for visit in ways.visits_at(role, [entry]):
+        for visit in ways.visits_at_role(role, [entry]):
             if visit.is_repeated:
                 continue
             upstream = [cause for cause in _preceding_visits(ways, visit) if cause.role != role]
@@ -142,12 +145,14 @@ class ChannelGuarantees:
         copies = self.replication_analysis(logs)
         spoken = [
             visit
-            for visit in self._counted(copies.ways, messages_from_all_replicas(copies.ways, role))
+            for visit in self._messages_whose_copies_matter(
+                copies.ways, messages_from_all_replicas(copies.ways, role)
+            )
             if visit.arrival not in parts and not self._is_read_behind_a_log(copies, visit)
         ]
         return dedup_reasons_by_channel(copies.ways, spoken)
 
-    def replies(self, role: str, logs: Logs) -> set[str]:
+    def reply_channels(self, role: str, logs: Logs) -> set[str]:
         """Return the channels on which the replicas of a role only reply."""
         return reply_channels(messages_from_replicas(self.replication_analysis(logs).ways, role))
 
@@ -169,7 +174,7 @@ class ChannelGuarantees:
                     else self._sent_by_some_replicas(ways, speaker)
                 )
                 groups: dict[tuple[str, bool], list[Visit]] = {}
-                for visit in self._counted(ways, spoken):
+                for visit in self._messages_whose_copies_matter(ways, spoken):
                     if visit.arrival in parts:
                         continue
                     is_kept = (
@@ -208,7 +213,9 @@ class ChannelGuarantees:
             )
         ]
 
-    def _counted(self, ways: MessagePaths, spoken: Sequence[Visit]) -> list[Visit]:
+    def _messages_whose_copies_matter(
+        self, ways: MessagePaths, spoken: Sequence[Visit]
+    ) -> list[Visit]:
         """Return those of the replicas' messages whose copies may matter.
 
         `explore` and `ldfi` compare sets of rows, so they cannot tell how often a reply is shown.
@@ -379,9 +386,10 @@ class ChannelGuarantees:
                 if read.how != "answer" or read.table not in written:
                     continue
                 is_named = not any(
-                    term.contains_kind("stored", *SEVERAL) for term in read.key.values()
+                    term.contains_kind("stored", *SEVERAL)
+                    for term in read.known_key_columns.values()
                 )
-                if is_message or (read.key and is_named):
+                if is_message or (read.known_key_columns and is_named):
                     return True
         return False
 
@@ -390,15 +398,17 @@ class ChannelGuarantees:
         nodes = self.system.nodes
         visits = [
             visit
-            for visit in self.message_paths.visits_at(role, entries)
+            for visit in self.message_paths.visits_at_role(role, entries)
             if nodes[visit.arrival].collection.fifo
         ]
         torn = set()
         for visit in visits:
             if not visit.causes or visit.table:
                 continue
-            spread = {*visit.at.find(*SEVERAL)}
-            of_the_row = {subterm for term in visit.row[1:] for subterm in term.find(*SEVERAL)}
+            spread = {*visit.at.find_subterms(*SEVERAL)}
+            of_the_row = {
+                subterm for term in visit.row[1:] for subterm in term.find_subterms(*SEVERAL)
+            }
             # Two rows may have the same address, unless that address is the only thing that varies.
             if of_the_row - {visit.at} and not (visit.at.kind == "every" and of_the_row == spread):
                 torn.add(visit.arrival)
@@ -438,7 +448,7 @@ class ChannelGuarantees:
         self, ways: MessagePaths, role: str, voiced: Collection[str]
     ) -> Iterator[str]:
         """Warn of rows that count once for each replica of a role."""
-        to_others = self._counted(ways, messages_from_replicas(ways, role))
+        to_others = self._messages_whose_copies_matter(ways, messages_from_replicas(ways, role))
         for visit in (*to_others, *messages_among_replicas(ways, role, self.message_paths)):
             matters = may_duplicate_change_table(ways, visit) or (
                 (visit.role != role or any(map(misses_replicas, visit.causes)))
@@ -513,7 +523,7 @@ def _is_a_stored_result(ways: MessagePaths, visit: Visit, decided: Collection[st
     What replicas sign is left out: each of them sends it, and the receiver expects to miss some.
     """
     if not any(visit.writes()) or any(
-        other.is_repeated for other in ways.visits_at(visit.role, [visit.arrival])
+        other.is_repeated for other in ways.visits_at_role(visit.role, [visit.arrival])
     ):
         return False
     if any(hop.is_signed and any(map(ways.is_logged, hop.causes)) for hop in visit.path_from_input):
@@ -541,14 +551,14 @@ def _role_where_paths_cross(ways: MessagePaths, visit: Visit) -> str:
         if write.how != "replace":
             continue
         for place, maker in enumerate(way[:-2]):
-            keys = [access.key for access in maker.touches if access.how == "replace"]
-            if write.key in keys and not any(
+            keys = [access.known_key_columns for access in maker.touches if access.how == "replace"]
+            if write.known_key_columns in keys and not any(
                 later_visit.is_repeated for later_visit in way[place + 1 :]
             ):
                 for relay in way[place + 1 : -1]:
                     if relay.role == visit.role:
                         continue
-                    if relay.at.as_function_of_key(write.key).contains_kind(
+                    if relay.at.as_function_of_key(write.known_key_columns).contains_kind(
                         "column", "stored", *SEVERAL
                     ):
                         return relay.role
@@ -568,7 +578,11 @@ def _two_routes(ways: MessagePaths, committed: Collection[str]) -> Iterator[str]
         ]
         for (first, write), (second, other) in combinations(writes, 2):
             is_blind = any(access.is_blind or access.how == "delete" for access in (write, other))
-            if is_blind and write.conflicts_with(other) and (orderer := _fork(first, second)):
+            if (
+                is_blind
+                and write.conflicts_with(other)
+                and (orderer := _find_forking_role(first, second))
+            ):
                 yield (
                     f"{first.arrival} and {second.arrival} come from {orderer} on different "
                     f"routes, so they may overtake each other in {table}: send both through the "
@@ -576,7 +590,7 @@ def _two_routes(ways: MessagePaths, committed: Collection[str]) -> Iterator[str]
                 )
 
 
-def _fork(first: Visit, second: Visit) -> str:
+def _find_forking_role(first: Visit, second: Visit) -> str:
     """Return a role that orders two rows and then sends them through different roles, or ""."""
     for mine, theirs in product(first.path_from_input[:-1], second.path_from_input[:-1]):
         is_shared = mine.role == theirs.role != first.role
@@ -584,12 +598,16 @@ def _fork(first: Visit, second: Visit) -> str:
             touch.writes and other.writes and touch.conflicts_with(other)
             for touch, other in product(mine.touches, theirs.touches)
         )
-        if is_shared and is_ordered and _relays(mine, first) != _relays(theirs, second):
+        if (
+            is_shared
+            and is_ordered
+            and _relaying_roles(mine, first) != _relaying_roles(theirs, second)
+        ):
             return mine.role
     return ""
 
 
-def _relays(start: Visit, end: Visit) -> set[str]:
+def _relaying_roles(start: Visit, end: Visit) -> set[str]:
     """Return the other roles that a row passes between two visits of its way."""
     way = end.path_from_input
     return {hop.role for hop in way[way.index(start) :]} - {start.role, end.role}

@@ -42,7 +42,7 @@ class Rivalry:
                 yield from ((message, write) for write in _shared_writes(message) if write.is_blind)
 
 
-def rivalry_for(ways: MessagePaths, stated: DeclaredIntent, table: str) -> Rivalry | None:
+def find_table_rivalry(ways: MessagePaths, stated: DeclaredIntent, table: str) -> Rivalry | None:
     """Return how the nodes of a role are rivals for a table, or None if they are not."""
     system = ways.system
     role = system.nodes[table].role
@@ -50,7 +50,7 @@ def rivalry_for(ways: MessagePaths, stated: DeclaredIntent, table: str) -> Rival
     timers = [visit.arrival for visit in writers if _is_a_firing(system, visit)]
     if system.sizes[role] == 1 or not timers:
         return None
-    sources = _sources(system, [table])
+    sources = _local_dependencies(system, [table])
     feeding = [
         (visit, touch)
         for source in sources
@@ -61,7 +61,9 @@ def rivalry_for(ways: MessagePaths, stated: DeclaredIntent, table: str) -> Rival
         return None
     # A rule may send the view from which the table is written, and not the table itself.
     decision = {table} | {id for id in sources & ways.known.events if not _arrives(system, id)}
-    messages = tuple(visit for visit in ways.visits if _tells(system, visit, role, decision))
+    messages = tuple(
+        visit for visit in ways.visits if _carries_decision(system, visit, role, decision)
+    )
     if not messages:
         return None
     told = f"{messages[0].arrival} tells {messages[0].role}"
@@ -87,19 +89,19 @@ def _arrives(system: AnalysisGraph, collection: str) -> bool:
     return system.nodes[collection].kind in SOURCES
 
 
-def _sources(system: AnalysisGraph, collections: list[str]) -> set[str]:
+def _local_dependencies(system: AnalysisGraph, collections: list[str]) -> set[str]:
     """Return some collections, and all that they depend on at their own node."""
     return {*system.upstream_collections(collections, lambda id: not _arrives(system, id))}
 
 
-def _tells(system: AnalysisGraph, message: Visit, role: str, decision: Set[str]) -> bool:
+def _carries_decision(system: AnalysisGraph, message: Visit, role: str, decision: Set[str]) -> bool:
     """Return whether a message carries a role's decision to nodes that all its senders share."""
     sender = message.sender
     if sender is None or sender.role != role or message.role == role:
         return False
     if message.is_reply or message.at.contains_kind("origin"):
         return False
-    return not decision.isdisjoint(_sources(system, [use.node for use in sender.uses]))
+    return not decision.isdisjoint(_local_dependencies(system, [use.node for use in sender.uses]))
 
 
 def _shared_writes(message: Visit) -> list[TableAccess]:
@@ -107,7 +109,11 @@ def _shared_writes(message: Visit) -> list[TableAccess]:
     assert message.sender is not None
     arguments = zip(message.sender.rule.args[1:], message.row[1:], strict=True)
     addresses = {term for argument, term in arguments if mentions(argument, ir.Here)}
-    return [write for write in message.writes() if addresses.isdisjoint(write.key.values())]
+    return [
+        write
+        for write in message.writes()
+        if addresses.isdisjoint(write.known_key_columns.values())
+    ]
 
 
 def _asks_for_its_address(system: AnalysisGraph, unit: RuleNode) -> bool:

@@ -59,7 +59,7 @@ def impatient_lookups(attempt: PlanAttempt, in_time: Collection[str]) -> Iterato
         if is_timed and lookup.unit.role in in_time:
             continue
         if word == "snapshot" or (word == "ordered" and is_timed):
-            cure = _cure(attempt, lookup, is_timed)
+            cure = _time_order_fix(attempt, lookup, is_timed)
             if word == "snapshot":
                 cure += f". Or store the rows of {lookup.event.name} in a table, and join the two"
             yield (
@@ -69,7 +69,7 @@ def impatient_lookups(attempt: PlanAttempt, in_time: Collection[str]) -> Iterato
             )
 
 
-def _cure(attempt: PlanAttempt, lookup: Lookup, is_timed: bool) -> str:
+def _time_order_fix(attempt: PlanAttempt, lookup: Lookup, is_timed: bool) -> str:
     """Return how the rows of a lookup can get the order of time."""
     if not is_timed:
         return f"give the rows of {lookup.event.name} and of that table a time with a watermark"

@@ -48,7 +48,7 @@ def guesses_about_tables(
 
 def guesses_about_messages(transactions: TransactionAnalysis, has_commit: bool) -> Iterator[Guess]:
     """Yield the messages for which the other answer would add or remove a transaction."""
-    groups = (group for group in transactions.groups if group.guessed)
+    groups = (group for group in transactions.transaction_candidates if group.guessed)
     about = (
         _guess_about_messages(transactions.system, group)
         for group in groups
@@ -124,7 +124,7 @@ def split_transaction_refusals(
     transactions: TransactionAnalysis, ordered: Set[str], forced: str
 ) -> Iterator[InsertionRefusal]:
     """Yield a refusal for each transaction whose parts are only `ordered`, because of `--with`."""
-    for group in transactions.groups:
+    for group in transactions.transaction_candidates:
         if group.is_transaction and not ordered.isdisjoint(group.collections):
             sender = next(part.sender for part in group.parts if part.sender)
             apart = _guess_about_messages(transactions.system, group).other.line
@@ -136,7 +136,7 @@ def split_transaction_refusals(
             yield InsertionRefusal("", sender.rule.name, sender.rule.span, why)
 
 
-def unvoiced(points: Sequence[Point]) -> Iterator[str]:
+def undeduplicated_copy_warnings(points: Sequence[Point]) -> Iterator[str]:
     """Yield a warning for each rule of stated copies that has no log, and so no deduplication."""
     for point in points:
         yield f"{point.rule}: {point.why}: give each row an id, and ignore the ids that are known"
@@ -194,7 +194,7 @@ def voting_copy_warnings(
     for role in sorted(transactions.transaction_channels.roles):
         listed = (
             visit.arrival
-            for visit in guarantees.message_paths.visits_at(role, entries)
+            for visit in guarantees.message_paths.visits_at_role(role, entries)
             if visit.at.contains_kind("each")
         )
         tables = guarantees.replication_analysis({}).touched_tables(role, {*entries} - {*listed})

@@ -25,7 +25,7 @@ from dataclasses import replace
 from bloomish.analysis.coordination.channel_guarantees import logged_arrivals_by_role
 from bloomish.analysis.coordination.commit.commit_insertion import insert_transactions
 from bloomish.analysis.coordination.commit.replicated_submitters import with_one_submitter
-from bloomish.analysis.coordination.commit.torn_transactions import uncommitted
+from bloomish.analysis.coordination.commit.torn_transactions import find_uncommitted_transactions
 from bloomish.analysis.coordination.log.agreed_time_and_random import rules_needing_agreed_values
 from bloomish.analysis.coordination.log.draft_editing import (
     add_log,
@@ -72,7 +72,7 @@ def with_deliveries(attempt: PlanAttempt) -> PlanAttempt:
     """Make channels durable.  A table that must be durable is left to the author."""
     for point in points_needing_delivery(attempt):
         if point.kind == PointKind.FORGOTTEN.value:
-            attempt.refuse(point, "a table must be durable: see `check`")
+            attempt.refuse_point(point, "a table must be durable: see `check`")
     if points := points_needing_delivery(attempt):
         now = attempt.result
         attempt.accept_if_helpful(
@@ -238,7 +238,7 @@ def points_needing_order(attempt: PlanAttempt) -> list[Point]:
         *attempt.open_points,
         *(
             point
-            for point in (*attempt.interfering_points, *attempt.echoing)
+            for point in (*attempt.interfering_points, *attempt.deduplication_points)
             if role_and_rule_of(point) not in attempt.given_up
         ),
     ]
@@ -250,7 +250,7 @@ def with_order_draft(attempt: PlanAttempt) -> PlanAttempt:
     if not attempt.request.option:
         for point in points_needing_order(attempt):
             if why := _why_no_order(attempt, point):
-                attempt.refuse(point, why)
+                attempt.refuse_point(point, why)
     if points := points_needing_order(attempt):
         later = _clocks_settled_at_sender(attempt, points)
         attempt.draft = _new_draft(attempt, [point for point in points if point not in later])
@@ -433,7 +433,9 @@ def for_stated_commits(attempt: PlanAttempt) -> bool:
     """Return whether a stated transaction needs a commit, although no rule depends on an order."""
     if attempt.request.option not in ("", AtomicCommit.option) or attempt.unguarded:
         return False
-    return any(uncommitted(attempt.transactions, attempt.entries_of(AtomicCommit)))
+    return any(
+        find_uncommitted_transactions(attempt.transactions, attempt.entries_of(AtomicCommit))
+    )
 
 
 def with_stated_commits(attempt: PlanAttempt) -> PlanAttempt:

@@ -122,7 +122,7 @@ class PlanAttempt:
         new = cls(start, request, start, transactions, given_up={*request.refused})
         for point in start.report.unguarded:
             if (why := request.refused.get(role_and_rule_of(point))) is not None:
-                new.refuse(point, why or f"{IN_A_STREAM}: {point.why}")
+                new.refuse_point(point, why or f"{IN_A_STREAM}: {point.why}")
         new.proposals += (
             Proposal(point.id, point.rule, fix.text)
             for point in new.open_points
@@ -193,7 +193,7 @@ class PlanAttempt:
         ]
 
     @property
-    def echoing(self) -> list[Point]:
+    def deduplication_points(self) -> list[Point]:
         """Return a point for each rule that needs a log only for output deduplication."""
         if not self.channel_guarantees.stated.tables:
             return []
@@ -209,7 +209,7 @@ class PlanAttempt:
             if unit.role not in self.transactions.transaction_channels.roles
         ]
 
-    def refuse(self, point: Point, why: str) -> None:
+    def refuse_point(self, point: Point, why: str) -> None:
         """Insert nothing for a point.  Of several reasons, the plan gives the first."""
         self.refusals.setdefault(
             role_and_rule_of(point), InsertionRefusal(point.id, point.rule, point.span, why)
@@ -223,7 +223,9 @@ class PlanAttempt:
         """
         before = result = self.result
         for refusal in reversed(step.refusals):
-            self.refuse(next(point for point in points if point.id == refusal.point), refusal.why)
+            self.refuse_point(
+                next(point for point in points if point.id == refusal.point), refusal.why
+            )
         if step.insertions:
             deployed = without_unused_channels(before.deployed, step.deployed)
             result = analyse_deployment(deployed, self.request.proved)

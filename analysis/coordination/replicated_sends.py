@@ -106,7 +106,7 @@ def why_duplicates_harm(ways: MessagePaths, first: Visit) -> str:
 
     A copy does no harm only if it adds the same rows again, to tables that nothing else changes.
     """
-    for visit in _caused_by(first):
+    for visit in _visit_and_consequences(first):
         if why := _why_it_writes_again(ways, visit):
             return why
         if visit.shown:
@@ -116,10 +116,10 @@ def why_duplicates_harm(ways: MessagePaths, first: Visit) -> str:
 
 def is_only_shown(ways: MessagePaths, message: Visit) -> bool:
     """Return whether the copies of a row change no table."""
-    return not any(_why_it_writes_again(ways, visit) for visit in _caused_by(message))
+    return not any(_why_it_writes_again(ways, visit) for visit in _visit_and_consequences(message))
 
 
-def _caused_by(first: Visit) -> list[Visit]:
+def _visit_and_consequences(first: Visit) -> list[Visit]:
     """Return a visit, and those of the rows that are sent once because of it."""
     return reachable_from(
         [first], lambda visit: [sent for sent in visit.effects if not sent.is_repeated]
@@ -168,7 +168,9 @@ def has_the_same_senders(ways: MessagePaths, role: str, table: str) -> bool:
     for visit, touch in ways.touches[table]:
         for cause in visit.causes:
             if cause.role == role and touch.writes:
-                senders[cause.arrival, visit.arrival].add(cause.at.as_function_of_key(touch.key))
+                senders[cause.arrival, visit.arrival].add(
+                    cause.at.as_function_of_key(touch.known_key_columns)
+                )
     is_open = any(
         at.contains_kind("column", "stored", "origin")
         for sender_terms in senders.values()

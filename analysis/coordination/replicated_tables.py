@@ -23,7 +23,7 @@ from typing import Literal as OneOf
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import RuleNode
-from bloomish.analysis.coordination.competing_timers import Rivalry, rivalry_for
+from bloomish.analysis.coordination.competing_timers import Rivalry, find_table_rivalry
 from bloomish.analysis.coordination.declared_intent import DeclaredIntent
 from bloomish.analysis.coordination.message_paths.node_visits import TableAccess, Visit
 from bloomish.analysis.coordination.message_paths.path_tracing import MessagePaths
@@ -152,7 +152,9 @@ class ReplicationAnalysis:
     def touched_tables(self, role: str, entries: Collection[str]) -> list[TableReplication]:
         """Return the tables that rows of some entries touch at a role."""
         ids = (
-            touch.table for visit in self.ways.visits_at(role, entries) for touch in visit.touches
+            touch.table
+            for visit in self.ways.visits_at_role(role, entries)
+            for touch in visit.touches
         )
         return [self.tables[id] for id in dict.fromkeys(ids) if id in self.tables]
 
@@ -160,7 +162,7 @@ class ReplicationAnalysis:
         """Describe the nodes of a role, as far as rows of these entries change them."""
         if self.system.sizes[role] == 1:
             return RoleLayout("one node")
-        visits = self.ways.visits_at(role, entries)
+        visits = self.ways.visits_at_role(role, entries)
         arrivals = [
             visit for visit in visits if self.system.nodes[visit.arrival].kind != "periodic"
         ]
@@ -222,7 +224,7 @@ class ReplicationAnalysis:
         reason = why_not or spread
         rivalry = None
         if why_not and why_not != RECONCILED:
-            rivalry = rivalry_for(self.ways, self.stated, id)
+            rivalry = find_table_rivalry(self.ways, self.stated, id)
         if rivalry:
             reason = rivalry.why_varies or rivalry.why
             why_not = reason if role in self._own_timers else rivalry.why_varies
@@ -280,9 +282,11 @@ class ReplicationAnalysis:
 
     def _leader_visit(self, writes: Sequence[Write]) -> Visit | None:
         """Return a visit at the node that all writes to one key pass, on paths that never cross."""
-        common = set.intersection(*(set(touch.key) for _, touch in writes))
+        common = set.intersection(*(set(touch.known_key_columns) for _, touch in writes))
         routes = [
-            self._key_determined_route(visit, {place: touch.key[place] for place in common})
+            self._key_determined_route(
+                visit, {place: touch.known_key_columns[place] for place in common}
+            )
             for visit, touch in writes
         ]
         for stop, visit in reversed(routes[0]):

@@ -74,7 +74,7 @@ def _are_alternatives(system: AnalysisGraph, cause: Visit, first: Visit, second:
 
 def _tests_at(cause: Visit, effect: Visit) -> list[PathCondition]:
     """Return the tests of an effect for one row of `cause`, which has one value in each column."""
-    several = {part for term in (cause.at, *cause.row) for part in term.find(*SEVERAL)}
+    several = {part for term in (cause.at, *cause.row) for part in term.find_subterms(*SEVERAL)}
 
     def fixed(term: RowTerm) -> RowTerm:
         if term in several:

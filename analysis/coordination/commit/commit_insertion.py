@@ -96,7 +96,7 @@ def insert_transactions(
     """
     system = inference.system
     original = before
-    entries = transactions.entries(system)
+    entries = transactions.transaction_entries(system)
     forced = [
         point
         for point in points
@@ -175,7 +175,8 @@ class _CommitInserter:
         self.wires = {
             self.system.nodes[node].collection.wire
             for role, node in self.entries
-            if self.system.nodes[node].kind == "channel" and not self._is_submitted(role, node)
+            if self.system.nodes[node].kind == "channel"
+            and not self._entry_starts_transactions(role, node)
         }
         self.sending = [
             fan_out
@@ -185,7 +186,7 @@ class _CommitInserter:
         self.fan_outs = [
             fan_out for fan_out in map(self._participant_fan_out, self.sending) if fan_out.messages
         ]
-        self.trials = {role: self._dry_runs(role) for role in self.participants}
+        self.trials = {role: self._dry_runs_by_entry_group(role) for role in self.participants}
         self.meddling = {
             (role, self.system.collection_id(role, name))
             for role, trials in self.trials.items()
@@ -196,7 +197,7 @@ class _CommitInserter:
         self.refused = self._refusal_reason()
         self.locks = self._lock_columns()
 
-    def _is_submitted(self, role: str, node: str) -> bool:
+    def _entry_starts_transactions(self, role: str, node: str) -> bool:
         """Return whether an entry's rows become transactions at the node that they reach."""
         kind = self.system.nodes[node].kind
         return (
@@ -220,7 +221,7 @@ class _CommitInserter:
         )
         return replace(fan_out, messages=tuple(parts))
 
-    def _dry_runs(self, role: str) -> list[DryRun]:
+    def _dry_runs_by_entry_group(self, role: str) -> list[DryRun]:
         """Return a trial for each group of a role's entries that can share a transaction."""
         names = {
             self.system.collection_id(role, entry.name): entry.name
@@ -404,7 +405,7 @@ class _CommitInserter:
         arriving = {
             entry.name: entry
             for entry in entries
-            if self._is_submitted(role, self.system.collection_id(role, entry.name))
+            if self._entry_starts_transactions(role, self.system.collection_id(role, entry.name))
             or row_label(entry) in self.unvoted
         }
         for fan_out in self.fan_outs:

@@ -92,9 +92,11 @@ class DryRun:
     @cached_property
     def affected_collections(self) -> set[str]:
         """The collections whose rows in this tick depend on the rows of the entries."""
-        return self._downstream_of(self.entries, lambda rule: rule.op == "<=")
+        return self._downstream_collections(self.entries, lambda rule: rule.op == "<=")
 
-    def _downstream_of(self, names: Set[str], passes: Callable[[ir.Rule], bool]) -> set[str]:
+    def _downstream_collections(
+        self, names: Set[str], passes: Callable[[ir.Rule], bool]
+    ) -> set[str]:
         found = {*names}
         rules = [*filter(passes, self.firing_rules)]
         while more := {rule.head for rule in rules if _reads_any(rule, found)} - found:
@@ -103,7 +105,7 @@ class DryRun:
 
     def _may_fail(self, rule: ir.Rule) -> bool:
         own = {lattice.name for lattice in self.program.lattices}
-        conflicts = rule.op not in ("<-", "<~") and _may_conflict(self.declared[rule.head])
+        conflicts = rule.op not in ("<-", "<~") and _may_have_key_conflict(self.declared[rule.head])
         return (
             conflicts
             or has_fallible_computation(rule)
@@ -115,7 +117,7 @@ class DryRun:
         """The rules that can fail, and the rules that derive the rows on which they may fail."""
         caused = [rule for rule in self.firing_rules if _reads_any(rule, self.affected_collections)]
         failing = [*filter(self._may_fail, caused)]
-        keyed = {rule.head for rule in failing if _may_conflict(self.declared[rule.head])}
+        keyed = {rule.head for rule in failing if _may_have_key_conflict(self.declared[rule.head])}
         rules = [*failing, *(rule for rule in caused if rule.head in keyed and rule.op != "<~")]
         whole: set[str] = set()
         for rule in rules:
@@ -140,7 +142,7 @@ class DryRun:
     def read_entries(self) -> list[str]:
         """The entries whose rows the trial needs."""
         is_needed = self.rules_to_try or any(
-            _may_conflict(self.declared[name]) for name in self.entries
+            _may_have_key_conflict(self.declared[name]) for name in self.entries
         )
         return [
             collection.name
@@ -182,7 +184,7 @@ class DryRun:
         for step in staged:
             if not _reads_any(step, self.affected_collections):
                 continue
-            later = self._downstream_of({step.head}, is_passing)
+            later = self._downstream_collections({step.head}, is_passing)
             for rule in self.firing_rules:
                 if _reads_any(rule, later) and self._may_fail(rule):
                     return (
@@ -271,7 +273,7 @@ class DryRun:
         now = self._copy_name(name)
         asked = ir.Atom(self.prefix, (_TICKET,))
 
-        def of(op: str, args: Sequence[ir.Expr], negated: bool = False) -> list[ir.Atom]:
+        def make_atoms(op: str, args: Sequence[ir.Expr], negated: bool = False) -> list[ir.Atom]:
             return [ir.Atom(self._copy_name(name, op), (_TICKET, *args), negated)] * (op in ops)
 
         if own.kind in VIEWS and "<=" in ops:
@@ -285,18 +287,20 @@ class DryRun:
         there = ir.Atom(name, row)
         if name in self.tables_to_copy:
             yield _ticketed_rule(now, row, asked, there)
-        elif _may_conflict(own):
-            yield from (_ticketed_rule(now, row, new, there) for new in of("<=", key))
-        if "<+" in ops and _may_conflict(own):
+        elif _may_have_key_conflict(own):
+            yield from (_ticketed_rule(now, row, new, there) for new in make_atoms("<=", key))
+        if "<+" in ops and _may_have_key_conflict(own):
             merges = any(isinstance(column.type, ir.Lattice) for column in own.columns)
-            stays = of("<+-", key, negated=True) + ([] if merges else of("<-", row, negated=True))
+            stays = make_atoms("<+-", key, negated=True) + (
+                [] if merges else make_atoms("<-", row, negated=True)
+            )
             added = self._copy_name(name, "<+")
-            for old in (there, *of("<=", row)):
-                yield _ticketed_rule(added, row, *of("<+", key), old, *stays)
-            yield from (_ticketed_rule(added, row, new) for new in of("<+-", row))
+            for old in (there, *make_atoms("<=", row)):
+                yield _ticketed_rule(added, row, *make_atoms("<+", key), old, *stays)
+            yield from (_ticketed_rule(added, row, new) for new in make_atoms("<+-", row))
 
 
-def _may_conflict(collection: ir.Collection) -> bool:
+def _may_have_key_conflict(collection: ir.Collection) -> bool:
     """Return whether two rows of a collection can have the same key and different values."""
     plain = [column for column in collection.columns if not isinstance(column.type, ir.Lattice)]
     has_key = len(plain) < len(collection.columns) or any(column.key for column in plain)

@@ -36,10 +36,10 @@ class MessageEffects:
         return {collection.name: collection.kind for collection in self.program.collections}
 
     @cached_property
-    def views(self) -> frozenset[str]:
+    def fed_views(self) -> frozenset[str]:
         """Return the views that the entries feed within the tick."""
         return self._with_views(
-            set(), lambda rule, known: self.reads_any(rule, self.entries | known)
+            set(), lambda rule, known: self.reads_any_collection(rule, self.entries | known)
         )
 
     def _with_views(
@@ -63,10 +63,10 @@ class MessageEffects:
     @cached_property
     def message_collections(self) -> frozenset[str]:
         """Return the entries and their views: collections that are empty without a message."""
-        return self.entries | self.views
+        return self.entries | self.fed_views
 
     @staticmethod
-    def reads_any(rule: ir.Rule, names: Collection[str]) -> bool:
+    def reads_any_collection(rule: ir.Rule, names: Collection[str]) -> bool:
         """Return whether a rule needs a row of one of these collections."""
         return any(is_positive(part) and part.collection in names for part in rule.body)
 
@@ -78,7 +78,7 @@ class MessageEffects:
             for rule in self.program.rules
             if rule.op != "<~"
             and self.kinds[rule.head] == "table"
-            and self.reads_any(rule, self.message_collections)
+            and self.reads_any_collection(rule, self.message_collections)
         )
 
     @cached_property
@@ -87,7 +87,8 @@ class MessageEffects:
         return tuple(
             rule
             for rule in self.program.rules
-            if rule in self.table_changing_rules or (rule.head in self.views and rule.op == "<=")
+            if rule in self.table_changing_rules
+            or (rule.head in self.fed_views and rule.op == "<=")
         )
 
     @cached_property
@@ -115,14 +116,14 @@ class MessageEffects:
             or [*mine]
         )
         if any(self.is_guarded(rule) for rule in rules):
-            rules = [rule for rule in rules if not self.always_holds(rule)]
+            rules = [rule for rule in rules if not self.holds_for_every_message(rule)]
         return tuple(rules)
 
     def rules_despite_refusal(self, entry: str) -> tuple[ir.Rule, ...]:
         """Return the rules that may change a table even if the node refuses the message."""
         effects = self.effect_rules_of(entry)
         mine = MessageEffects(self.program, frozenset({entry}))
-        if any(map(self.always_holds, effects)):
+        if any(map(self.holds_for_every_message, effects)):
             return ()
         return tuple(rule for rule in mine.table_changing_rules if rule not in effects)
 
@@ -149,7 +150,7 @@ class MessageEffects:
 
     def may_hold_without(self, rule: ir.Rule, guarded: ir.Rule) -> bool:
         """Return whether a rule lacks some guard of another rule."""
-        return not self._guards(guarded) <= self._guards(rule)
+        return not self._state_dependent_tests(guarded) <= self._state_dependent_tests(rule)
 
     def _takes_any_key(self, rules: Sequence[ir.Rule]) -> bool:
         """Return whether one of a table's rules holds for every message.
@@ -167,7 +168,7 @@ class MessageEffects:
     def _has_a_fixed_key(self, rule: ir.Rule) -> bool:
         return all(isinstance(key, ir.Const) for key in self.head_key_arguments(rule))
 
-    def _guards(self, rule: ir.Rule) -> set[ir.Literal]:
+    def _state_dependent_tests(self, rule: ir.Rule) -> set[ir.Literal]:
         """Return the tests of a rule, and of the views behind it, that the state can fail."""
         return {
             part
@@ -176,7 +177,7 @@ class MessageEffects:
             if self._is_guard(part, source_rule)
         }
 
-    def always_holds(self, rule: ir.Rule, seen: frozenset[str] = frozenset()) -> bool:
+    def holds_for_every_message(self, rule: ir.Rule, seen: frozenset[str] = frozenset()) -> bool:
         """Return whether a rule holds for every message, whatever is in it or in the node's state.
 
         `seen` holds the views that led to this rule, so that a cycle of views ends.
@@ -190,7 +191,9 @@ class MessageEffects:
         if name in seen:
             return False
         views = (other for other in self.program.rules if other.head == name and other.op == "<=")
-        return name in self.entries or any(self.always_holds(view, seen | {name}) for view in views)
+        return name in self.entries or any(
+            self.holds_for_every_message(view, seen | {name}) for view in views
+        )
 
     # ----------------------------------------------------------------- guards
 
@@ -216,7 +219,7 @@ class MessageEffects:
 
     def is_guarded(self, rule: ir.Rule) -> bool:
         """Return whether the node's state can keep a rule, or a view behind it, from holding."""
-        return bool(self._guards(rule))
+        return bool(self._state_dependent_tests(rule))
 
     def _with_rules_behind(self, rule: ir.Rule) -> tuple[ir.Rule, ...]:
         """Return `rule`, and the rules of the views through which messages reach it."""
@@ -225,7 +228,7 @@ class MessageEffects:
             *(
                 source_rule
                 for source_rule in self._intermediate_view_rules(rule)
-                if self.reads_any(source_rule, self.message_collections)
+                if self.reads_any_collection(source_rule, self.message_collections)
             ),
         )
 
@@ -234,7 +237,7 @@ class MessageEffects:
         queue = [rule]
         seen = {rule.name}
         while queue:
-            views = {name for name in _collections_read_by(queue.pop()) if name in self.views}
+            views = {name for name in _collections_read_by(queue.pop()) if name in self.fed_views}
             for other in self.program.rules:
                 if other.head in views and other.op == "<=" and other.name not in seen:
                     seen.add(other.name)
@@ -271,7 +274,7 @@ class MessageEffects:
     @cached_property
     def _stored_columns(self) -> set[tuple[str, int]]:
         """Return the `(view, column index)` pairs that hold values from the node's stored state."""
-        rules = [rule for rule in self.program.rules if rule.head in self.views]
+        rules = [rule for rule in self.program.rules if rule.head in self.fed_views]
         columns: set[tuple[str, int]] = set()
         again = True
         while again:

@@ -39,20 +39,20 @@ def torn_transactions(
     for line in transactions.channel_guarantees.stated.together:
         yield from _parts_sent_apart(ways, line)
         yield from _parts_sent_by_a_timer(ways, line)
-    for group in transactions.groups:
+    for group in transactions.transaction_candidates:
         if group.is_transaction:
             yield from _relayed_parts(transactions, group)
-        if group.is_transaction and _is_committed(group, committed):
+        if group.is_transaction and _has_inserted_commit(group, committed):
             yield from _hidden_refusals(transactions, group)
 
 
-def uncommitted(
+def find_uncommitted_transactions(
     transactions: TransactionAnalysis, committed: Set[str]
 ) -> Iterator[TornTransaction]:
     """Yield the stated transactions that have no commit, although a part may lack its effect."""
-    for group in transactions.groups:
-        if group.is_stated and not _is_committed(group, committed):
-            if (sender := group.parts[0].sender) and transactions.can_fail(group):
+    for group in transactions.transaction_candidates:
+        if group.is_stated and not _has_inserted_commit(group, committed):
+            if (sender := group.parts[0].sender) and transactions.part_may_lack_effect(group):
                 why = (
                     f'{" and ".join(group.collections)} are stated to be "together", but no commit '
                     "can be inserted for them: see the list of what is refused, or remove the line"
@@ -60,7 +60,7 @@ def uncommitted(
                 yield TornTransaction(sender.rule, why, is_stated=True)
 
 
-def _is_committed(group: TransactionCandidate, committed: Set[str]) -> bool:
+def _has_inserted_commit(group: TransactionCandidate, committed: Set[str]) -> bool:
     """Return whether the parts of a group are among the entries of an inserted commit."""
     return any(part.arrival in committed for part in group.parts)
 
@@ -70,8 +70,8 @@ def _parts_sent_apart(ways: MessagePaths, line: Set[str]) -> Iterator[TornTransa
     for run in ways.runs:
         parts = [visit for visit in run if visit.sender and visit.arrival in line]
         for first, second in permutations(parts, 2):
-            is_missing = second.arrival not in _sent_with(first)
-            if is_missing and first.arrival not in _sent_with(second):
+            is_missing = second.arrival not in _causes_and_sibling_channels(first)
+            if is_missing and first.arrival not in _causes_and_sibling_channels(second):
                 is_later = len(second.path_from_input) >= len(first.path_from_input)
                 if is_later and not are_mutually_exclusive(first.tests, second.tests):
                     yield _sent_apart(first, second)
@@ -92,12 +92,12 @@ def _parts_sent_by_a_timer(ways: MessagePaths, line: Set[str]) -> Iterator[TornT
             for access in timer.touches
             if access.unit is second.sender
         }
-        if stored & read and second.arrival not in _sent_with(first):
+        if stored & read and second.arrival not in _causes_and_sibling_channels(first):
             yield _sent_apart(first, second)
             return
 
 
-def _sent_with(visit: Visit) -> set[str]:
+def _causes_and_sibling_channels(visit: Visit) -> set[str]:
     """Return the arrivals that cause a message, and the channels on which these send with it."""
     siblings = [sibling for cause in visit.causes for sibling in cause.effects]
     channels = {sibling.arrival for sibling in siblings if sibling.table == visit.table}
@@ -119,13 +119,13 @@ def _relayed_parts(
 ) -> Iterator[TornTransaction]:
     """Yield the parts that their receiver only passes on, to a node that may refuse them."""
 
-    def passed_on(visit: Visit) -> list[Visit]:
-        if transactions.acts(visit):
+    def forwarded_visits(visit: Visit) -> list[Visit]:
+        if transactions.acts_on_message(visit):
             return []
         return [onward for onward in visit.effects if not onward.is_reply]
 
     for part in group.parts:
-        for onward in reachable_from(passed_on(part), passed_on):
+        for onward in reachable_from(forwarded_visits(part), forwarded_visits):
             if onward.sender and transactions.may_refuse(onward):
                 why = (
                     f"{part.role} only passes {part.arrival} on, and {onward.role} may refuse "
@@ -162,5 +162,6 @@ def _hidden_refusals(
 def _has_a_fixed_key_beside(write: TableAccess, other: TableAccess) -> bool:
     """Return whether a write has a constant in a key column, unlike another one to its table."""
     return write.table == other.table and any(
-        term.kind == "constant" and term != other.key.get(place) for place, term in write.columns
+        term.kind == "constant" and term != other.known_key_columns.get(place)
+        for place, term in write.columns
     )

@@ -80,7 +80,7 @@ class TransactionAnalysis:
         self.system = guarantees.system
 
     @cached_property
-    def groups(self) -> list[TransactionCandidate]:
+    def transaction_candidates(self) -> list[TransactionCandidate]:
         """All groups of messages for which the question arises."""
         found: list[TransactionCandidate] = []
         if not self.system.closed:
@@ -101,7 +101,7 @@ class TransactionAnalysis:
     @cached_property
     def transaction_channels(self) -> TransactionChannels:
         """All transactions."""
-        groups = [group for group in self.groups if group.is_transaction]
+        groups = [group for group in self.transaction_candidates if group.is_transaction]
         parts = [part for group in groups for part in group.parts]
         kept = self.channel_guarantees.stored_plan.parts
         nodes = self.system.nodes
@@ -126,14 +126,18 @@ class TransactionAnalysis:
         stated = self.channel_guarantees.stated
         for line in stated.together:
             parts = tuple(visit for visit in sent if visit.arrival in line)
-            at_home = cause.arrival in line and any(cause.writes()) and not self._is_part(cause)
+            at_home = (
+                cause.arrival in line
+                and any(cause.writes())
+                and not self._is_transaction_part(cause)
+            )
             if parts and (at_home or _are_several(parts)):
                 yield TransactionCandidate(cause, parts, at_home, True)
         named = {name for line in stated.together for name in line}
         rest = [visit for visit in sent if visit.arrival not in named and not visit.is_reply]
         may_be_at_home = True
         while group := self._guess_candidate(cause, rest, may_be_at_home):
-            separated = self._separated(group)
+            separated = self._collections_stated_apart(group)
             if not separated:
                 yield group
                 return
@@ -144,7 +148,7 @@ class TransactionAnalysis:
             may_be_at_home &= not (group.at_home and cause.arrival in separated)
             rest = [visit for visit in rest if visit.arrival not in separated]
 
-    def _separated(self, group: TransactionCandidate) -> set[str]:
+    def _collections_stated_apart(self, group: TransactionCandidate) -> set[str]:
         """Return the collections that must leave a guessed group, because of a line with "apart".
 
         Such a line separates only what it names.  If it leaves some of the group out, the named
@@ -158,10 +162,12 @@ class TransactionAnalysis:
             if len(named) > 1 and has_all_parts:
                 return set(named)
             if len(named) > 1:
-                return set(named) - {max(named, key=partial(self._weight, group))}
+                return set(named) - {max(named, key=partial(self._refusability_and_effect, group))}
         return set()
 
-    def _weight(self, group: TransactionCandidate, collection: str) -> tuple[bool, bool]:
+    def _refusability_and_effect(
+        self, group: TransactionCandidate, collection: str
+    ) -> tuple[bool, bool]:
         """Return whether a collection of a group may be refused, and whether it changes state."""
         parts = [part for part in group.parts if part.arrival == collection]
         return any(map(self.may_refuse, parts)), any(map(self._changes_state, parts))
@@ -173,13 +179,13 @@ class TransactionAnalysis:
         ]
         if not (visit.is_for_all and others):
             return False
-        return not self.acts(visit) and any(map(self.acts, others))
+        return not self.acts_on_message(visit) and any(map(self.acts_on_message, others))
 
-    def acts(self, visit: Visit) -> bool:
+    def acts_on_message(self, visit: Visit) -> bool:
         """Return whether a node does more with a message than to record it, or to pass it on."""
         return self.may_refuse(visit) or self._changes_state(visit)
 
-    def _is_part(self, visit: Visit) -> bool:
+    def _is_transaction_part(self, visit: Visit) -> bool:
         """Return whether a row is itself one of several messages of a stated transaction."""
         named = {name for line in self.channel_guarantees.stated.together for name in line}
         siblings = (effect for cause in visit.causes for effect in cause.effects)
@@ -191,30 +197,32 @@ class TransactionAnalysis:
         """Return the guess for the messages of one row, or None if the question does not arise."""
         refusing = [visit for visit in sent if self.may_refuse(visit)]
         weighty = [visit for visit in sent if visit in refusing or self._changes_state(visit)]
-        if weighty and may_be_at_home and self._is_refused_at_home(cause, weighty):
+        if weighty and may_be_at_home and self._is_refused_locally(cause, weighty):
             why = f"{cause.role} may refuse {cause.arrival}, but sends {weighty[0].arrival} anyway"
             return TransactionCandidate(cause, tuple(weighty), True, True, why)
         # A row that a whole role only records, as an auditor does, asks for no transaction.
         addressed = [visit for visit in sent if visit in weighty or not visit.is_for_all]
-        if refusing and self._are_parts(addressed):
+        if refusing and self._has_different_effects_per_node(addressed):
             why = f"one row reaches several nodes, and {refusing[0].role} may refuse its message"
             records = dict.fromkeys(visit.arrival for visit in sent if visit not in addressed)
             return TransactionCandidate(cause, tuple(sent), False, True, why, tuple(records))
-        if refusing and self._are_parts(sent):
+        if refusing and self._has_different_effects_per_node(sent):
             return TransactionCandidate(
                 cause, tuple(sent), False, False, "the other nodes only record the row"
             )
-        if self._are_parts(weighty):
+        if self._has_different_effects_per_node(weighty):
             return TransactionCandidate(
                 cause, tuple(sent), False, False, "no node can refuse its message"
             )
         return None
 
-    def _are_parts(self, visits: Sequence[Visit]) -> bool:
+    def _has_different_effects_per_node(self, visits: Sequence[Visit]) -> bool:
         """Return whether one row has different effects at different nodes, unlike at copies."""
         for visit in visits:
-            of_the_row = {subterm for term in visit.row[1:] for subterm in term.find(*SEVERAL)}
-            for several in visit.at.find("each", "some"):
+            of_the_row = {
+                subterm for term in visit.row[1:] for subterm in term.find_subterms(*SEVERAL)
+            }
+            for several in visit.at.find_subterms("each", "some"):
                 is_listed = several.kind == "each" and several.contains_kind("column", "stored")
                 if is_listed or (several in of_the_row and several != visit.at):
                     return True
@@ -259,7 +267,7 @@ class TransactionAnalysis:
             rule.op in ("<+-", "<-") or rule.head in effects.guard_dependencies for rule in rules
         )
 
-    def _is_refused_at_home(self, cause: Visit, sent: Sequence[Visit]) -> bool:
+    def _is_refused_locally(self, cause: Visit, sent: Sequence[Visit]) -> bool:
         """Return whether a node may refuse a row's local effect, but sends its messages anyway."""
         if self.system.nodes[cause.arrival].kind == "periodic" or cause.at.kind == "every":
             return False
@@ -273,7 +281,7 @@ class TransactionAnalysis:
 
     def why_not_together(self, system: AnalysisGraph) -> str:
         """Return why the rules of `system` cannot send a transaction in one piece, or ""."""
-        for group in self.groups:
+        for group in self.transaction_candidates:
             if not group.is_transaction:
                 continue
             role = group.cause.role
@@ -292,13 +300,13 @@ class TransactionAnalysis:
                 )
         return ""
 
-    def can_fail(self, group: TransactionCandidate) -> bool:
+    def part_may_lack_effect(self, group: TransactionCandidate) -> bool:
         """Return whether a part of a group may lack its effect, although it has arrived."""
         visits = [*group.parts, group.cause] if group.at_home else group.parts
         for visit in visits:
             effects, name = self.effects(visit)
             rules = effects.effect_rules_of(name)
-            if rules and not any(map(effects.always_holds, rules)):
+            if rules and not any(map(effects.holds_for_every_message, rules)):
                 return True
         return False
 
@@ -323,7 +331,7 @@ class TransactionAnalysis:
         units = self.system.units_of_rule(point.role, point.rule)
         return any(unit.head in self.transaction_channels.channels for unit in units)
 
-    def entries(self, system: AnalysisGraph) -> set[RoleAndCollection]:
+    def transaction_entries(self, system: AnalysisGraph) -> set[RoleAndCollection]:
         """Return the *entries*: the places at which the messages of transactions arrive."""
         claim = self.transaction_channels
         return {

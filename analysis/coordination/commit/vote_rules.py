@@ -65,7 +65,7 @@ class VoteRules:
             rule.name: rule
             for rules in by_entry.values()
             for rule in rules
-            if not effects.always_holds(rule)
+            if not effects.holds_for_every_message(rule)
         }
         views = _message_views_read_by(effects, voting.values())
         tried = [rule for rule in self.program.rules if rule.op == "<=" and rule.head in views]
@@ -78,7 +78,7 @@ class VoteRules:
         read.update(name for trial in self.trials for name in trial.read_entries)
         for entry in self.entries:
             rules = by_entry[entry.name]
-            never_refused = not rules or any(map(effects.always_holds, rules))
+            never_refused = not rules or any(map(effects.holds_for_every_message, rules))
             self._add_entry_template(templates.Taken, entry, {})
             if never_refused:
                 self._add_entry_template(templates.NeverRefused, entry, {})
@@ -160,7 +160,7 @@ class VoteRules:
                 name = self._collection_name("tried", literal.collection)
                 literal = replace(literal, collection=name, args=(ticket, part, *literal.args))
             body.append(literal)
-        if not effects.reads_any(rule, effects.message_collections):
+        if not effects.reads_any_collection(rule, effects.message_collections):
             body.insert(0, ir.Atom(f"{self.path}.ask", (ticket, part)))
         args = (ticket, part, *args)
         self.rules.append(replace(rule, head=head, op="<=", args=args, body=tuple(body)))
@@ -209,7 +209,7 @@ def _message_views_read_by(effects: MessageEffects, rules: Iterable[ir.Rule]) ->
     queue = list(rules)
     while queue:
         for literal in queue.pop().body:
-            if isinstance(literal, ir.Atom) and literal.collection in effects.views:
+            if isinstance(literal, ir.Atom) and literal.collection in effects.fed_views:
                 if literal.collection not in views:
                     views[literal.collection] = None
                     queue += [

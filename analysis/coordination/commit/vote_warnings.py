@@ -115,7 +115,7 @@ def _voting_entries(
         voted = [
             name
             for name, id in ids.items()
-            if id in committed and guarantees.message_paths.visits_at(role, [id])
+            if id in committed and guarantees.message_paths.visits_at_role(role, [id])
         ]
         effects = MessageEffects(program, frozenset(voted))
         yield from ((role, effects, name, ids[name]) for name in voted)

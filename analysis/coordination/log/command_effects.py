@@ -236,7 +236,7 @@ class CommandEffects:
             and self.key_in_command_terms(unit, RowKey((arg,))) is not None
         )
 
-    def stores_unchanged(
+    def stores_argument_unchanged(
         self, unit: RuleNode, node: str, args: Sequence[ir.HeadArg], place: int
     ) -> bool:
         """Return whether a column stores an argument unchanged.
@@ -256,7 +256,7 @@ class CommandEffects:
         self, unit: RuleNode, node: str, args: Sequence[ir.HeadArg], place: int
     ) -> bool:
         """Return whether a column stores, unchanged, a value that follows from the command."""
-        return self.is_determined_by_command(unit, args[place]) and self.stores_unchanged(
+        return self.is_determined_by_command(unit, args[place]) and self.stores_argument_unchanged(
             unit, node, args, place
         )
 

@@ -56,7 +56,9 @@ def keys_of_commands(after: Inference, role: str, path: str) -> dict[str, frozen
     roots = list(command_collections(after, after.system.collection_id(role, f"{path}.deliver")))
 
     def search(shared: Iterable[str]) -> dict[str, frozenset[RowKey]]:
-        return _CommandKeySearch(CommandEffects(after, role, path, roots, shared)).find()
+        return _CommandKeySearch(
+            CommandEffects(after, role, path, roots, shared)
+        ).find_command_keys()
 
     def is_known(label: str) -> bool:
         try:
@@ -110,7 +112,7 @@ class _CommandKeySearch:
 
     # ------------------------------------------------------------- keys of the tables
 
-    def find(self) -> dict[str, frozenset[RowKey]]:
+    def find_command_keys(self) -> dict[str, frozenset[RowKey]]:
         """Return the keys of each kind of command, or raise `UnknownKeys`."""
         for unit in self.effects.units:
             self._check_rule_is_batchable(unit)
@@ -193,7 +195,7 @@ class _CommandKeySearch:
                     ]
                 else:
                     common = self._common_key_variables(unit, sides)
-                    exact = self.effects.stores_unchanged
+                    exact = self.effects.stores_argument_unchanged
                     fits = [
                         {
                             i

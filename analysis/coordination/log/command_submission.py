@@ -231,7 +231,7 @@ class _SubmitterRewriter:
                     self._replace_send_by_submit(entry, rule)
                     replaced.append(entry.collection)
             elif self.name == self.ordered:
-                self._submit_arriving(entry)
+                self._submit_external_rows(entry)
         sending = self.sending
         sending.deployed = replace_rules(sending.deployed, self.name, self.changed)
         if not self.rules:
@@ -252,7 +252,7 @@ class _SubmitterRewriter:
         )
         sending.submitters.append(self.name)
 
-    def _submit_arriving(self, entry: LogEntrySource) -> None:
+    def _submit_external_rows(self, entry: LogEntrySource) -> None:
         """Submit the rows that come from outside the cluster.
 
         A row of an input becomes a command for this node only.  Any other row becomes a command for

@@ -61,7 +61,7 @@ def add_log(
     if not reasons:
         add_order(draft, role, points, beside)
         return
-    replies = guarantees.replies(role, logs)
+    replies = guarantees.reply_channels(role, logs)
     change = partial(
         insert_output_dedup, system=system, speaker=role, reasons=reasons, replies=replies
     )

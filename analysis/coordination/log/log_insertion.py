@@ -144,18 +144,18 @@ def insert_order(
     insertion and the refusals of this call.
     """
 
-    def ordering(points: Sequence[Point], options: LogOptions) -> _LogInserter:
+    def make_inserter(points: Sequence[Point], options: LogOptions) -> _LogInserter:
         _, goals = group_points_by_role(inference, points)[role]
         return _LogInserter(before, inference, role, points, goals, options, beside)
 
-    first = ordering(points, options)
+    first = make_inserter(points, options)
     step, left = first.insert()
     if not left:
         return step
     # A log would not settle these points, so they are no reason to insert one.
     refusals = [log_refusal(point, inference, first.goals, left=why) for point, why in left.items()]
     rest = [point for point in points if point not in left]
-    step = ordering(rest, options).insert()[0] if rest else first.result_with_refusals(())
+    step = make_inserter(rest, options).insert()[0] if rest else first.result_with_refusals(())
     return replace(step, real=replace(step.real, refusals=(*refusals, *step.real.refusals)))
 
 
@@ -362,7 +362,7 @@ class _LogInserter:
         read = (id for id in ids if any(unit.role == self.role for unit in system.readers[id]))
         return dict.fromkeys(read, "the stored data has it in this order")
 
-    def _key(self, entries: Sequence[str]) -> ShardKey:
+    def _ordering_key_columns(self, entries: Sequence[str]) -> ShardKey:
         """Return the columns within which the order of these entries matters.
 
         For a single log, only the user's rules count: output deduplication numbers the rows of all
@@ -376,7 +376,7 @@ class _LogInserter:
             entries = [entry for entry in meant if entry in original.nodes]
             system = original
         return find_shard_key(
-            system, self.role, entries, written, _common_gate_columns(self.points)
+            system, self.role, entries, written, _common_scope_columns(self.points)
         )
 
     def _try_log(self, entries: tuple[str, ...], agrees: bool, wait: bool = False) -> _TrialLog:
@@ -389,7 +389,7 @@ class _LogInserter:
             if agrees
             else AgreedValueRules()
         )
-        key = self._key(entries)
+        key = self._ordering_key_columns(entries)
         meant = options.channel_guarantees.original_channels(system, entries)
         layout = options.copies(role).role_layout(role, meant)
         is_log = options.wants_log(role, meant)
@@ -501,7 +501,7 @@ class _LogInserter:
         entries = [self._make_entry(node, key if len(paths) > 1 else NO_KEY, log) for node in nodes]
         shared = self._shared_timers(nodes, log)
         timers = [SharedTimer(entry, paths[0]) for entry in entries if entry.node in shared]
-        entries += (timer.proposals for timer in timers)
+        entries += (timer.proposal_entry for timer in timers)
         if agreed.beat:
             deployed = add_to_role(deployed, role, [agreed.beat.collection])
             entries.append(agreed.beat)
@@ -700,7 +700,7 @@ def _replica_specific_entries(
     return tuple(apart)
 
 
-def _common_gate_columns(points: Sequence[Point]) -> tuple[str, ...]:
+def _common_scope_columns(points: Sequence[Point]) -> tuple[str, ...]:
     """Return the columns that are in the `gate` of every point.
 
     The log can be sharded by these columns.

@@ -65,10 +65,10 @@ def key_in_atom_terms(
         if not isinstance(part, ir.Var) or part.name.startswith(ELEMENT):
             return None
         if part not in columns and part not in elements:
-            elements.update(element(part))
+            elements.update(bind_element(part))
         return columns.get(part) or elements[part]
 
-    def element(part: ir.Var) -> Mapping[ir.Expr, ir.Expr]:
+    def bind_element(part: ir.Var) -> Mapping[ir.Expr, ir.Expr]:
         """Add the `each` that binds `part` to `ranges`, and return new names for its variables."""
         each = next(
             (literal for literal in body if isinstance(literal, ir.Each) and part in literal.items),

@@ -44,14 +44,16 @@ class SharedTimer:
     path: str
 
     @property
-    def proposals(self) -> LogEntrySource:
+    def proposal_entry(self) -> LogEntrySource:
         """The entry that replicas submit in place of the timer."""
         timer = self.timer.collection
         label = row_label(timer) + PROPOSAL
-        proposed = ir.Collection(self._name("proposed"), "scratch", timer.columns, wire=label)
+        proposed = ir.Collection(
+            self._per_replica_name("proposed"), "scratch", timer.columns, wire=label
+        )
         return LogEntrySource("", proposed, False)
 
-    def _name(self, collection: str) -> str:
+    def _per_replica_name(self, collection: str) -> str:
         """Return the name of a template's collection of which each replica has its own rows."""
         return f"{self.path}.timer_{flatten_name(self.timer.collection.name)}_{collection}"
 
@@ -59,12 +61,12 @@ class SharedTimer:
         """Add the rules that propose firings, and those that take the delivered proposals."""
         timer = self.timer.collection
         own = ("lead", "counted", "reached", "next", "proposed")
-        names = {name: self._name(name) for name in own} | {
+        names = {name: self._per_replica_name(name) for name in own} | {
             "timer": timer.name,
             "count": _free_name(
                 role_of(deployed, role).program, f"firings_{flatten_name(timer.name)}"
             ),
-            "delivered": self.proposals.delivered_collection(self.path),
+            "delivered": self.proposal_entry.delivered_collection(self.path),
             "fired": self.timer.delivered_collection(self.path),
         }
         for template in (templates.Firings, templates.Proposing, templates.Firing):

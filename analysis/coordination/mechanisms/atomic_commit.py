@@ -6,7 +6,10 @@ from dataclasses import dataclass, replace
 from typing import Self
 
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.coordination.commit.torn_transactions import torn_transactions, uncommitted
+from bloomish.analysis.coordination.commit.torn_transactions import (
+    find_uncommitted_transactions,
+    torn_transactions,
+)
 from bloomish.analysis.coordination.commit.vote_warnings import (
     diverging_copy_warnings,
     guesses_about_votes,
@@ -80,7 +83,7 @@ class AtomicCommit(Mechanism):
         findings.guesses += guesses_about_votes(transactions, committed)
         torn_ones = [*torn_transactions(transactions, committed)]
         if not findings.refusals:
-            torn_ones += uncommitted(transactions, committed)
+            torn_ones += find_uncommitted_transactions(transactions, committed)
         for torn in torn_ones:
             if torn.is_stated:
                 refusal = InsertionRefusal("", torn.rule.name, torn.rule.span, torn.why)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from bloomish.analysis.coordination.channel_guarantees import logged_arrivals_by_role
-from bloomish.analysis.coordination.intent_guesses import unvoiced
+from bloomish.analysis.coordination.intent_guesses import undeduplicated_copy_warnings
 from bloomish.analysis.coordination.mechanisms.base import Mechanism, PlanFindings
 from bloomish.analysis.coordination.plan import Price
 from bloomish.analysis.coordination.plan_attempt import PlanAttempt
@@ -46,7 +46,7 @@ class OutputDeduplication(Mechanism):
     @classmethod
     def check(cls, attempt: PlanAttempt, findings: PlanFindings) -> None:
         """Warn of rows that replicas still send several times, or out of order."""
-        findings.broken_guarantees += unvoiced(attempt.echoing)
+        findings.broken_guarantees += undeduplicated_copy_warnings(attempt.deduplication_points)
         findings.broken_guarantees += attempt.channel_guarantees.replica_output_warnings(
             logged_arrivals_by_role(attempt.insertions), attempt.entries_of(cls)
         )

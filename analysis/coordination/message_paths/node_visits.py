@@ -33,7 +33,7 @@ class TableAccess:
     tests: frozenset[PathCondition] = frozenset()
 
     @property
-    def key(self) -> Mapping[int, RowTerm]:
+    def known_key_columns(self) -> Mapping[int, RowTerm]:
         """The key columns whose terms are known."""
         return dict(self.columns)
 
@@ -104,9 +104,9 @@ class Visit:
         """Return all visits that lead to this one."""
         return reachable_from(self.causes, lambda visit: visit.causes)
 
-    def node_of(self, touch: TableAccess) -> RowTerm:
+    def accessing_node(self, touch: TableAccess) -> RowTerm:
         """Return the node that makes a touch.  A test on `here` may single it out among several."""
-        tests = (form for test in touch.tests for form in (test, test.mirrored()))
+        tests = (form for test in touch.tests for form in (test, test.with_swapped_sides()))
         named = (test.right for test in tests if test.left == self.at and test.outcomes == {"="})
         single = (term for term in named if self.at.is_multi_valued and not term.is_multi_valued)
         return min(single, key=repr, default=self.at)

@@ -104,7 +104,7 @@ class MessagePaths:
 
     # ------------------------------------------------------------------ questions
 
-    def visits_at(self, role: str, arrivals: Collection[str]) -> list[Visit]:
+    def visits_at_role(self, role: str, arrivals: Collection[str]) -> list[Visit]:
         """Return the visits by which rows of these collections arrive at a role."""
         return [visit for visit in self.visits if visit.role == role and visit.arrival in arrivals]
 
@@ -119,7 +119,7 @@ class MessagePaths:
 
     def is_spread(self, role: str, arrival: str) -> bool:
         """Return whether one row of an arrival may reach several nodes of a role."""
-        visits = self.visits_at(role, [arrival])
+        visits = self.visits_at_role(role, [arrival])
         return any(visit.at.is_multi_valued for visit in visits) or any(
             first.causes == second.causes and first.at != second.at
             for first, second in combinations(visits, 2)
@@ -131,7 +131,7 @@ class MessagePaths:
             return ""
         sender = visit.sender or next(iter(self.system.producers[visit.arrival]), None)
         rule = sender.rule.name if sender else ""
-        if visit.node_of(touch).as_function_of_key(touch.key).is_multi_valued:
+        if visit.accessing_node(touch).as_function_of_key(touch.known_key_columns).is_multi_valued:
             if not rule:
                 return f"{visit.arrival} comes from outside, and is meant for all nodes"
             if visit.at.kind == "every":
@@ -383,7 +383,7 @@ def _may_write_same_key(first: TableAccess, second: TableAccess) -> bool:
     Keys that are computed in different ways, such as the source and the target of a transfer, count
     as different.
     """
-    mine, theirs = first.key, second.key
+    mine, theirs = first.known_key_columns, second.known_key_columns
     unknown: tuple[Kind, ...] = ("stored", "some")
     return (
         first.table == second.table

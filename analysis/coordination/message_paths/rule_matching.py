@@ -84,7 +84,7 @@ class SymbolicMatch:
         self._given += ((use, events[use.node]) for use in others if use.node in events)
         for use, terms in self._given:
             for argument, term in zip(use.atom.args, terms, strict=True):
-                self._bind(argument, term)
+                self._bind_argument(argument, term)
         self._others = [
             use for use in unit.uses if all(use is not given_use for given_use, _ in self._given)
         ]
@@ -104,18 +104,18 @@ class SymbolicMatch:
 
     def known_columns(self, use: BodyAtom) -> dict[int, RowTerm]:
         """Return the columns of an atom whose terms are known."""
-        terms = enumerate(map(self._term_of, use.atom.args))
+        terms = enumerate(map(self._expression_term, use.atom.args))
         return {place: term for place, term in terms if term is not None}
 
     def path_conditions(self) -> Iterator[PathCondition]:
         """Yield what must be true of the row for the rule to match."""
         for use, row in self._given:
             for argument, term in zip(use.atom.args, row, strict=True):
-                if (wanted := self._term_of(argument)) is not None and wanted != term:
+                if (wanted := self._expression_term(argument)) is not None and wanted != term:
                     yield PathCondition(term, EQUAL, wanted)
         for condition in self._unit.conditions:
             for test in conjuncts(condition.test):
-                yield from self._comparisons_in(test)
+                yield from self._path_conditions(test)
         for use in self._others:
             outcomes = UNEQUAL if use.atom.negated else EQUAL
             given = self.known_columns(use)
@@ -125,31 +125,31 @@ class SymbolicMatch:
                 if place in self._determined_columns(use, rest):
                     yield PathCondition(self._lookup_term(use, place, rest), outcomes, term)
 
-    def _comparisons_in(self, test: ir.Expr) -> Iterator[PathCondition]:
+    def _path_conditions(self, test: ir.Expr) -> Iterator[PathCondition]:
         match test:
             case ir.Binary(op, left, right) if op in SIGNS:
-                sides = (self._term_of(left), self._term_of(right))
+                sides = (self._expression_term(left), self._expression_term(right))
                 outcomes = frozenset(SIGNS[op])
             case ir.Unary("not", operand):
-                for inner_test in self._comparisons_in(operand):
+                for inner_test in self._path_conditions(operand):
                     yield PathCondition(
                         inner_test.left, frozenset("<=>") - inner_test.outcomes, inner_test.right
                     )
                 return
             case _:
-                sides = (self._term_of(test), TRUE)
+                sides = (self._expression_term(test), TRUE)
                 outcomes = EQUAL
         if sides[0] is not None and sides[1] is not None:
             yield PathCondition(sides[0], outcomes, sides[1])
 
     # ------------------------------------------------------------------ the variables
 
-    def _bind(self, argument: ir.Expr, term: RowTerm) -> None:
+    def _bind_argument(self, argument: ir.Expr, term: RowTerm) -> None:
         if isinstance(argument, ir.Var):
             self._values.setdefault(argument.name, term)
         elif isinstance(argument, ir.TupleExpr):
             for place, item in enumerate(argument.items):
-                self._bind(item, _tuple_item_term(term, place))
+                self._bind_argument(item, _tuple_item_term(term, place))
 
     def _bind_determined_variables(self) -> None:
         """Bind each variable that an equation, a key or an `each` determines."""
@@ -162,20 +162,20 @@ class SymbolicMatch:
             for test in tests:
                 for pair in assignments(test):
                     name, value = pair
-                    if (term := self._term_of(value)) is not None:
+                    if (term := self._expression_term(value)) is not None:
                         self._values.setdefault(name, term)
             for literal in self._unit.body:
                 if not isinstance(literal, ir.Each):
                     continue
-                if (source := self._term_of(literal.source)) is not None:
+                if (source := self._expression_term(literal.source)) is not None:
                     for place, item in enumerate(literal.items):
-                        self._bind(item, RowTerm("each", place, (source,)))
+                        self._bind_argument(item, RowTerm("each", place, (source,)))
             for use in self._others:
                 if use.atom.negated:
                     continue
                 given = self.known_columns(use)
                 for place in self._determined_columns(use, given) - given.keys():
-                    self._bind(use.atom.args[place], self._lookup_term(use, place, given))
+                    self._bind_argument(use.atom.args[place], self._lookup_term(use, place, given))
 
     def _determined_columns(self, use: BodyAtom, given: dict[int, RowTerm]) -> frozenset[int]:
         system = self._known.system
@@ -230,10 +230,12 @@ class SymbolicMatch:
 
     def _head_term(self, argument: ir.HeadArg) -> RowTerm:
         if not isinstance(argument, ir.Aggregate):
-            return self._term_of(argument) or RowTerm("some", (self._unit.id, repr(argument)))
+            return self._expression_term(argument) or RowTerm(
+                "some", (self._unit.id, repr(argument))
+            )
         if argument.name == "index":
             return RowTerm("some", (self._unit.id, repr(argument)))
-        picked = argument.value and self._term_of(argument.value)
+        picked = argument.value and self._expression_term(argument.value)
         if argument.name in PICKING and picked and not picked.is_multi_valued:
             return picked
         # An aggregate has one value for each group.
@@ -253,7 +255,7 @@ class SymbolicMatch:
             return RowTerm("stored", repr(argument), (self._here, *terms))
         return RowTerm("computed", repr(argument), terms)
 
-    def _term_of(self, expression: ir.Expr) -> RowTerm | None:
+    def _expression_term(self, expression: ir.Expr) -> RowTerm | None:
         """Return the term of an expression, or None if one of its variables has none."""
         match expression:
             case ir.Var(name):
@@ -266,7 +268,7 @@ class SymbolicMatch:
                 return self._here
             case ir.Now() | ir.Random() | ir.TickNumber():
                 return RowTerm("stored", repr(expression), (self._here,))
-        terms = [self._term_of(part) for part in child_expressions(expression)]
+        terms = [self._expression_term(part) for part in child_expressions(expression)]
         known = tuple(term for term in terms if term is not None)
         if len(known) < len(terms):
             return None

@@ -36,14 +36,14 @@ class RowTerm:
 
     def contains_kind(self, *kinds: Kind) -> bool:
         """Return whether the term or one of its parts is of one of these kinds."""
-        return any(True for _ in self.find(*kinds))
+        return any(True for _ in self.find_subterms(*kinds))
 
-    def find(self, *kinds: Kind) -> Iterator[RowTerm]:
+    def find_subterms(self, *kinds: Kind) -> Iterator[RowTerm]:
         """Yield the outermost terms of these kinds."""
         if self.kind in kinds:
             yield self
         else:
-            yield from (found for part in self.parts for found in part.find(*kinds))
+            yield from (found for part in self.parts for found in part.find_subterms(*kinds))
 
     @property
     def is_multi_valued(self) -> bool:
@@ -78,7 +78,7 @@ class PathCondition:
     outcomes: frozenset[str]
     right: RowTerm
 
-    def mirrored(self) -> PathCondition:
+    def with_swapped_sides(self) -> PathCondition:
         """Return the same comparison with its sides swapped."""
         opposite = {"<": ">", "=": "=", ">": "<"}
         return PathCondition(
@@ -102,10 +102,10 @@ class PathCondition:
 
 def are_mutually_exclusive(first: Iterable[PathCondition], second: Iterable[PathCondition]) -> bool:
     """Return whether no row passes both sets of tests."""
-    others = [form for test in second for form in (test, test.mirrored())]
+    others = [form for test in second for form in (test, test.with_swapped_sides())]
     return any(
         form.excludes(other)
         for test in first
-        for form in (test, test.mirrored())
+        for form in (test, test.with_swapped_sides())
         for other in others
     )

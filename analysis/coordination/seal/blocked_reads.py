@@ -34,7 +34,7 @@ def would_wait_for_ever(inference: Inference, point: Point, has_stored_seal: boo
     try:
         question = survey.waiting_rule_for(point)
         for node in question.streams:
-            survey.stream(node)
+            survey.analyse_stream(node)
     except Unsealable:
         return False
     head = question.unit.head

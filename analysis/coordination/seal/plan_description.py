@@ -95,7 +95,7 @@ class SealPlan:
 
     def consumer_count(self, node: str) -> int:
         """Return the number of nodes that need the rows of a channel."""
-        return sum(map(self.role_size, self.splice.receivers(node)))
+        return sum(map(self.role_size, self.splice.receiving_roles(node)))
 
     def pair_count(self, node: str) -> int:
         """Count the pairs of a producer and a consumer.  On a cycle, any two nodes are a pair."""

@@ -75,7 +75,7 @@ def _analyse_streams(
         question = survey.waiting_rule_for(point)
         questions.append(question)
         for node in question.streams:
-            survey.stream(node)
+            survey.analyse_stream(node)
     choose_partition_columns(survey.system, survey.contracts, survey.streams, questions, coarse)
     return survey, questions
 

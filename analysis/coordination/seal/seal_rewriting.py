@@ -190,7 +190,7 @@ class SealRewriter:
             self._embed_module_in_role(end.role, sealed, "Keeper")
             return
         senders = list(dict.fromkeys(unit.role for unit in sealed.stream.senders))
-        receivers = self.receivers(node)
+        receivers = self.receiving_roles(node)
         for role in self.declaring_roles(node):
             sends = role in senders
             asks = role in receivers
@@ -517,7 +517,7 @@ class SealRewriter:
             )
         ]
 
-    def receivers(self, node: str) -> list[str]:
+    def receiving_roles(self, node: str) -> list[str]:
         """Return the roles that need all rows of a channel."""
         rules = self._rules_with_all_rows(node)
         reading = (unit for unit in rules if any(use.node == node for use in unit.uses))

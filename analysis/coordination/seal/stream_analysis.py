@@ -248,7 +248,7 @@ class StreamAnalysis:
                 fixed = {at: value for at, value in fixed.items() if shared.get(at) == value}
             shared = fixed
         if self._is_sealed(node):
-            self._check_parts(node, shared or {})
+            self._check_partition_columns_fixed(node, shared or {})
             return shared or {}
         first = 1 if self.system.nodes[node].kind == "channel" else 0
         return {
@@ -257,7 +257,7 @@ class StreamAnalysis:
             if at >= first and (askers is None or value in askers)
         }
 
-    def _check_parts(self, node: str, asked: dict[int, ir.Expr]) -> None:
+    def _check_partition_columns_fixed(self, node: str, asked: dict[int, ir.Expr]) -> None:
         """Raise TooFine unless `asked` fixes each column by which the collection is sealed."""
         contract = self.contracts.by_rows[node]
         if any(of not in asked for _, of in contract.columns):
@@ -301,7 +301,7 @@ class StreamAnalysis:
 
     # ---------------------------------------------------------------- streams
 
-    def stream(self, node: str, behind: tuple[str, ...] = ()) -> Stream:
+    def analyse_stream(self, node: str, behind: tuple[str, ...] = ()) -> Stream:
         """Return a stream with its senders and their ends.  Raise Unsealable if it cannot end.
 
         `behind` has the streams that depend on this one.  It serves to detect cycles.
@@ -350,7 +350,7 @@ class StreamAnalysis:
         again.
         """
         for name in end.inputs:
-            self.stream(name, behind)
+            self.analyse_stream(name, behind)
         others = (other for other in end.channels if other != node)
         return replace(end, inputs=(), channels=(*others, *end.inputs), columns=())
 
@@ -382,7 +382,7 @@ class StreamAnalysis:
                 needed["inputs"][leaf.node] = None
             elif leaf.node not in self.contracts.by_complete:
                 if leaf.node != unit.head:
-                    self.stream(leaf.node, behind)
+                    self.analyse_stream(leaf.node, behind)
                 needed["channels"][leaf.node] = None
         for leaf in ground.leaves:
             contract = self.contracts.by_complete.get(leaf.node)

@@ -68,7 +68,7 @@ class Answers:
         return listed(
             rule.name
             + " guarded" * effects.is_guarded(rule)
-            + " certain" * effects.always_holds(rule)
+            + " certain" * effects.holds_for_every_message(rule)
             for rule in effects.effect_rules_of(entry)
         )
 

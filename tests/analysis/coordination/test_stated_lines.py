@@ -32,7 +32,7 @@ def cluster(*rules, size=2, bank="pass", others=""):
 def transactions(target):
     groups = TransactionAnalysis(
         ChannelGuarantees(AnalysisGraph(as_deployment(target).deployment))
-    ).groups
+    ).transaction_candidates
     names = [group.collections for group in groups if group.is_transaction]
     return [sorted(name.rpartition(".")[2] for name in group) for group in names]
 

@@ -37,7 +37,9 @@ def test_no_question_is_sealed_if_time_decides_its_answer(asks: str, why: str) -
 def test_no_stream_ends_if_a_clock_decides_what_is_sent() -> None:
     start = cluster("total(k, count()) <= seen(k, _)", "put(k, v) & (now() > 1.0)")
     with pytest.raises(Unsealable, match="`a_1` depends on a clock"):
-        StreamAnalysis(start.inference).stream(start.inference.system.collection_id("server", "a"))
+        StreamAnalysis(start.inference).analyse_stream(
+            start.inference.system.collection_id("server", "a")
+        )
 
 
 def test_a_question_that_must_wait_is_refused_if_nothing_else_can_be_sealed() -> None:
