@@ -63,7 +63,11 @@ def tombstone_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     """Yield the fix that stores each deletion, so that a deletion may arrive before its row."""
     table = system.nodes[unit.head].collection
     own = ir.Atom(table.name, tuple(arg for arg in unit.rule.args if isinstance(arg, ir.Var)))
-    if unit.op != "<-" or len(own.args) < len(table.columns) or is_refilled(system, unit.head):
+    if (
+        unit.op != "<-"
+        or len(own.args) < len(table.columns)
+        or deletion_enables_insert(system, unit.head)
+    ):
         return
     reasons = tuple(part for part in unit.body if part != own)
     known = frozenset[str]().union(*(variables_of(part) for part in reasons))
@@ -86,7 +90,7 @@ def tombstone_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
     )
 
 
-def is_refilled(system: AnalysisGraph, id: str) -> bool:
+def deletion_enables_insert(system: AnalysisGraph, id: str) -> bool:
     """Return whether a deletion from the collection `id` lets a rule add a row, as with a lock."""
     units = system.producers[id]
     guards = {guard.node for unit in units if unit.op != "<-" for guard in unit.negatives}

@@ -9,7 +9,7 @@ from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.findings import CHOOSING, OrderFinding, PointKind, RetractionOrigin
 from bloomish.analysis.fixes.declaration_edits import with_durability, with_lattices
-from bloomish.analysis.fixes.monotone_rewrites import is_refilled
+from bloomish.analysis.fixes.monotone_rewrites import deletion_enables_insert
 from bloomish.analysis.result import COSTS, Edit, Fix
 from bloomish.analysis.streams.watermark_advice import CANNOT, watermark_advice
 from bloomish.checks.ephemeral_collections import is_ephemeral
@@ -265,7 +265,10 @@ def _key_race_fixes(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding
         f"let one log {_per_group_text(finding.gate)} order the competing rows, so that the first "
         "one wins",
     )
-    if not is_refilled(system, unit.head) and system.nodes[unit.head].plain_value_columns:
+    if (
+        not deletion_enables_insert(system, unit.head)
+        and system.nodes[unit.head].plain_value_columns
+    ):
         yield Fix(
             "rewrite",
             f"keep all competing rows: merge {values} into a column of type `SetUnion({type_})`; "
