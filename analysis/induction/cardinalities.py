@@ -69,19 +69,19 @@ class SymbolicCardinalities:
 
     def set_size(self, member: Function, key: Sequence[Term], elements: Sequence[Sort]) -> Term:
         """Return the size of the set of all `element` for which `member(*key, *element)` holds."""
-        return self._size(member, key, elements, is_roster=False)
+        return self._size_term(member, key, elements, is_roster=False)
 
     def role_size(self, role: str) -> Term:
         """Return the number of nodes of a role."""
-        return self._size(self._theory.role_predicate(role), (), [NODE], is_roster=True)
+        return self._size_term(self._theory.role_predicate(role), (), [NODE], is_roster=True)
 
-    def _size(
+    def _size_term(
         self, member: Function, key: Sequence[Term], elements: Sequence[Sort], is_roster: bool
     ) -> Term:
         theory = self._theory
         name = member().text
         if theory.bounds is not None:
-            possible = product(*map(theory.elements, elements))
+            possible = product(*map(theory.sort_values, elements))
             ones = (if_(member(*key, *element), ONE, ZERO) for element in possible)
             return apply("+", ZERO, *ones, sort="Int")
         if name not in self._families:
@@ -155,11 +155,11 @@ class SymbolicCardinalities:
         theory = self._theory
         ints = self._arbitrary_set(family)
         (sort,) = family.elements
-        rank = theory.rank(sort)
+        rank = theory.rank_function(sort)
         least = theory.function(family.keys, sort)(*ints.key)
         greatest = theory.function(family.keys, sort)(*ints.key)
         distance = apply("-", rank(greatest), rank(least), sort="Int")
-        gap = theory.variable(sort)
+        gap = theory.new_variable(sort)
         is_gap = and_(
             compare("<=", rank(least), rank(gap)),
             compare("<=", rank(gap), rank(greatest)),

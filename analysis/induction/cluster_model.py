@@ -72,7 +72,7 @@ class ProgramModel:
         rules = self.source.program.rules
         return [rule for rule in rules if rule.head == head and rule.op in operators]
 
-    def is_staged(self, name: str) -> bool:
+    def exposes_staged_rows(self, name: str) -> bool:
         """Return whether the claims show the rows that `<+` leaves in a scratch."""
         return name in self.observed and self.observed[name].view == "staged"
 
@@ -99,13 +99,13 @@ class ProgramModel:
             if rule.head in read and (rule.op == "<=" or rule.head in self.observed)
         ]
 
-    def is_derived(self, name: str) -> bool:
+    def can_change_in_tick(self, name: str) -> bool:
         """Return whether a tick can change a table."""
         program = self.source.program
         timed = (facts.collection for facts in program.facts if facts.at is not None)
         return name in timed or any(rule.head == name for rule in program.rules)
 
-    def layout(self, name: str) -> Layout:
+    def column_layout(self, name: str) -> Layout:
         """Return the columns of a collection.
 
         Roles that share a collection agree on its columns.
@@ -128,7 +128,7 @@ class ProgramModel:
         collection has a single chain column.  A single container is shown as it was sent, and is
         merged when it arrives.
         """
-        layout = self.layout(name)
+        layout = self.column_layout(name)
         lattices = [column.form for column in layout if column.form != "plain"]
         form: Form = "plain" if lattices in (["chain"], ["container"]) else "hidden"
         return tuple(
@@ -167,7 +167,7 @@ class ClusterModel:
         """The channels on which nodes send.  The rows of any other channel come from outside."""
         for part in self.roles.values():
             for name in filter(lambda name: self.is_input(part, name), part.collections):
-                for column in part.layout(name):
+                for column in part.column_layout(name):
                     if column.form in ("chain", "container"):
                         self.sorts.hide_column(column)
 
@@ -178,7 +178,7 @@ class ClusterModel:
             return collection.wire not in self.wires
         return collection.kind in ("input", "periodic")
 
-    def unread_rules(self) -> list[ir.Span]:
+    def rules_outside_claims(self) -> list[ir.Span]:
         """Return the nodes' rules on which no claim depends, in any role."""
         parts = self.roles.values()
         read = {_source_line(rule) for part in parts for rule in part.rules_read_by_proofs()}

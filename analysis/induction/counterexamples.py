@@ -17,7 +17,7 @@ from bloomish.analysis.induction.cluster_model import ClusterModel
 from bloomish.analysis.induction.quantifiers import QuantifierExpander, universal_formula
 from bloomish.analysis.induction.relations import SymbolicRows
 from bloomish.analysis.induction.result import CounterexampleCandidate, Row, Tables
-from bloomish.analysis.induction.sort_inference import NODE, TEXT, ColumnEncoding, sorts_in
+from bloomish.analysis.induction.sort_inference import NODE, TEXT, ColumnEncoding, flatten_sorts
 from bloomish.analysis.induction.transitions import Transition
 from bloomish.analysis.induction.values import SymbolicSet, Value, nest_terms
 from bloomish.analysis.logic.formulas import (
@@ -56,7 +56,7 @@ class SearchBounds(NamedTuple):
     ordered: int
     unordered: int
 
-    def bounds(self, system: ClusterModel) -> dict[Sort, int]:
+    def sizes_by_sort(self, system: ClusterModel) -> dict[Sort, int]:
         """Return the number of values of each sort."""
         sorts = system.sorts
         bounds = {
@@ -74,7 +74,7 @@ class CounterexampleSearch:
     def __init__(self, transition: Transition, premises: Sequence[Term]) -> None:
         self.transition = transition
         theory = transition.theory
-        elements = {sort: theory.elements(sort) for sort in (*theory.sorts.all_sorts(), "Bool")}
+        elements = {sort: theory.sort_values(sort) for sort in (*theory.sorts.all_sorts(), "Bool")}
         self._expansion = QuantifierExpander(elements, theory.variable_sorts)
         formulas = [
             *(axiom.formula for axiom in theory.known),
@@ -96,15 +96,15 @@ class CounterexampleSearch:
         commands, _ = self._expansion.assert_commands(formula)
         return self.solver.add("\n".join(commands), steps)
 
-    def find(self, goal: Term, steps: int) -> CounterexampleCandidate | None:
+    def find_counterexample(self, goal: Term, steps: int) -> CounterexampleCandidate | None:
         """Return a state and a step that satisfy a goal, with few rows and small numbers."""
         with self.solver.scope():
             if not self.add(goal, steps):
                 return None
-            self._shrink()
-            return _ModelDecoder(self.transition, self.solver).candidate()
+            self._shrink_model()
+            return _ModelDecoder(self.transition, self.solver).decode_candidate()
 
-    def _shrink(self) -> None:
+    def _shrink_model(self) -> None:
         transition = self.transition
         theory = self.transition.theory
         groups = [transition.arrivals, transition.before, transition.local]
@@ -116,11 +116,11 @@ class CounterexampleSearch:
             while (fewer := self._find_model_with_fewer_rows(relation, keys)) is not None:
                 keys = fewer
             self.add(self._only_these_rows_formula(relation, keys))
-        for role, node in product(transition.system.roles, reversed(theory.elements(NODE))):
+        for role, node in product(transition.system.roles, reversed(theory.sort_values(NODE))):
             self.add(not_(theory.role_predicate(role)(node)))
         for sort, rank in theory.ranks.items():
             if theory.sorts.kind(sort) == "int":
-                ranks = [rank(element) for element in theory.elements(sort)]
+                ranks = [rank(element) for element in theory.sort_values(sort)]
                 self.add(compare(">=", ranks[0], number(0, "Int")))
                 self.add(compare("<=", ranks[-1], number(max(SMALL_INT, len(ranks)), "Int")))
 
@@ -152,7 +152,7 @@ def _node_order_formulas(transition: Transition) -> Iterator[Term]:
             return theory.role_predicate(role)(node)
         return not_(or_(*(theory.role_predicate(name)(node) for name in roles)))
 
-    nodes = theory.elements(NODE)
+    nodes = theory.sort_values(NODE)
     if "" in theory.literals.get(NODE, {}):
         yield is_a("", nodes.pop(0))
     for early, late in combinations(sorted({*roles, STRANGER}), 2):
@@ -163,7 +163,7 @@ def _node_order_formulas(transition: Transition) -> Iterator[Term]:
 def _row_keys_in_model(transition: Transition, solver: ModelSearch, relation: SymbolicRows) -> Keys:
     """Return the plain columns of the rows that a relation has in the model."""
     sorts = [term.sort for term in transition.relations.fresh_key_variables(relation.layout)]
-    possible = product(*map(transition.theory.elements, sorts))
+    possible = product(*map(transition.theory.sort_values, sorts))
     return [key for key in possible if solver.value(relation.has(*key)) == TRUE.text]
 
 
@@ -178,42 +178,44 @@ class _ModelDecoder:
         self._values: dict[str, Any] = {"true": True, "false": False}
         """Maps the solver's name for each element of a sort to a Python value."""
         for sort in self._theory.sorts.all_sorts():
-            names = (element.text for element in self._theory.elements(sort))
+            names = (element.text for element in self._theory.sort_values(sort))
             self._values |= zip(names, self._concrete_values(sort), strict=True)
 
-    def candidate(self) -> CounterexampleCandidate:
+    def decode_candidate(self) -> CounterexampleCandidate:
         transition = self._transition
         return CounterexampleCandidate(
             transition.step,
             self._rosters,
-            self._value(transition.here),
+            self._decode_value(transition.here),
             self.tables(transition.before),
             self.tables(transition.local),
             self.tables(transition.arrivals),
         )
 
     def tables(self, relations: Mapping[str, SymbolicRows]) -> Tables:
-        return {name: list(self._rows(relation)) for name, relation in relations.items()}
+        return {name: list(self._decode_rows(relation)) for name, relation in relations.items()}
 
-    def _rows(self, relation: SymbolicRows) -> Iterator[Row]:
+    def _decode_rows(self, relation: SymbolicRows) -> Iterator[Row]:
         for key in _row_keys_in_model(self._transition, self._solver, relation):
             terms = iter(key)
             yield tuple(
-                self._value(nest_terms(column.shape, terms))
+                self._decode_value(nest_terms(column.shape, terms))
                 if column.form == "plain"
-                else self._cell(column, relation.cells[place](key))
+                else self._decode_cell(column, relation.cells[place](key))
                 for place, column in enumerate(relation.layout)
             )
 
-    def _cell(self, column: ColumnEncoding, value: Value) -> Any:
+    def _decode_cell(self, column: ColumnEncoding, value: Value) -> Any:
         if isinstance(value, SymbolicSet):
-            possible = product(*map(self._theory.elements, sorts_in(value.shape)))
-            elements = (candidate for candidate in possible if self._value(value.has(candidate)))
+            possible = product(*map(self._theory.sort_values, flatten_sorts(value.shape)))
+            elements = (
+                candidate for candidate in possible if self._decode_value(value.has(candidate))
+            )
             return frozenset(
-                self._value(nest_terms(value.shape, iter(element))) for element in elements
+                self._decode_value(nest_terms(value.shape, iter(element))) for element in elements
             )
         if column.form in ("chain", "container"):
-            return self._value(value)
+            return self._decode_value(value)
         system = self._transition.system
         for part in (*system.roles.values(), system.judge):
             lattices = Lattices(part.source.program.lattices, part.source.externals.lattices)
@@ -224,31 +226,31 @@ class _ModelDecoder:
                 return lattices.operations(column.declared.type).bottom
         return None
 
-    def _value(self, value: Value) -> Any:
+    def _decode_value(self, value: Value) -> Any:
         if isinstance(value, list):
-            return tuple(map(self._value, value))
+            return tuple(map(self._decode_value, value))
         assert isinstance(value, Term)
         values = self._transition.relations.values
         sorts = self._theory.sorts
         if sorts.type_of(value.sort) is None:
             return self._values[self._solver.value(value)]
         if sorts.field_sorts(value.sort):
-            return self._value(values.unpack_record(value))
+            return self._decode_value(values.unpack_record(value))
         shape = sorts.key_sorts(value.sort)
         entries = sorts.map_value_sorts(value.sort)
-        possible = product(*map(self._theory.elements, sorts_in(shape)))
+        possible = product(*map(self._theory.sort_values, flatten_sorts(shape)))
         found = {
-            self._value(nest_terms(shape, iter(key))): nest_terms(
+            self._decode_value(nest_terms(shape, iter(key))): nest_terms(
                 entries, iter(values.opaque.map_value(value, key))
             )
             for key in possible
-            if self._value(values.opaque.contains(value, key))
+            if self._decode_value(values.opaque.membership_formula(value, key))
         }
         if not entries:
             return frozenset(found)
         return tuple(
             sorted(
-                ((key, self._value(entry_value)) for key, entry_value in found.items()),
+                ((key, self._decode_value(entry_value)) for key, entry_value in found.items()),
                 key=order_key,
             )
         )
@@ -258,7 +260,7 @@ class _ModelDecoder:
         theory = self._theory
         solver = self._solver
         kind = theory.sorts.kind(sort)
-        elements = theory.elements(sort)
+        elements = theory.sort_values(sort)
         if kind == "int" and sort in theory.ranks:
             return [int(solver.value(theory.ranks[sort](element))) for element in elements]
         literals = theory.literals.get(sort, {})
@@ -283,7 +285,7 @@ class _ModelDecoder:
         holds = (
             role
             for role in self._rosters
-            if self._value(self._theory.role_predicate(role)(element))
+            if self._decode_value(self._theory.role_predicate(role)(element))
         )
         role = next(holds, STRANGER)
         names = (f"{role}-{place}" for place in count())

@@ -22,9 +22,9 @@ from bloomish.analysis.induction.values import (
     UntranslatedValue,
     Value,
     ValueOperations,
-    constant,
+    encode_constant,
+    flatten_terms,
     nest_terms,
-    terms_in,
     untranslatable_error,
 )
 from bloomish.analysis.logic.formulas import Term, and_, apply, compare, implies, not_, number, or_
@@ -89,7 +89,7 @@ class ExpressionTranslator:
                     raise untranslatable_error(value)
                 return value
             case ir.Const(written):
-                return constant(written)
+                return encode_constant(written)
             case ir.Here() if self._here is not None:
                 return self._here
             case ir.TupleExpr(items):
@@ -167,7 +167,7 @@ class ExpressionTranslator:
                     values.opaque.tuple_item(value, place) for place in range(len(type_.items))
                 ]
             elif isinstance(type_, ir.Plain) and type_.name in UNCONVERTED:
-                return values.opaque.cast_from_any(value, values.sorts.inside_any(type_.name))
+                return values.opaque.cast_from_any(value, values.sorts.sort_inside_any(type_.name))
         if isinstance(type_, ir.TupleOf) and isinstance(value := values.unpack_record(value), list):
             if len(value) == len(type_.items):
                 return [self._read_as_type(*pair) for pair in zip(value, type_.items, strict=True)]
@@ -181,7 +181,7 @@ class ExpressionTranslator:
             function for function in self._source.program.functions if function.name == name
         )
         python = self._source.externals.functions[name]
-        if (call := self._calls.call(python, arguments)) is not None:
+        if (call := self._calls.translate_call(python, arguments)) is not None:
             self.returned.append(call.returned)
             return call.result
         parameters, body = function_as_expression(declared, python)
@@ -210,9 +210,9 @@ class ExpressionTranslator:
         if is_loose and op not in ("==", "!="):
             raise Untranslatable("the order of Any")
         if op in ("<", "<="):
-            return values.less(left, right, op == "<=")
+            return values.less_than_formula(left, right, op == "<=")
         if op in (">", ">="):
-            return values.less(right, left, op == ">=")
+            return values.less_than_formula(right, left, op == ">=")
         if is_loose and (self._is_python or all(map(self._may_be_number, (left, right)))):
             # 1 == 1.0 holds, but they are different values.
             raise Untranslatable("`==` on values of type Any")
@@ -310,14 +310,16 @@ class ExpressionTranslator:
             case "SetUnion", "is_empty", []:
                 element = self._values.fresh_value(_element_shape(receiver))
                 return not_(
-                    existential_formula(terms_in(element), self._values.contains(receiver, element))
+                    existential_formula(
+                        flatten_terms(element), self._values.contains(receiver, element)
+                    )
                 )
             case "SetUnion", "contains_all", [other]:
                 element = self._values.fresh_value(_element_shape(receiver, other))
                 inside, outside = (
                     self._values.contains(operand, element) for operand in (other, receiver)
                 )
-                return universal_formula(terms_in(element), implies(inside, outside))
+                return universal_formula(flatten_terms(element), implies(inside, outside))
         raise Untranslatable(f"the method `{expr.name}`")
 
     def _set_operation(self, how: str, left: Value, right: Value) -> SymbolicSet:
@@ -332,7 +334,7 @@ class ExpressionTranslator:
             return and_(first, second if how == "intersect" else not_(second))
 
         # `has` runs lazily. Call it once, so that Untranslatable is raised here and not later.
-        has(terms_in(self._values.fresh_value(shape)))
+        has(flatten_terms(self._values.fresh_value(shape)))
         return SymbolicSet(shape, has)
 
 

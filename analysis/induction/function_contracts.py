@@ -12,8 +12,8 @@ from typing import Any, NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.induction.relations import RelationFactory, SymbolicRows
-from bloomish.analysis.induction.sort_inference import ColumnEncoding, Untranslatable, sorts_in
-from bloomish.analysis.induction.values import Value, nest_terms, terms_in
+from bloomish.analysis.induction.sort_inference import ColumnEncoding, Untranslatable, flatten_sorts
+from bloomish.analysis.induction.values import Value, flatten_terms, nest_terms
 from bloomish.analysis.logic.formulas import Term
 from bloomish.notation.guidance import ContractedFunction
 
@@ -39,10 +39,12 @@ class ContractedFunctions:
                 layout.append(ColumnEncoding("plain", shape, ir.Column("", type_)))
             key = relations.fresh_key_variables(tuple(layout))
             self.relations[name] = SymbolicRows(
-                tuple(layout), relations.theory.function_over(key), {}
+                tuple(layout), relations.theory.new_function_symbol(key), {}
             )
 
-    def call(self, python: Callable[..., Any], arguments: Sequence[Value]) -> SymbolicCall | None:
+    def translate_call(
+        self, python: Callable[..., Any], arguments: Sequence[Value]
+    ) -> SymbolicCall | None:
         """Return the call of a function, or None if the claims do not expose the function."""
         if (name := self._names.get(python)) is None:
             return None
@@ -51,11 +53,11 @@ class ContractedFunctions:
         *parameters, result = relation.layout
         if isinstance(type_ := result.declared.type, ir.Lattice) and type_.name != "SetUnion":
             raise Untranslatable("a function that may return a bottom")
-        given = terms_in(
+        given = flatten_terms(
             self._values.coerce_to_shape(
                 list(arguments), [parameter.shape for parameter in parameters]
             )
         )
-        sorts = enumerate(sorts_in(result.shape))
+        sorts = enumerate(flatten_sorts(result.shape))
         terms = [theory.unknown(("calls", name, at), given, sort) for at, sort in sorts]
         return SymbolicCall(nest_terms(result.shape, iter(terms)), relation.has(*given, *terms))

@@ -12,7 +12,7 @@ from bloomish.analysis.induction.report import (
     ADVICE,
     SKETCH,
     assumption_sentences,
-    counterexample_scene,
+    counterexample_lines,
     left_open_sentences,
     why_not_proved,
 )
@@ -61,7 +61,7 @@ def render_page(
     for answer in proof.answers:
         heading = f"<h2>{escape(answer.invariant)}</h2><pre>{escape(answer.rule.text)}</pre>"
         if answer.counterexample is not None:
-            scene = counterexample_scene(claims, answer.invariant, *answer.counterexample)
+            scene = counterexample_lines(claims, answer.invariant, *answer.counterexample)
             parts += [heading, *_counterexample_html(scene, "broken", "Violated", ADVICE)]
         elif answer.sketch is not None:
             parts += [

@@ -80,16 +80,16 @@ class LemmaProver(InductionProver):
             if (answer := self.failure(name)) is not None:
                 yield answer
 
-    def _premises(self, name: str) -> Premises:
+    def _premises_of_lemma(self, name: str) -> Premises:
         return self._claims.guidance.lemmas.get(name, Premises(self._claims.invariants))
 
     def _used_invariants(self, name: str) -> tuple[str, ...]:
-        premises = self._premises(name)
+        premises = self._premises_of_lemma(name)
         return (*premises.before, *premises.after)
 
     def failure(self, name: str) -> InvariantResult | None:
         """Return why one invariant does not follow from its premises, or None if it does."""
-        premises = self._premises(name)
+        premises = self._premises_of_lemma(name)
         if premises.is_implied:
             state = self._transition(StepKind("start"))  # the state before this step is arbitrary
             known = [

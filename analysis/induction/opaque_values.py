@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Sequence
 
 from bloomish.analysis.induction.quantifiers import existential_formula, universal_formula
-from bloomish.analysis.induction.sort_inference import NODE, Shape, sorts_in
+from bloomish.analysis.induction.sort_inference import NODE, Shape, flatten_sorts
 from bloomish.analysis.induction.theory import StepTheory, positive_use
 from bloomish.analysis.logic.formulas import (
     Function,
@@ -48,7 +48,7 @@ class OpaqueValues:
         """The indices of the tuple items that rules read as an address.  None means that a rule
         reads the whole value as an address."""
 
-    def _symbol(self, key: Hashable, sorts: Sequence[Sort], result: Sort) -> Function:
+    def _function_symbol(self, key: Hashable, sorts: Sequence[Sort], result: Sort) -> Function:
         return self._theory.function(sorts, result, key=("opaque", key))
 
     def _construct_value(
@@ -60,13 +60,16 @@ class OpaqueValues:
         """
         theory = self._theory
         sorts = [term.sort for term in terms]
-        make = self._symbol(key, sorts, sort)
+        make = self._function_symbol(key, sorts, sort)
         if theory.bounds is None and theory.is_first_use(("opaque", key, sort, *sorts)):
             items = theory.variables(sorts)
             made = make(*items)
             law = all_equal([part(made) for part in parts], items)
             if isinstance(key, int):
-                law = and_(law, equal(self._symbol("tag", [sort], "Int")(made), number(key, "Int")))
+                law = and_(
+                    law,
+                    equal(self._function_symbol("tag", [sort], "Int")(made), number(key, "Int")),
+                )
             theory.add_axiom(forall(items, law, [made]), positive_use(make))
         return make(*terms)
 
@@ -74,9 +77,10 @@ class OpaqueValues:
 
     def field_symbols(self, sort: Sort) -> list[Function]:
         """Return the functions that give the terms of a record, from left to right."""
-        fields = sorts_in(self._sorts.field_sorts(sort))
+        fields = flatten_sorts(self._sorts.field_sorts(sort))
         return [
-            self._symbol(("field", at), [sort], field_sort) for at, field_sort in enumerate(fields)
+            self._function_symbol(("field", at), [sort], field_sort)
+            for at, field_sort in enumerate(fields)
         ]
 
     def make_record(self, sort: Sort, terms: Sequence[Term]) -> Term:
@@ -86,7 +90,7 @@ class OpaqueValues:
     # ----------------------------------------------------------------------- Any
 
     def _item_symbol(self, place: int) -> Function:
-        return self._symbol(("item", place), [self._sorts.any], self._sorts.any)
+        return self._function_symbol(("item", place), [self._sorts.any_sort], self._sorts.any_sort)
 
     def tuple_item(self, whole: Term, place: int) -> Term:
         """Return an item of an `Any` that is a tuple."""
@@ -97,22 +101,25 @@ class OpaqueValues:
     def make_tuple(self, items: Sequence[Term]) -> Term:
         """Return the tuple of `items` as a value of type `Any`."""
         parts = [self._item_symbol(place) for place in range(len(items))]
-        made = self._construct_value(len(items), items, parts, self._sorts.any)
+        made = self._construct_value(len(items), items, parts, self._sorts.any_sort)
         if not items and self._theory.is_first_use(("opaque", "empty")):
-            item = self._theory.variable(made.sort)
+            item = self._theory.new_variable(made.sort)
             self._theory.add_axiom(
-                universal_formula([item], not_(self.contains(made, [item]))), (made.text, True)
+                universal_formula([item], not_(self.membership_formula(made, [item]))),
+                (made.text, True),
             )
         return made
 
     def _cast_symbol(self, sort: Sort) -> Function:
-        return self._symbol("read", [self._sorts.any], sort)
+        return self._function_symbol("read", [self._sorts.any_sort], sort)
 
     def as_any(self, term: Term) -> Term:
         """Return a value of another sort as an `Any`."""
         is_whole = self._sorts.type_of(term.sort) is not None
         key = "whole" if is_whole else TAGS.get(self._sorts.kind(term.sort), "other")
-        return self._construct_value(key, [term], [self._cast_symbol(term.sort)], self._sorts.any)
+        return self._construct_value(
+            key, [term], [self._cast_symbol(term.sort)], self._sorts.any_sort
+        )
 
     def cast_from_any(self, term: Term, sort: Sort) -> Term:
         """Return an `Any` as a value of a sort.  If it has another type, the tick fails."""
@@ -125,19 +132,21 @@ class OpaqueValues:
     def key_shape(self, container: Term) -> Shape:
         """Return the sorts of the elements of a set or an `Any`, or of the keys of a map."""
         sorts = self._sorts
-        return sorts.any if container.sort == sorts.any else sorts.key_sorts(container.sort)
+        return (
+            sorts.any_sort if container.sort == sorts.any_sort else sorts.key_sorts(container.sort)
+        )
 
-    def contains(self, container: Term, key: Sequence[Term]) -> Term:
+    def membership_formula(self, container: Term, key: Sequence[Term]) -> Term:
         """Return the formula that a set or an `Any` has an element, or that a map has a key."""
         return self._theory.unknown(("opaque", "has"), [container, *key], "Bool")
 
     def map_value(self, container: Term, key: Sequence[Term]) -> list[Term]:
         """Return the terms of the value that a map has for a key.  A set has none."""
-        sorts = enumerate(sorts_in(self._sorts.map_value_sorts(container.sort)))
+        sorts = enumerate(flatten_sorts(self._sorts.map_value_sorts(container.sort)))
         return [self._theory.unknown(("opaque", at), [container, *key], sort) for at, sort in sorts]
 
     def _size_symbol(self, sort: Sort) -> Function:
-        return self._symbol("size", [sort], "Int")
+        return self._function_symbol("size", [sort], "Int")
 
     def size(self, container: Term) -> Term:
         """Return the size of a set, a map or an `Any`."""
@@ -151,16 +160,16 @@ class OpaqueValues:
         item that rules read as an address.
         """
         theory = self._theory
-        any_ = self._sorts.any
+        any_ = self._sorts.any_sort
         for place in self._node_places:
             term, other, members, member, node = theory.variables([sort, sort, any_, any_, NODE])
             named = self._cast_symbol(NODE)(
                 member if place is None else self.tuple_item(member, place)
             )
             stranger = universal_formula(
-                [member], not_(and_(self.contains(members, [member]), equal(named, node)))
+                [member], not_(and_(self.membership_formula(members, [member]), equal(named, node)))
             )
-            inside = [self.contains(term, [node]), self.contains(other, [node])]
+            inside = [self.membership_formula(term, [node]), self.membership_formula(other, [node])]
             witness = existential_formula([node], or_(and_(*inside), and_(or_(*inside), stranger)))
             sizes = [self.size(term), self.size(other), self.size(members)]
             larger = compare(">", apply("+", *sizes[:2], sort="Int"), sizes[2])

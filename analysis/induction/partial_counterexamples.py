@@ -84,7 +84,7 @@ def _minimizing_constraints(
 
 
 def _node_limit_formulas(transition: Transition, nodes: Sequence[Term]) -> Iterator[Term]:
-    node = transition.theory.variable(NODE)
+    node = transition.theory.new_variable(NODE)
     for role in map(transition.theory.role_predicate, transition.system.roles):
         yield universal_formula(
             [node], implies(role(node), or_(*(equal(node, term) for term in nodes)))
@@ -95,7 +95,7 @@ def _int_range_formulas(transition: Transition, low: int, high: int) -> Iterator
     theory = transition.theory
     for sort, rank in theory.ranks.items():
         if theory.sorts.kind(sort) == "int":
-            value = rank(term := theory.variable(sort))
+            value = rank(term := theory.new_variable(sort))
             above = compare(">=", value, number(low, "Int"))
             yield forall([term], and_(above, compare("<=", value, number(high, "Int"))), [value])
 

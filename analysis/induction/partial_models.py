@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from bloomish import ir
 from bloomish.analysis.induction.quantifiers import Tree, parse_term
 from bloomish.analysis.induction.relations import SymbolicRows
-from bloomish.analysis.induction.sort_inference import NODE, Shape, sorts_in
+from bloomish.analysis.induction.sort_inference import NODE, Shape, flatten_sorts
 from bloomish.analysis.induction.transitions import Transition
 from bloomish.analysis.induction.values import NUMERIC, Constant, SymbolicSet, Value, nest_terms
 from bloomish.analysis.logic.formulas import FALSE, TRUE, Function, Term
@@ -104,7 +104,7 @@ class PartialModelReader:
 
     def _true_arguments(self, predicate: Function, shape: Shape) -> list[list[Term]]:
         """Return the arguments for which a predicate is known to hold."""
-        sorts = sorts_in(shape)
+        sorts = flatten_sorts(shape)
         pattern = parse_term(predicate(*(Term(BLANK, sort) for sort in sorts)).text)
         symbol, *places = [pattern] if isinstance(pattern, str) else pattern
         keys = dict.fromkeys(
@@ -156,7 +156,7 @@ class PartialModelReader:
                 if entries
                 else ""
             )
-            for key in self._true_arguments(lambda *key: opaque.contains(term, key), keys)
+            for key in self._true_arguments(lambda *key: opaque.membership_formula(term, key), keys)
         )
 
     def _known_parts_text(self, parts: Iterable[tuple[str, Value]]) -> str:

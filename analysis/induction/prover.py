@@ -136,7 +136,7 @@ class InductionProver:
     def _translate_step(self, step: StepKind, size: SearchBounds | None = None) -> Transition:
         system = self._system
         version = self._system.sorts.version
-        transition = Transition(system, step, size.bounds(system) if size else None)
+        transition = Transition(system, step, size.sizes_by_sort(system) if size else None)
         assert system.sorts.version == version, "the sorts were not settled"
         return transition
 
@@ -157,7 +157,8 @@ class InductionProver:
                 step, _, (name, rule, *_) = question
                 stages = STAGES[: self._stages.get(question, 0) + 1]
                 if name not in failed and not any(
-                    self._is_preserved(question, held, stage, implied) for stage in stages
+                    self._step_preserves_invariant(question, held, stage, implied)
+                    for stage in stages
                 ):
                     failed[name] = InvariantResult(name, "unknown", step, rule, needs=causes)
         return InductionResult(
@@ -177,9 +178,9 @@ class InductionProver:
             ):
                 if question.goal.invariant in broken:
                     continue
-                if self._is_preserved(question, invariants, stage, implied):
+                if self._step_preserves_invariant(question, invariants, stage, implied):
                     self._stages[question] = number
-                elif self._was_proved(question, STAGES[number + 1 :]):
+                elif self._has_cached_proof(question, STAGES[number + 1 :]):
                     left.append(question)
                 elif (answer := self._find_counterexample(question, number)) is None:
                     left.append(question)
@@ -221,7 +222,7 @@ class InductionProver:
             )
             yield step_goal
 
-    def _is_preserved(
+    def _step_preserves_invariant(
         self, question: StepGoal, held: Sequence[str], stage: EffortStage, implied: set[str]
     ) -> bool:
         """Return whether the goal's step provably keeps its invariant, assuming those in `held`.
@@ -246,7 +247,7 @@ class InductionProver:
             implied.add(name)
         return name in implied
 
-    def _was_proved(self, question: StepGoal, stages: Sequence[EffortStage]) -> bool:
+    def _has_cached_proof(self, question: StepGoal, stages: Sequence[EffortStage]) -> bool:
         """Return whether the cache has a proof from a later stage, so that no search is needed."""
         transition = self._transition(question.step)
         goal = question.goal.violated
@@ -296,7 +297,7 @@ class InductionProver:
                 self._tried.add((question, size))
                 goal = search.transition.goals[number]
                 self._show(f"looking for a state in which {step} breaks {goal.invariant}")
-                if (candidate := search.find(goal.violated, SEARCH_STEPS)) is None:
+                if (candidate := search.find_counterexample(goal.violated, SEARCH_STEPS)) is None:
                     continue
                 replay = self._replay(candidate)
                 if (
@@ -323,7 +324,7 @@ class InductionProver:
             if observed.name in read and not observed.is_twin
         ]
         for name in ("", *inputs):
-            if not self._may_happen(name):
+            if not self._assumptions_are_satisfiable(name):
                 names = ", ".join(f"`{assumption}`" for assumption in claims.assumptions)
                 what = f"with a row of `{name}`" if name else "at its start"
                 raise ProgramError(
@@ -334,7 +335,7 @@ class InductionProver:
                     code="CLA06",
                 )
 
-    def _may_happen(self, input_: str) -> bool:
+    def _assumptions_are_satisfiable(self, input_: str) -> bool:
         """Return whether the assumptions allow a start, and a state with a row of an input."""
         if not self._claims.guidance.opaque:
             return any(self._is_possible(input_, size) for size in SIZES)

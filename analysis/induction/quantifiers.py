@@ -28,7 +28,9 @@ def universal_formula(variables: Sequence[Term], body: Term, asked: Sequence[Ter
         *_required_subformulas(parse_term(body.text)),
         *(parse_term(term.text) for term in asked),
     ]
-    trigger = [Term(text) for text in dict.fromkeys(map(_tree_text, filter(_is_pattern, premises)))]
+    trigger = [
+        Term(text) for text in dict.fromkeys(map(_tree_text, filter(_is_trigger_pattern, premises)))
+    ]
     wanted = {(term.text, True) for term in others}
     trigger = [term for term in trigger if wanted & symbol_polarities(term.text)]
     is_complete = wanted <= {use for term in trigger for use in symbol_polarities(term.text)}
@@ -51,10 +53,10 @@ def _required_subformulas(tree: Tree, holds: bool = False) -> Iterator[Tree]:
             yield tree
 
 
-def _is_pattern(tree: Tree) -> bool:
+def _is_trigger_pattern(tree: Tree) -> bool:
     """Return whether a term has only variables and the symbols of a theory."""
     if isinstance(tree, list):
-        return all(map(_is_pattern, tree))
+        return all(map(_is_trigger_pattern, tree))
     return bool(re.fullmatch(r"[fv]\d+|true|false", tree))
 
 

@@ -17,7 +17,7 @@ from bloomish.analysis.induction.sort_inference import (
     ColumnEncoding,
     Layout,
     Shape,
-    sorts_in,
+    flatten_sorts,
 )
 from bloomish.analysis.induction.theory import StepTheory, TupleSet, positive_use
 from bloomish.analysis.induction.values import (
@@ -27,9 +27,9 @@ from bloomish.analysis.induction.values import (
     UntranslatedValue,
     Value,
     ValueOperations,
-    constant,
+    encode_constant,
+    flatten_terms,
     nest_terms,
-    terms_in,
 )
 from bloomish.analysis.logic.formulas import (
     Function,
@@ -55,7 +55,7 @@ class SymbolicRows:
     has: Function
     cells: Mapping[int, Cell]
 
-    def at(self, node: Term) -> SymbolicRows:
+    def rows_at_node(self, node: Term) -> SymbolicRows:
         """Return the rows of one node, if the first column is the node."""
 
         def cell(place: int) -> Cell:
@@ -78,9 +78,9 @@ class RuleRows:
     def key(self, layout: Layout) -> list[Term]:
         """Return the terms of the plain columns."""
         pairs = zip(self.values, layout, strict=True)
-        return terms_in([value for value, column in pairs if column.form == "plain"])
+        return flatten_terms([value for value, column in pairs if column.form == "plain"])
 
-    def case(self, layout: Layout) -> TupleSet:
+    def plain_column_case(self, layout: Layout) -> TupleSet:
         """Return the plain columns of the rows."""
         return TupleSet(self.variables, self.test, self.key(layout))
 
@@ -103,7 +103,7 @@ class RelationFactory:
     def fresh_key_variables(self, layout: Layout) -> list[Term]:
         """Return new variables for the plain columns."""
         return self.theory.variables(
-            sorts_in([column.shape for column in layout if column.form == "plain"])
+            flatten_sorts([column.shape for column in layout if column.form == "plain"])
         )
 
     def as_rule_rows(self, relation: SymbolicRows) -> RuleRows:
@@ -125,14 +125,18 @@ class RelationFactory:
         cells: dict[int, Cell] = {}
         for place, column in enumerate(layout):
             if column.form in ("chain", "container"):
-                symbols = [theory.function_over(key, sort) for sort in sorts_in(column.shape)]
+                symbols = [
+                    theory.new_function_symbol(key, sort) for sort in flatten_sorts(column.shape)
+                ]
                 cells[place] = _chain_cell(column.shape, symbols)
             elif column.form == "set":
-                element = theory.variables(sorts_in(column.shape))
-                cells[place] = self._set_cell(column.shape, theory.function_over([*key, *element]))
+                element = theory.variables(flatten_sorts(column.shape))
+                cells[place] = self._set_cell(
+                    column.shape, theory.new_function_symbol([*key, *element])
+                )
             elif column.form == "hidden":
                 cells[place] = _hidden_cell(column)
-        relation = SymbolicRows(layout, theory.function_over(key), cells)
+        relation = SymbolicRows(layout, theory.new_function_symbol(key), cells)
         rows = self.as_rule_rows(relation)
         for value, column in zip(rows.values, layout, strict=True):
             typed = and_(*self._enum_constraints(value, column.declared.type))
@@ -147,7 +151,7 @@ class RelationFactory:
             for pair in zip(value, type_.items, strict=True):
                 yield from self._enum_constraints(*pair)
         elif isinstance(type_, ir.Plain) and type_.choices:
-            yield self.values.contains(constant(frozenset(type_.choices)), value)
+            yield self.values.contains(encode_constant(frozenset(type_.choices)), value)
 
     def arbitrary_relation_at_nodes(self, layout: Layout, roles: Sequence[str]) -> SymbolicRows:
         """Return a relation that may hold any rows at the nodes of some roles."""
@@ -174,7 +178,7 @@ class RelationFactory:
         self, layout: Layout, parts: Sequence[RuleRows], remote: bool = False
     ) -> SymbolicRows:
         """Return the union of `parts`.  Rows with the same key merge their lattice columns."""
-        keys = [part.case(layout) for part in parts]
+        keys = [part.plain_column_case(layout) for part in parts]
         has = self.theory.define_predicate(self.fresh_key_variables(layout), keys, remote)
         cells: dict[int, Cell] = {}
         for place, column in enumerate(layout):
@@ -185,11 +189,13 @@ class RelationFactory:
                 cells[place] = self._merged_container_value(layout, has, column, given, remote)
             elif column.form == "set":
                 elements = [
-                    rows for source in given for rows in self._elements(column.shape, *source)
+                    rows
+                    for source in given
+                    for rows in self._set_element_rows(column.shape, *source)
                 ]
                 like = [
                     *self.fresh_key_variables(layout),
-                    *self.theory.variables(sorts_in(column.shape)),
+                    *self.theory.variables(flatten_sorts(column.shape)),
                 ]
                 member = self.theory.define_predicate(like, elements, remote, lazy=True)
                 cells[place] = self._set_cell(column.shape, member)
@@ -211,16 +217,18 @@ class RelationFactory:
         """
         theory = self.theory
         key = self.fresh_key_variables(layout)
-        symbols = [theory.function_over(key, sort) for sort in sorts_in(column.shape)]
+        symbols = [theory.new_function_symbol(key, sort) for sort in flatten_sorts(column.shape)]
         cell = _chain_cell(column.shape, symbols)
-        best = [*key, *terms_in(cell(key))]
+        best = [*key, *flatten_terms(cell(key))]
         sources = (
             _extend_case(rows, given_value).membership_formula(best) for rows, given_value in given
         )
         laws = [universal_formula(key, implies(has(*key), or_(*sources)))]
         if column.rising:
             for rows, value in given:
-                bounded = self._is_below(terms_in(value), terms_in(cell(rows.terms)), column)
+                bounded = self._is_below(
+                    flatten_terms(value), flatten_terms(cell(rows.terms)), column
+                )
                 laws.append(universal_formula(rows.variables, implies(rows.test, bounded)))
         for symbol in symbols:
             theory.add_axiom(and_(*laws), positive_use(symbol), remote=remote)
@@ -246,35 +254,36 @@ class RelationFactory:
         theory = self.theory
         opaque = self.values.opaque
         key = self.fresh_key_variables(layout)
-        (sort,) = sorts_in(column.shape)
-        merge = theory.function_over(key, sort)
+        (sort,) = flatten_sorts(column.shape)
+        merge = theory.new_function_symbol(key, sort)
         laws = []
         sources = []
         for pair in given:
-            for entry_case in self._entries(*pair):
+            for entry_case in self._map_entries(*pair):
                 rows, inner, entry = entry_case
                 whole = merge(*rows.terms)
                 kept = self._is_below(entry, opaque.map_value(whole, inner), column)
                 laws.append(
                     universal_formula(
                         rows.variables,
-                        implies(rows.test, and_(opaque.contains(whole, inner), kept)),
+                        implies(rows.test, and_(opaque.membership_formula(whole, inner), kept)),
                     )
                 )
                 sources.append(_extend_case(rows, [*inner, *entry]))
         whole = merge(*key)
-        inner = terms_in(self.values.fresh_value(theory.sorts.key_sorts(sort)))
+        inner = flatten_terms(self.values.fresh_value(theory.sorts.key_sorts(sort)))
         wanted = [*key, *inner, *opaque.map_value(whole, inner)]
         was_given = or_(*(source.membership_formula(wanted) for source in sources))
         laws.append(
             universal_formula(
-                [*key, *inner], implies(and_(has(*key), opaque.contains(whole, inner)), was_given)
+                [*key, *inner],
+                implies(and_(has(*key), opaque.membership_formula(whole, inner)), was_given),
             )
         )
         # A set that merges with no other set keeps its value, and therefore its size.
         if len(given) == 1 and isinstance(given[0][1], Term) and not column.rising:
             source = _extend_case(*given[0])
-            term, other = (theory.function_over(key, sort)(*key) for _ in range(2))
+            term, other = (theory.new_function_symbol(key, sort)(*key) for _ in range(2))
             two = and_(source.membership_formula([*key, other]), not_(equal(term, other)))
             alone = and_(source.membership_formula([*key, term]), or_(equal(term, whole), two))
             laws.append(universal_formula(key, implies(has(*key), alone)))
@@ -282,7 +291,7 @@ class RelationFactory:
             theory.add_axiom(law, positive_use(merge), remote=remote)
         return lambda terms: merge(*terms)
 
-    def _entries(
+    def _map_entries(
         self, rows: TupleSet, container: Value
     ) -> Iterator[tuple[TupleSet, list[Term], list[Term]]]:
         """Yield `(case, key, value)` for the entries of a map or set.
@@ -290,15 +299,17 @@ class RelationFactory:
         `case` says for which of `rows` the entry exists.
         """
         if isinstance(container, MapLiteral):
-            yield from ((rows, terms_in(key), terms_in(value)) for key, value in container.items)
+            yield from (
+                (rows, flatten_terms(key), flatten_terms(value)) for key, value in container.items
+            )
             return
-        (whole,) = terms_in(container)
+        (whole,) = flatten_terms(container)
         opaque = self.values.opaque
-        key = terms_in(self.values.fresh_value(opaque.key_shape(whole)))
-        test = and_(rows.test, opaque.contains(whole, key))
+        key = flatten_terms(self.values.fresh_value(opaque.key_shape(whole)))
+        test = and_(rows.test, opaque.membership_formula(whole, key))
         yield TupleSet([*rows.variables, *key], test, rows.terms), key, opaque.map_value(whole, key)
 
-    def _elements(self, shape: Shape, key: TupleSet, set_: Value) -> Iterator[TupleSet]:
+    def _set_element_rows(self, shape: Shape, key: TupleSet, set_: Value) -> Iterator[TupleSet]:
         """Yield the rows `(*key, element)` for the elements of a set."""
         if isinstance(set_, SetLiteral):
             yield from (_extend_case(key, item) for item in set_.items)
@@ -306,19 +317,19 @@ class RelationFactory:
             element = self.values.fresh_value(shape)
             test = and_(key.test, self.values.contains(set_, element))
             yield _extend_case(
-                TupleSet([*key.variables, *terms_in(element)], test, key.terms), element
+                TupleSet([*key.variables, *flatten_terms(element)], test, key.terms), element
             )
 
     def _set_cell(self, shape: Shape, member: Function) -> Cell:
         return lambda key: SymbolicSet(
             shape,
             lambda element: member(*key, *element),
-            lambda: self.sizes.set_size(member, key, sorts_in(shape)),
+            lambda: self.sizes.set_size(member, key, flatten_sorts(shape)),
         )
 
 
 def _extend_case(case: TupleSet, value: Value) -> TupleSet:
-    return replace(case, terms=[*case.terms, *terms_in(value)])
+    return replace(case, terms=[*case.terms, *flatten_terms(value)])
 
 
 def _chain_cell(shape: Shape, symbols: Sequence[Function]) -> Cell:

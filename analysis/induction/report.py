@@ -47,7 +47,7 @@ SKETCH = (
 )
 
 
-def counterexample_scene(
+def counterexample_lines(
     claims: CompiledClaims, invariant: str, candidate: CounterexampleCandidate, replay: ReplayResult
 ) -> CounterexampleScene:
     """Return a counterexample as the lines of text that the report and the picture show."""
@@ -143,7 +143,7 @@ def assumption_sentences(claims: CompiledClaims) -> list[str]:
 def left_open_sentences(cluster: CompiledCluster, claims: CompiledClaims) -> list[str]:
     """Return a sentence for each thing that the proofs do not show."""
     sentences = [*claims.left_open, NO_PROGRESS]
-    if unread := ClusterModel(cluster, claims).unread_rules():
+    if unread := ClusterModel(cluster, claims).rules_outside_claims():
         places = [location_text(span) for span in unread]
         if len(unread) > MOST_NAMED_RULES:
             files = Counter(Path(span.file).name for span in unread)
@@ -176,7 +176,7 @@ def why_not_proved(answer: InvariantResult) -> str:
     return f"no proof and no small counterexample for {answer.step}" if answer.step else ""
 
 
-def text_lines(
+def report_text_lines(
     target: str, cluster: CompiledCluster, claims: CompiledClaims, proof: InductionResult
 ) -> Iterator[str]:
     """Yield the report for people."""
@@ -186,7 +186,7 @@ def text_lines(
     for answer in proof.answers:
         if answer.counterexample is not None:
             yield from ("", f"BROKEN: {answer.invariant}", *_rule_lines(answer.rule))
-            scene = counterexample_scene(claims, answer.invariant, *answer.counterexample)
+            scene = counterexample_lines(claims, answer.invariant, *answer.counterexample)
             yield f"  in a cluster of {', '.join(chain.from_iterable(scene.roles.values()))}"
             yield from _scene_lines(scene)
             yield f"  then the reference evaluator derives {', '.join(scene.violated)}"
@@ -284,6 +284,6 @@ def _answer_data(claims: CompiledClaims, answer: InvariantResult) -> dict[str, A
         data["sketch"] = vars(answer.sketch)
     if answer.counterexample is not None:
         data["counterexample"] = vars(
-            counterexample_scene(claims, answer.invariant, *answer.counterexample)
+            counterexample_lines(claims, answer.invariant, *answer.counterexample)
         )
     return data

@@ -31,7 +31,7 @@ from bloomish.analysis.induction.sort_inference import (
     Layout,
     Shape,
     Untranslatable,
-    sorts_in,
+    flatten_sorts,
 )
 from bloomish.analysis.induction.theory import TupleSet
 from bloomish.analysis.induction.values import (
@@ -41,8 +41,8 @@ from bloomish.analysis.induction.values import (
     SymbolicSet,
     UntranslatedValue,
     Value,
+    flatten_terms,
     nest_terms,
-    terms_in,
 )
 from bloomish.analysis.logic.formulas import TRUE, Sort, Term, and_, equal, implies, not_
 from bloomish.ir.variable_binding import Names, as_assignment, evaluation_order, generated_variables
@@ -61,12 +61,12 @@ def arbitrary_rows(relations: RelationFactory, layout: Layout, gap: TranslationG
 
 def arbitrary_relation(relations: RelationFactory, layout: Layout) -> SymbolicRows:
     """Return the relation of `arbitrary_rows`."""
-    for column in filter(_lacks_bottom, layout):
+    for column in filter(_cannot_encode_bottom, layout):
         relations.theory.sorts.hide_column(column)
     return relations.arbitrary_relation(layout)
 
 
-def _lacks_bottom(column: ColumnEncoding) -> bool:
+def _cannot_encode_bottom(column: ColumnEncoding) -> bool:
     """Return whether a column is a lattice whose translation cannot express the bottom value."""
     type_ = column.declared.type
     return isinstance(type_, ir.Lattice) and type_.name != "SetUnion" and column.form != "hidden"
@@ -151,9 +151,9 @@ class RuleTranslator:
                 [self._head_value(*at) for at in zip(self._rule.args, layout, strict=True)]
             )
         except Untranslatable as missing:
-            return arbitrary_rows(self._relations, layout, self._gap(str(missing)))
+            return arbitrary_rows(self._relations, layout, self._translation_gap(str(missing)))
 
-    def _gap(self, feature: str) -> TranslationGap:
+    def _translation_gap(self, feature: str) -> TranslationGap:
         return TranslationGap(self._rule.head, self._rule.span, feature)
 
     def _skip_untranslatable(self, missing: Untranslatable) -> None:
@@ -167,7 +167,7 @@ class RuleTranslator:
         variables = self._variables
         theory = self._theory
         unknown = [
-            theory.uninterpreted_term(variables, "Bool", self._gap(reason))
+            theory.uninterpreted_term(variables, "Bool", self._translation_gap(reason))
             for reason in self._missing
         ]
         test = and_(*self._tests, *unknown)
@@ -202,17 +202,19 @@ class RuleTranslator:
             except Untranslatable as missing:
                 self._bound[name] = UntranslatedValue(str(missing))
         elif isinstance(literal, ir.Condition):
-            self._require(lambda: self._expressions.translate_condition(literal.test, self._bound))
+            self._require_condition(
+                lambda: self._expressions.translate_condition(literal.test, self._bound)
+            )
         elif isinstance(literal, ir.Each):
             self._translate_each(literal)
         elif literal.negated:
-            self._require(lambda: self._negated_atom_formula(literal))
+            self._require_condition(lambda: self._negated_atom_formula(literal))
         else:
             has, pairs = self._atom_formula(literal, self._variables)
             self._tests.append(has)
-            self._unify(pairs)
+            self._unify_arguments(pairs)
 
-    def _require(self, test: Callable[[], Term]) -> None:
+    def _require_condition(self, test: Callable[[], Term]) -> None:
         try:
             self._tests.append(test())
         except Untranslatable as missing:
@@ -237,7 +239,7 @@ class RuleTranslator:
         is_exact = isinstance(column, Term) and values.kind(column) in ("str", "Any")
         return values.is_any(given) and not is_exact
 
-    def _unify(self, pairs: Sequence[tuple[ir.Expr, Value]]) -> None:
+    def _unify_arguments(self, pairs: Sequence[tuple[ir.Expr, Value]]) -> None:
         """Bind the arguments that are new variables, and compare the others."""
         compared = []
         for arg, value in pairs:
@@ -281,8 +283,8 @@ class RuleTranslator:
                 pairs.append((arg, value := self._here))
             elif (value := self._argument_value(arg, column.shape)) is None:
                 pairs.append((arg, value := self._values.fresh_value(column.shape)))
-                variables += terms_in(value)
-            key += terms_in(value)
+                variables += flatten_terms(value)
+            key += flatten_terms(value)
         pairs += [(atom.args[place], cell(key)) for place, cell in relation.cells.items()]
         return relation.has(*key), pairs
 
@@ -302,27 +304,28 @@ class RuleTranslator:
         item, *entry = literal.items
         is_map = isinstance(whole, Term) and bool(values.sorts.map_value_sorts(whole.sort))
         if isinstance(whole, Term) and (is_map or values.is_any(whole)):
-            source = SymbolicSet(opaque.key_shape(whole), partial(opaque.contains, whole))
+            source = SymbolicSet(opaque.key_shape(whole), partial(opaque.membership_formula, whole))
         if not isinstance(source, SymbolicSet) or len(entry) != is_map:
             raise Untranslatable("this `each`, which is over no set, no map and no `Any`")
         shapes = [
             source.shape,
-            *(values.sorts.map_value_sorts(terms_in(whole)[0].sort) for _ in entry),
+            *(values.sorts.map_value_sorts(flatten_terms(whole)[0].sort) for _ in entry),
         ]
         for expr, shape in zip(literal.items, shapes, strict=True):
             is_loose = isinstance(expr, ir.Const) and not isinstance(expr.value, str)
             if is_loose and any(
-                values.sorts.is_any(sort) or sort in values.sorts.wholes for sort in sorts_in(shape)
+                values.sorts.is_any(sort) or sort in values.sorts.wholes
+                for sort in flatten_sorts(shape)
             ):
                 raise Untranslatable("a constant in `each` over values of type Any")  # 1 == 1.0
         if (element := self._argument_value(item, source.shape)) is None:
             element = self._values.fresh_value(source.shape)
-            self._variables += terms_in(element)
-            self._unify([(item, element)])
-        self._tests.append(source.has(terms_in(element)))
+            self._variables += flatten_terms(element)
+            self._unify_arguments([(item, element)])
+        self._tests.append(source.has(flatten_terms(element)))
         if entry and isinstance(whole, Term):
-            terms = opaque.map_value(whole, terms_in(element))
-            self._unify(
+            terms = opaque.map_value(whole, flatten_terms(element))
+            self._unify_arguments(
                 [(entry[0], nest_terms(values.sorts.map_value_sorts(whole.sort), iter(terms)))]
             )
 
@@ -338,8 +341,8 @@ class RuleTranslator:
             for variable in self._variables
             if (variable.text, True) in symbol_polarities(computed.text)
         ]
-        box = self._theory.function_over(used, sort)(*used)
-        self._boxes.append((box, equal(self._theory.rank(sort)(box), computed)))
+        box = self._theory.new_function_symbol(used, sort)(*used)
+        self._boxes.append((box, equal(self._theory.rank_function(sort)(box), computed)))
         return box
 
     def _as_column_value(self, value: Value, column: ColumnEncoding) -> Value:
@@ -366,7 +369,7 @@ class RuleTranslator:
 
         A set is treated as a map whose values are empty.
         """
-        (sort,) = sorts_in(column.shape)
+        (sort,) = flatten_sorts(column.shape)
         sorts = self._theory.sorts
         keys = sorts.key_sorts(sort)
         entries = sorts.map_value_sorts(sort)
@@ -380,25 +383,25 @@ class RuleTranslator:
         if column.form == "hidden":
             return hidden_column_value(column)
         if isinstance(arg, ir.Aggregate):  # `index` keeps a row for each match
-            return self._any_value(column, Untranslatable("`index`"))
+            return self._unknown_value_per_match(column, Untranslatable("`index`"))
         try:
             return self._as_column_value(
                 self._expressions.translate_value(arg, self._bound), column
             )
         except Untranslatable as missing:
-            return self._any_value(column, missing)
+            return self._unknown_value_per_match(column, missing)
 
-    def _any_value(self, column: ColumnEncoding, missing: Untranslatable) -> Value:
+    def _unknown_value_per_match(self, column: ColumnEncoding, missing: Untranslatable) -> Value:
         """Return an unknown value for each match.  It may be None, which derives no row."""
         if column.form == "set":
             raise missing
         self._skip_untranslatable(missing)
-        if _lacks_bottom(column):
+        if _cannot_encode_bottom(column):
             self._theory.sorts.hide_column(column)
-        gap = self._gap(str(missing))
+        gap = self._translation_gap(str(missing))
         terms = (
             self._theory.uninterpreted_term(self._variables, sort, gap)
-            for sort in sorts_in(column.shape)
+            for sort in flatten_sorts(column.shape)
         )
         return nest_terms(column.shape, terms)
 
@@ -415,7 +418,7 @@ class RuleTranslator:
                 if column.form not in ("plain", "chain"):
                     raise Untranslatable("a group with a lattice in it")
                 group[place] = self._head_value(arg, column)
-        key = terms_in(list(group.values()))
+        key = flatten_terms(list(group.values()))
         merging = [
             self._aggregate_lattice(arg, column, key)
             if isinstance(arg, ir.Aggregate)
@@ -437,7 +440,9 @@ class RuleTranslator:
             ]
         )
         for place, items in enumerate(collected):
-            self._limit_items(rows, place, terms_in([groups.values[at] for at in group]), items)
+            self._constrain_collected_items(
+                rows, place, flatten_terms([groups.values[at] for at in group]), items
+            )
         return rows
 
     def _collected_items(
@@ -450,20 +455,20 @@ class RuleTranslator:
             return None
         try:
             value = self._expressions.lazy_translator().translate_value(arg.value, self._bound)
-            item = terms_in(self._values.coerce_to_shape(value, column.shape))
+            item = flatten_terms(self._values.coerce_to_shape(value, column.shape))
         except Untranslatable:
             return None
         return TupleSet(self._variables, and_(*self._tests), [*group, *item])
 
-    def _limit_items(
+    def _constrain_collected_items(
         self, rows: RuleRows, place: int, group: Sequence[Term], items: TupleSet | None
     ) -> None:
         """State that the result of `collect` at `place` has only the items of its group."""
         if items is None or self._theory.bounds is not None:  # it has too few tuples: see `opaque`
             return
-        (whole,) = terms_in(rows.values[place])
-        item = self._theory.variable(whole.sort)
-        is_inside = and_(rows.test, self._values.opaque.contains(whole, [item]))
+        (whole,) = flatten_terms(rows.values[place])
+        item = self._theory.new_variable(whole.sort)
+        is_inside = and_(rows.test, self._values.opaque.membership_formula(whole, [item]))
         law = universal_formula(
             [*rows.variables, item], implies(is_inside, items.membership_formula([*group, item]))
         )
@@ -482,7 +487,7 @@ class RuleTranslator:
                     key = "collect", self._rosters[name], _tuple_shape(value, node)
                     items = self._collected_items(arg, layout[0], ())
                     rows = self._done([self._theory.unknown(key, (), shape)])
-                    self._limit_items(RuleRows((), TRUE, rows.values), 0, (), items)
+                    self._constrain_collected_items(RuleRows((), TRUE, rows.values), 0, (), items)
                     return rows
         return None
 
@@ -502,7 +507,7 @@ class RuleTranslator:
         else:
             value = self._expressions.translate_value(arg.value, self._bound)
         if arg.name == "count":
-            counted = terms_in(value)
+            counted = flatten_terms(value)
             if any(term.sort in NUMERIC for term in counted):
                 raise Untranslatable("`count` of computed numbers")
             shape: Shape = [term.sort for term in counted]
@@ -512,10 +517,10 @@ class RuleTranslator:
             "max",
         ):
             raise Untranslatable("the order of Any")  # `min_` and `max_` skip None
-        compared = terms_in(value)
+        compared = flatten_terms(value)
         if arg.by is not None:
             compared = [
-                *terms_in(self._expressions.translate_value(arg.by, self._bound)),
+                *flatten_terms(self._expressions.translate_value(arg.by, self._bound)),
                 *compared,
             ]
         if any(term.sort == "Real" for term in compared):
@@ -528,8 +533,10 @@ class RuleTranslator:
         if column.form == "hidden":
             return merged
         if isinstance(merged, UntranslatedValue):
-            return self._any_value(column, Untranslatable(f"`{arg.name}`"))
+            return self._unknown_value_per_match(column, Untranslatable(f"`{arg.name}`"))
         if isinstance(merged, SymbolicSet) and merged.size is not None:
             return self._as_column_value(merged.size(), column)
-        terms = terms_in(merged)
-        return nest_terms(column.shape, iter(terms[len(terms) - len(sorts_in(column.shape)) :]))
+        terms = flatten_terms(merged)
+        return nest_terms(
+            column.shape, iter(terms[len(terms) - len(flatten_sorts(column.shape)) :])
+        )

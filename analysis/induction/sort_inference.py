@@ -56,10 +56,10 @@ Layout = tuple[ColumnEncoding, ...]
 NODE_COLUMN = ColumnEncoding("plain", NODE, ir.Column("node", ir.Plain("Address"), key=True))
 
 
-def sorts_in(shape: Shape) -> list[Sort]:
+def flatten_sorts(shape: Shape) -> list[Sort]:
     """Return the sorts of a shape, from left to right."""
     if isinstance(shape, list):
-        return [sort for item in shape for sort in sorts_in(item)]
+        return [sort for item in shape for sort in flatten_sorts(item)]
     return [shape]
 
 
@@ -86,21 +86,21 @@ class InferredSorts:
         """Return the type of a sort's values, as text.  An Address counts as a str."""
         return self._kinds[sort]
 
-    def _root(self, sort: Sort) -> Sort:
+    def _root_sort(self, sort: Sort) -> Sort:
         while sort in self._merged_into:
             sort = self._merged_into[sort]
         return sort
 
     def all_sorts(self) -> list[Sort]:
         """Return the sorts that a question must declare."""
-        return list(dict.fromkeys(map(self._root, (NODE, *self._by_place.values()))))
+        return list(dict.fromkeys(map(self._root_sort, (NODE, *self._by_place.values()))))
 
-    def shape(self, place: Hashable, type_: ir.Type) -> Shape:
+    def shape_of_type(self, place: Hashable, type_: ir.Type) -> Shape:
         """Return the sorts of the values of a type at some place."""
         if isinstance(type_, ir.TupleOf) and type_ in self._opaque:
             return self._opaque_sort(type_)
         if isinstance(type_, ir.TupleOf):
-            return [self.shape((place, at), item) for at, item in enumerate(type_.items)]
+            return [self.shape_of_type((place, at), item) for at, item in enumerate(type_.items)]
         kind = type_.name if isinstance(type_, ir.Plain) and not type_.of else type_text(type_)
         if kind in ("bool", "Address"):
             return "Bool" if kind == "bool" else NODE
@@ -110,10 +110,10 @@ class InferredSorts:
         if place not in self._by_place:
             sort = self._by_place[place] = cast(Sort, f"S{len(self._by_place)}")
             self._kinds[sort] = kind
-        return self._root(self._by_place[place])
+        return self._root_sort(self._by_place[place])
 
     @property
-    def any(self) -> Sort:
+    def any_sort(self) -> Sort:
         """The one sort of all values of type `Any`."""
         return self._sort(ANY, "Any")
 
@@ -121,7 +121,7 @@ class InferredSorts:
         """Return whether a sort is that of `Any`."""
         return sort == self._by_place.get(ANY)
 
-    def inside_any(self, kind: str) -> Sort:
+    def sort_inside_any(self, kind: str) -> Sort:
         """Return the sort for values of type `kind` that are put into or read from an `Any`."""
         return (
             "Bool"
@@ -143,13 +143,13 @@ class InferredSorts:
     def field_sorts(self, sort: Sort) -> list[Shape]:
         """Return the sorts of the fields of a record; none for any other sort."""
         items = type_.items if isinstance(type_ := self.type_of(sort), ir.TupleOf) else ()
-        return [self.shape(("field", sort, at), item) for at, item in enumerate(items)]
+        return [self.shape_of_type(("field", sort, at), item) for at, item in enumerate(items)]
 
     def key_sorts(self, sort: Sort) -> Shape:
         """Return the sorts of the elements of a set, or of the keys of a map."""
         if not isinstance(type_ := self.type_of(sort), ir.Lattice):
             raise Untranslatable(f"the elements of a {self.kind(sort)}")
-        return self.shape(("key", sort), type_.args[0])
+        return self.shape_of_type(("key", sort), type_.args[0])
 
     def map_value_sorts(self, sort: Sort) -> Shape:
         """Return the sorts of the values of a map; none for any other sort."""
@@ -175,13 +175,15 @@ class InferredSorts:
         """
         if isinstance(type_, ir.Lattice) and type_.name == "Lex":
             return [self._chain_sorts((place, at), part) for at, part in enumerate(type_.args)]
-        return self.shape(place, chain_carrier(type_) or type_)
+        return self.shape_of_type(place, chain_carrier(type_) or type_)
 
-    def unify(self, left: Sort, right: Sort) -> None:
+    def unify_sorts(self, left: Sort, right: Sort) -> None:
         """Make two sorts the same."""
         if self.kind(left) != self.kind(right):
             raise Untranslatable(f"a {self.kind(left)} that meets a {self.kind(right)}")
-        first, second = sorted((self._root(left), self._root(right)))  # `NODE` comes first
+        first, second = sorted(
+            (self._root_sort(left), self._root_sort(right))
+        )  # `NODE` comes first
         if first != second:
             self._merged_into[second] = first
             self.version += 1
@@ -190,17 +192,17 @@ class InferredSorts:
         """Remember that a rule names a value of this sort."""
         self._constants[sort, value] = None
 
-    def note_ordered(self, sort: Sort) -> None:
+    def mark_sort_ordered(self, sort: Sort) -> None:
         """Remember that a rule looks at the order of a sort, or names one of its values."""
         self._ordered.add(sort)
 
     def is_ordered(self, sort: Sort) -> bool:
-        """Return whether `note_ordered` was called for a sort."""
-        return sort in map(self._root, self._ordered)
+        """Return whether `mark_sort_ordered` was called for a sort."""
+        return sort in map(self._root_sort, self._ordered)
 
     def constant_count(self, sort: Sort) -> int:
         """Return how many values of a sort the rules name."""
-        return len({value for other, value in self._constants if self._root(other) == sort})
+        return len({value for other, value in self._constants if self._root_sort(other) == sort})
 
     def hide_column(self, column: ColumnEncoding) -> None:
         """Hide a lattice column that may hold a bottom, which the translation cannot express."""
@@ -212,25 +214,25 @@ class InferredSorts:
         """Return the translation of a column of a collection in which lattices merge."""
         type_ = declared.type
         if not isinstance(type_, ir.Lattice):
-            return ColumnEncoding("plain", self.shape(place, type_), declared, place)
+            return ColumnEncoding("plain", self.shape_of_type(place, type_), declared, place)
         if _is_set(type_):
             if type_ in self._opaque:
                 return ColumnEncoding("container", self._opaque_sort(type_), declared, place)
-            return ColumnEncoding("set", self.shape(place, type_.args[0]), declared, place)
+            return ColumnEncoding("set", self.shape_of_type(place, type_.args[0]), declared, place)
         if place not in self._hidden:
             if self._is_map(type_):
                 rising = tuple(self._order_directions(type_.args[1]))
                 return ColumnEncoding(
                     "container", self._opaque_sort(type_), declared, place, rising
                 )
-            if self._is_chain(type_):
+            if self._is_totally_ordered_lattice(type_):
                 rising = tuple(self._order_directions(type_))
                 return ColumnEncoding(
                     "chain", self._chain_sorts(place, type_), declared, place, rising
                 )
         return ColumnEncoding("hidden", [], declared, place)
 
-    def _is_chain(self, type_: ir.Type) -> bool:
+    def _is_totally_ordered_lattice(self, type_: ir.Type) -> bool:
         """Return whether a type is a totally ordered lattice whose order can be translated.
 
         A `Max` or `Min` of `Any` is not, because an `Any` may be the lattice's bottom value.
@@ -239,7 +241,7 @@ class InferredSorts:
             case ir.Lattice("Max" | "Min", (inner,)):
                 return inner != ANY and self._is_comparable(inner)
             case ir.Lattice("Lex", parts):
-                return all(map(self._is_chain, parts))
+                return all(map(self._is_totally_ordered_lattice, parts))
         return type_ == ir.Lattice("Bool")
 
     def _is_comparable(self, type_: ir.Type) -> bool:
@@ -255,7 +257,9 @@ class InferredSorts:
         """
         match type_:
             case ir.Lattice("MapUnion", (key, ir.Lattice(name) as value)):
-                return name != "Bool" and not has_any(key) and self._is_chain(value)
+                return (
+                    name != "Bool" and not has_any(key) and self._is_totally_ordered_lattice(value)
+                )
         return False
 
     def _order_directions(self, type_: ir.Type, up: bool = True) -> Iterator[bool]:

@@ -100,9 +100,9 @@ class StepTheory(Theory):
         """Maps each defined predicate to its twin, which replaces it wherever a formula needs it to
         be true.  See `define_predicate`."""
 
-    def variable(self, sort: Sort = "Real") -> Term:
+    def new_variable(self, sort: Sort = "Real") -> Term:
         """Return a new variable, and remember its sort."""
-        new = super().variable(sort)
+        new = super().new_variable(sort)
         self.variable_sorts[new.text] = sort
         return new
 
@@ -129,7 +129,7 @@ class StepTheory(Theory):
 
         A focused question derives a `lazy` predicate only for the terms that it asks about.
         """
-        has = demanded = self.function_over(like)
+        has = demanded = self.new_function_symbol(like)
         uses = frozenset([negative_use(has)])
         for case in cases:
             head = has(*case.terms)
@@ -142,7 +142,7 @@ class StepTheory(Theory):
                     Axiom(universal_formula(case.variables, derived, [head]), uses, remote)
                 )
         if self.bounds is None:
-            demanded = self.function_over(like)
+            demanded = self.new_function_symbol(like)
             self._demanded[has().text] = demanded().text
             same = universal_formula(like, implies(demanded(*like), has(*like)))
             self.known.append(Axiom(same, frozenset([positive_use(demanded)])))
@@ -161,7 +161,7 @@ class StepTheory(Theory):
         """
         return rename_required_predicates(formula, holds, self._demanded)
 
-    def function_over(self, arguments: Sequence[Term], result: Sort = "Bool") -> Function:
+    def new_function_symbol(self, arguments: Sequence[Term], result: Sort = "Bool") -> Function:
         """Return a new function symbol whose parameters have the sorts of `arguments`."""
         return self.function((term.sort for term in arguments), result)
 
@@ -169,7 +169,7 @@ class StepTheory(Theory):
         self, arguments: Sequence[Term], result: Sort, gap: TranslationGap
     ) -> Term:
         """Return a new symbol of which nothing is known, applied to arguments."""
-        symbol = self.function_over(arguments, result)
+        symbol = self.new_function_symbol(arguments, result)
         self.gaps[symbol().text] = gap
         return symbol(*arguments)
 
@@ -177,46 +177,46 @@ class StepTheory(Theory):
         """Return the predicate that holds of the nodes of a role."""
         return self.function([NODE], "Bool", key=("role", name))
 
-    def elements(self, sort: Sort) -> list[Term]:
+    def sort_values(self, sort: Sort) -> list[Term]:
         """Return all values of a sort, in ascending order.  The theory must have bounds."""
         assert self.bounds is not None
         if sort == "Bool":
             return [FALSE, TRUE]
         return [Term(f"{sort}_{place}", sort) for place in range(self.bounds[sort])]
 
-    def rank(self, sort: Sort) -> Function:
+    def rank_function(self, sort: Sort) -> Function:
         """Return the function that numbers the values of a sort.  An int is its own number."""
         if sort not in self.ranks:
-            self.sorts.note_ordered(sort)
+            self.sorts.mark_sort_ordered(sort)
             rank = self.ranks[sort] = self.function([sort], "Int")
             if self.bounds is None:
-                term = self.variable(sort)
+                term = self.new_variable(sort)
                 inverse = self.function(["Int"], sort)
                 self.add_axiom(
                     forall([term], equal(inverse(rank(term)), term), [rank(term)]),
                     positive_use(rank),
                 )
             elif self.sorts.kind(sort) == "int":
-                for low, high in pairwise(self.elements(sort)):
+                for low, high in pairwise(self.sort_values(sort)):
                     self.add_axiom(compare("<", rank(low), rank(high)))
             else:
-                for place, element in enumerate(self.elements(sort)):
+                for place, element in enumerate(self.sort_values(sort)):
                     self.add_axiom(equal(rank(element), number(place, "Int")))
         return self.ranks[sort]
 
-    def literal(self, value: Any, sort: Sort) -> Term:
+    def literal_constant(self, value: Any, sort: Sort) -> Term:
         """Return the constant of `sort` that stands for the Python `value` in a rule."""
         self.sorts.note_constant(sort, value)
         others = self.literals.setdefault(sort, {})
         if value not in others:
             new = self.function((), sort)
-            rank = self.rank(sort)
+            rank = self.rank_function(sort)
             if isinstance(value, int):
                 self.add_axiom(
                     equal(rank(new()), number(value, "Int")), positive_use(new), positive_use(rank)
                 )
             elif value == "":
-                term = self.variable(sort)
+                term = self.new_variable(sort)
                 least = forall([term], compare("<=", rank(new()), rank(term)))
                 self.add_axiom(least, positive_use(new), positive_use(rank))
             for other, old in others.items():
@@ -236,14 +236,14 @@ class StepTheory(Theory):
 
         The variables in `free` become constants.
         """
-        sorts = map(self._declaration, self.sorts.all_sorts())
+        sorts = map(self._sort_declaration, self.sorts.all_sorts())
         constants = (f"(declare-const {term.text} {term.sort})" for term in free)
         return "\n".join((*sorts, *constants, super().script(formulas)))
 
-    def _declaration(self, sort: Sort) -> str:
+    def _sort_declaration(self, sort: Sort) -> str:
         if self.bounds is None:
             return f"(declare-sort {sort} 0)"
-        values = " ".join(f"({element.text})" for element in self.elements(sort))
+        values = " ".join(f"({element.text})" for element in self.sort_values(sort))
         return f"(declare-datatype {sort} ({values}))"
 
     def goal_with_axioms(self, goal: Term, premises: Sequence[Term], focused: bool) -> list[Term]:

@@ -46,7 +46,7 @@ class TickTranslator:
         """Reuse the translations of the collections `names` from another moment."""
         self._now |= {name: other.current_rows(name) for name in names}
 
-    def scratches(self) -> dict[str, SymbolicRows]:
+    def translated_scratches(self) -> dict[str, SymbolicRows]:
         """Return the scratches that were translated so far."""
         collections = self._part.collections
         return {
@@ -66,27 +66,27 @@ class TickTranslator:
         relations = self._relations
         if collection.kind == "roster":
             return SymbolicRows(
-                self._part.layout(name), relations.theory.role_predicate(collection.role), {}
+                self._part.column_layout(name), relations.theory.role_predicate(collection.role), {}
             )
         if name in self._part.arbitrary:
-            return arbitrary_relation(relations, self._part.layout(name))
+            return arbitrary_relation(relations, self._part.column_layout(name))
         given = self._given(collection)
-        parts = [rows for _, rows in self.contributions(name)]
+        parts = [rows for _, rows in self.derived_rows(name)]
         if given is None:
-            return self._union(name, parts)
-        return self._union(name, [relations.as_rule_rows(given), *parts]) if parts else given
+            return self._union_rows(name, parts)
+        return self._union_rows(name, [relations.as_rule_rows(given), *parts]) if parts else given
 
-    def contributions(self, name: str) -> Iterator[tuple[ir.Span, RuleRows]]:
+    def derived_rows(self, name: str) -> Iterator[tuple[ir.Span, RuleRows]]:
         """Yield the rows that rules and facts add to a collection in this tick."""
         part = self._part
-        layout = self._part.layout(name)
+        layout = self._part.column_layout(name)
         is_table = part.collections[name].kind == "table"
         for rule in part.rules(name, "<="):
             if rule.name in part.recursive:
                 yield rule.span, self._arbitrary_rows(name, rule.span, "recursion")
             else:
                 yield rule.span, self.rows_derived_by(rule, layout)
-        if not is_table and not part.is_staged(name):
+        if not is_table and not part.exposes_staged_rows(name):
             for rule in part.rules(name, "<+"):
                 yield (
                     rule.span,
@@ -102,7 +102,7 @@ class TickTranslator:
 
     def _arbitrary_rows(self, name: str, span: ir.Span, feature: str) -> RuleRows:
         return arbitrary_rows(
-            self._relations, self._part.layout(name), TranslationGap(name, span, feature)
+            self._relations, self._part.column_layout(name), TranslationGap(name, span, feature)
         )
 
     def _fact_rows(self, name: str) -> Iterator[tuple[ir.Span, RuleRows]]:
@@ -110,7 +110,7 @@ class TickTranslator:
             if facts.collection == name and facts.at is None:
                 for row in facts.rows:
                     rule = ir.Rule("", name, tuple(map(ir.Const, row)), "<=", (), span=facts.span)
-                    yield facts.span, self.rows_derived_by(rule, self._part.layout(name))
+                    yield facts.span, self.rows_derived_by(rule, self._part.column_layout(name))
 
     def rows_derived_by(self, rule: ir.Rule, layout: Layout, *also: ir.Literal) -> RuleRows:
         """Return the rows that a rule derives.  `also` are further literals of its body."""
@@ -121,10 +121,14 @@ class TickTranslator:
 
     def initial_rows(self, name: str) -> SymbolicRows:
         """Return the rows with which a table begins.  No rows are staged at first."""
-        parts = [] if self._part.is_staged(name) else [rows for _, rows in self._fact_rows(name)]
-        return self._relations.union(self._part.layout(name), parts)
+        parts = (
+            []
+            if self._part.exposes_staged_rows(name)
+            else [rows for _, rows in self._fact_rows(name)]
+        )
+        return self._relations.union(self._part.column_layout(name), parts)
 
-    def next(self, name: str) -> SymbolicRows:
+    def next_tick_rows(self, name: str) -> SymbolicRows:
         """Return the rows with which a table, or a scratch, begins the next tick."""
         if name not in self._next:
             self._next[name] = self._rows_after_updates(name)
@@ -133,10 +137,10 @@ class TickTranslator:
     def _rows_after_updates(self, name: str) -> SymbolicRows:
         part = self._part
         relations = self._relations
-        layout = self._part.layout(name)
+        layout = self._part.column_layout(name)
         inserted = [self.rows_derived_by(rule, layout) for rule in part.rules(name, "<+")]
-        if part.is_staged(name):
-            return self._union(name, inserted)
+        if part.exposes_staged_rows(name):
+            return self._union_rows(name, inserted)
         replacing = [self.rows_derived_by(rule, layout) for rule in part.rules(name, "<+-")]
         deleted = [self._deleted_rows(rule) for rule in part.rules(name, "<-")]
         if not (inserted or replacing or deleted):
@@ -148,16 +152,16 @@ class TickTranslator:
                     column if column.declared.key or not is_key else replace(column, form="hidden")
                     for column in layout
                 )
-                keys = [rows.case(columns) for rows in leaving]
+                keys = [rows.plain_column_case(columns) for rows in leaving]
                 gone = relations.theory.define_predicate(
                     relations.fresh_key_variables(columns), keys, remote=False
                 )
                 kept = replace(kept, test=and_(kept.test, not_(gone(*kept.key(columns)))))
-        return self._union(name, [kept, *inserted, *replacing])
+        return self._union_rows(name, [kept, *inserted, *replacing])
 
     def _deleted_rows(self, rule: ir.Rule) -> RuleRows:
         """Return the rows that `<-` deletes.  All columns must match, including lattice columns."""
-        layout = self._part.layout(rule.head)
+        layout = self._part.column_layout(rule.head)
         keys = tuple(
             column if column.form == "plain" else replace(column, form="hidden")
             for column in layout
@@ -171,10 +175,10 @@ class TickTranslator:
             )
         return self.rows_derived_by(rule, keys, ir.Atom(rule.head, args))
 
-    def _union(self, name: str, parts: list[RuleRows]) -> SymbolicRows:
+    def _union_rows(self, name: str, parts: list[RuleRows]) -> SymbolicRows:
         relations = self._relations
         remote = name in self._part.remote
-        relation = relations.union(self._part.layout(name), parts, remote)
+        relation = relations.union(self._part.column_layout(name), parts, remote)
         # A tick with a key conflict fails, so it is no step.
         if self._here is not None and (unique := relations.one_row_per_key(relation)) != TRUE:
             relations.theory.add_axiom(unique, positive_use(relation.has), remote=remote)

@@ -20,15 +20,15 @@ from bloomish.analysis.induction.relations import (
 )
 from bloomish.analysis.induction.result import StepKind, TranslationGap
 from bloomish.analysis.induction.rule_translation import arbitrary_rows
-from bloomish.analysis.induction.sort_inference import NODE, Layout, Untranslatable, sorts_in
+from bloomish.analysis.induction.sort_inference import NODE, Layout, Untranslatable, flatten_sorts
 from bloomish.analysis.induction.theory import StepTheory, TupleSet, negative_use, positive_use
 from bloomish.analysis.induction.tick_translation import RowSource, TickTranslator
 from bloomish.analysis.induction.values import (
     SymbolicSet,
     UntranslatedValue,
     Value,
+    flatten_terms,
     nest_terms,
-    terms_in,
 )
 from bloomish.analysis.logic.formulas import (
     TRUE,
@@ -122,7 +122,7 @@ class Transition:
             name for name, collection in judge.collections.items() if collection.kind == "table"
         ]
         self.before |= {
-            name: self.relations.arbitrary_relation(judge.layout(name)) for name in tables
+            name: self.relations.arbitrary_relation(judge.column_layout(name)) for name in tables
         }
         called = self.calls.relations
         earlier = self._tick_translator(
@@ -131,10 +131,10 @@ class Transition:
         later = self._tick_translator(
             judge, lambda collection: (called | self.after).get(collection.name), None
         )
-        self.after = self.before | dict(self._observed_after(whole))
+        self.after = self.before | dict(self._observed_collections_after_step(whole))
         for name in tables:
             self.after[name] = (
-                earlier.initial_rows(name) if step.kind == "start" else earlier.next(name)
+                earlier.initial_rows(name) if step.kind == "start" else earlier.next_tick_rows(name)
             )
         changed = {name for name in self.before if self.before[name] is not self.after[name]}
         same = [
@@ -145,7 +145,7 @@ class Transition:
         later.reuse_translations(earlier, same)
 
         self.violations = {
-            name: list(earlier.contributions(name)) for name in system.claims.statements
+            name: list(earlier.derived_rows(name)) for name in system.claims.statements
         }
         """For each invariant and assumption: the rows that its rules derive before the step."""
         self.holds = {name: _no_rows_formula(rules) for name, rules in self.violations.items()}
@@ -174,7 +174,7 @@ class Transition:
             InvariantGoal(name, rule, existential_formula(rows.variables, rows.test), rows)
             for name in system.claims.invariants
             if name not in same or step.kind == "start"
-            for rule, rows in later.contributions(name)
+            for rule, rows in later.derived_rows(name)
         ]
         self.relations.sizes.add_axioms()
         self.relations.values.add_axioms()
@@ -192,7 +192,7 @@ class Transition:
     def _role_axioms(self) -> Iterator[Term]:
         """Yield the formulas that each role has a node, and that no node has two roles."""
         theory = self.theory
-        node = self.theory.variable(NODE)
+        node = self.theory.new_variable(NODE)
         for role in self.system.roles:
             yield theory.role_predicate(role)(
                 self.here if role == self.step.role else theory.constant(NODE)
@@ -215,7 +215,7 @@ class Transition:
                 part.event_layout(name), list(observed.sources)
             )
         return self._with_key_axiom(
-            relations.arbitrary_relation_at_nodes(part.layout(name), list(observed.sources))
+            relations.arbitrary_relation_at_nodes(part.column_layout(name), list(observed.sources))
         )
 
     def _with_key_axiom(self, relation: SymbolicRows) -> SymbolicRows:
@@ -227,11 +227,11 @@ class Transition:
         part = self.system.roles[self.step.role]
         name = collection.name
         observed = part.observed.get(name)
-        if collection.kind == "table" or part.is_staged(name):
+        if collection.kind == "table" or part.exposes_staged_rows(name):
             if observed is not None:
-                return self.before[observed.name].at(self.here)
+                return self.before[observed.name].rows_at_node(self.here)
             self.local[name] = self._with_key_axiom(
-                self.relations.arbitrary_relation(part.layout(name))
+                self.relations.arbitrary_relation(part.column_layout(name))
             )
             return self.local[name]
         if collection.kind not in ("channel", "input", "periodic"):
@@ -247,12 +247,14 @@ class Transition:
                 positive_use(batch.has),
             )
         if _has_container(part, name):
-            return self.relations.union(part.layout(name), [self.relations.as_rule_rows(batch)])
+            return self.relations.union(
+                part.column_layout(name), [self.relations.as_rule_rows(batch)]
+            )
         return self._with_key_axiom(batch)
 
     # ------------------------------------------------------------- after the step
 
-    def _observed_after(self, whole: bool) -> Iterator[tuple[str, SymbolicRows]]:
+    def _observed_collections_after_step(self, whole: bool) -> Iterator[tuple[str, SymbolicRows]]:
         """Yield the observed collections that the step may change."""
         if self.step.kind == "start":
             yield from (
@@ -274,21 +276,21 @@ class Transition:
                 old = self.before[observed.name]
                 parts = [self.relations.as_rule_rows(old), *events]
                 yield observed.name, self.relations.union(old.layout, parts)
-        self.scratches = tick.scratches()
+        self.scratches = tick.translated_scratches()
         if not whole or self.step.kind != "tick":
             return
         for name, collection in part.collections.items():
             tick.current_rows(name)
             self._sent_rows(tick, name)
             if collection.kind == "table":
-                tick.next(name)
+                tick.next_tick_rows(name)
                 tick.initial_rows(name)
 
     def _initial_rows(self, observed: ObservedCollection) -> SymbolicRows:
         parts = []
         if observed.kind == "table":
             for role, name in observed.sources.items():
-                node = self.theory.variable(NODE)
+                node = self.theory.new_variable(NODE)
                 moment = self._tick_translator(self.system.roles[role], lambda _: None, node)
                 rows = self.relations.as_rule_rows(moment.initial_rows(name))
                 test = and_(self.theory.role_predicate(role)(node), rows.test)
@@ -306,13 +308,17 @@ class Transition:
         if observed.view == "synced":
             return self._table_on_disk(tick, observed, name) if self.step.kind == "tick" else None
         if self.step.kind == "tick":
-            return tick.next(name) if part.is_derived(name) or part.is_staged(name) else None
+            return (
+                tick.next_tick_rows(name)
+                if part.can_change_in_tick(name) or part.exposes_staged_rows(name)
+                else None
+            )
         if (synced := self.system.claims.twin(observed, "synced")) is not None:
-            return self.before[synced.name].at(self.here)
+            return self.before[synced.name].rows_at_node(self.here)
         if name in regained_tables(part.source.program):
             gap = TranslationGap(name, collection.span, "a table that a crash may cut short")
-            rows = arbitrary_rows(self.relations, part.layout(name), gap)
-            return self.relations.union(part.layout(name), [rows])
+            rows = arbitrary_rows(self.relations, part.column_layout(name), gap)
+            return self.relations.union(part.column_layout(name), [rows])
         return None if collection.durable else tick.initial_rows(name)
 
     def _table_on_disk(
@@ -334,19 +340,23 @@ class Transition:
                     and part.collections[table].durable
                     and table not in regained
                 ):
-                    both = self.before[shown.name].at(self.here), tick.next(table)
+                    both = (
+                        self.before[shown.name].rows_at_node(self.here),
+                        tick.next_tick_rows(table),
+                    )
                     for relation, other in permutations(both):
                         self.theory.add_axiom(
                             or_(syncs(), self._subset_formula(relation, other)), negative_use(syncs)
                         )
         new, old = map(
-            relations.as_rule_rows, (tick.next(name), self.before[observed.name].at(self.here))
+            relations.as_rule_rows,
+            (tick.next_tick_rows(name), self.before[observed.name].rows_at_node(self.here)),
         )
         parts = [
             replace(new, test=and_(syncs(), new.test)),
             replace(old, test=and_(not_(syncs()), old.test)),
         ]
-        return relations.union(part.layout(name), parts)
+        return relations.union(part.column_layout(name), parts)
 
     def _subset_formula(self, relation: SymbolicRows, other: SymbolicRows) -> Term:
         """Return the formula that each row of `relation` is in `other`, ignoring hidden columns."""
@@ -355,7 +365,7 @@ class Transition:
         same = (
             TRUE
             if relation.layout[at].form == "hidden"
-            else values.equal(cell(key), other.cells[at](key))
+            else values.equality_formula(cell(key), other.cells[at](key))
             for at, cell in relation.cells.items()
         )
         return universal_formula(key, implies(relation.has(*key), and_(other.has(*key), *same)))
@@ -394,8 +404,8 @@ class Transition:
         if column.form not in ("chain", "container") or not theory.sorts.wholes:
             return cell
         key = self.relations.fresh_key_variables(layout)
-        symbols = [theory.function_over(key, sort) for sort in sorts_in(column.shape)]
-        for symbol, term in zip(symbols, terms_in(cell(key)), strict=True):
+        symbols = [theory.new_function_symbol(key, sort) for sort in flatten_sorts(column.shape)]
+        for symbol, term in zip(symbols, flatten_terms(cell(key)), strict=True):
             triggers = (symbol, has) if column.form == "container" else (symbol,)
             for trigger in triggers:
                 theory.add_axiom(
@@ -425,7 +435,9 @@ class Transition:
         if self.step.kind != ("wipe" if observed.view == "lost" else "tick"):
             return []
         if observed.view == "lost":
-            rows = self.relations.as_rule_rows(self.before[part.observed[name].name].at(self.here))
+            rows = self.relations.as_rule_rows(
+                self.before[part.observed[name].name].rows_at_node(self.here)
+            )
             return [_as_events(replace(rows, values=[self.here, *rows.values]), layout)]
         if observed.kind == "channel" and not self.system.is_input(part, name):
             return [_as_events(rows, layout) for rows in self._sent_rows(tick, name)]
@@ -456,17 +468,19 @@ class Transition:
             return [arbitrary_rows(self.relations, layout, gap)]
         has_container = _has_container(part, name)
         parts = [
-            tick.rows_derived_by(rule, part.layout(name) if has_container else layout)
+            tick.rows_derived_by(rule, part.column_layout(name) if has_container else layout)
             for rule in rules
         ]
         if not rules or not any(
             column.form == "plain" and merged.form in ("chain", "container")
-            for column, merged in zip(layout, part.layout(name), strict=True)
+            for column, merged in zip(layout, part.column_layout(name), strict=True)
         ):
             return parts
         # Rows with the same key merge before they are sent, but events and standing sends merge
         # separately.
-        merged_rows = [self.relations.as_rule_rows(self.relations.union(part.layout(name), parts))]
+        merged_rows = [
+            self.relations.as_rule_rows(self.relations.union(part.column_layout(name), parts))
+        ]
         ephemeral = ephemeral_collections(program)
         if len({is_ephemeral(program, rule, ephemeral) for rule in rules}) == 1:
             return merged_rows
@@ -481,7 +495,9 @@ class Transition:
 
 def _has_container(part: ProgramModel, name: str) -> bool:
     """Return whether the only lattice of a collection is a container."""
-    return [column.form for column in part.layout(name) if column.form != "plain"] == ["container"]
+    return [column.form for column in part.column_layout(name) if column.form != "plain"] == [
+        "container"
+    ]
 
 
 def _as_events(rows: RuleRows, layout: Layout) -> RuleRows:
@@ -502,4 +518,4 @@ def _no_rows_formula(rules: Iterable[tuple[ir.Span, RuleRows]]) -> Term:
 
 def _invariant_formulas(moment: TickTranslator, names: Iterable[str]) -> dict[str, Term]:
     """Return for each of these invariants the formula that it has no row."""
-    return {name: _no_rows_formula(moment.contributions(name)) for name in names}
+    return {name: _no_rows_formula(moment.derived_rows(name)) for name in names}

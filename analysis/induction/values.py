@@ -16,7 +16,7 @@ from bloomish.analysis.induction.sort_inference import (
     ORDERED,
     Shape,
     Untranslatable,
-    sorts_in,
+    flatten_sorts,
 )
 from bloomish.analysis.induction.theory import StepTheory, positive_use
 from bloomish.analysis.logic.formulas import (
@@ -87,26 +87,26 @@ Box = Callable[[Term, Sort], Term]
 """A function that converts a computed int to the equal value of an uninterpreted sort."""
 
 
-def constant(value: object) -> Value:
+def encode_constant(value: object) -> Value:
     """Return the value of a constant of a rule."""
     if isinstance(value, bool):
         return TRUE if value else FALSE
     if isinstance(value, tuple):
-        return [constant(item) for item in value]
+        return [encode_constant(item) for item in value]
     if isinstance(value, frozenset):
-        return SetLiteral([constant(item) for item in sorted(value, key=repr)])
+        return SetLiteral([encode_constant(item) for item in sorted(value, key=repr)])
     if type(value) in (int, float, str, bytes):
         return Constant(value)
     raise Untranslatable(f"the constant {value!r}")
 
 
-def terms_in(value: Value) -> list[Term]:
+def flatten_terms(value: Value) -> list[Term]:
     """Return the terms of a value, from left to right.
 
     The value must be a term, or nested lists of terms.
     """
     if isinstance(value, list):
-        return [term for item in value for term in terms_in(item)]
+        return [term for item in value for term in flatten_terms(item)]
     if not isinstance(value, Term):
         raise untranslatable_error(value)
     return [value]
@@ -115,7 +115,7 @@ def terms_in(value: Value) -> list[Term]:
 def nest_terms(shape: Shape, terms: Iterator[Term]) -> Value:
     """Take terms from the iterator `terms`, and nest them as `shape` says.
 
-    This is the inverse of `terms_in`.
+    This is the inverse of `flatten_terms`.
     """
     return [nest_terms(item, terms) for item in shape] if isinstance(shape, list) else next(terms)
 
@@ -138,7 +138,7 @@ class ValueOperations:
 
     def fresh_value(self, shape: Shape) -> Value:
         """Return a value that consists of new variables."""
-        return nest_terms(shape, iter(self.theory.variables(sorts_in(shape))))
+        return nest_terms(shape, iter(self.theory.variables(flatten_sorts(shape))))
 
     def kind(self, value: Value) -> str:
         """Return the type of a value that has no parts, as text."""
@@ -163,7 +163,7 @@ class ValueOperations:
             return self._as_any(value, box)
         if fields := self.sorts.field_sorts(shape):
             return self.opaque.make_record(
-                shape, terms_in(self.coerce_to_shape(value, fields, box))
+                shape, flatten_terms(self.coerce_to_shape(value, fields, box))
             )
         if self.sorts.type_of(shape) is not None:
             raise untranslatable_error(value)
@@ -172,10 +172,10 @@ class ValueOperations:
         if shape in NUMERIC:
             return self.as_arithmetic_term(value)
         if isinstance(value, Constant):
-            return self.theory.literal(value.value, shape)
+            return self.theory.literal_constant(value.value, shape)
         assert isinstance(value, Term)
         if value.sort not in NUMERIC:
-            self.sorts.unify(value.sort, shape)
+            self.sorts.unify_sorts(value.sort, shape)
             return value
         if box is None:
             raise Untranslatable("a computed int in this place")
@@ -199,26 +199,29 @@ class ValueOperations:
 
     def _as_any(self, value: Value, box: Box | None) -> Term:
         if isinstance(value := self.unpack_record(value), list):
-            items = self.coerce_to_shape(value, [self.sorts.any] * len(value), box)
-            return self.opaque.make_tuple(terms_in(items))
+            items = self.coerce_to_shape(value, [self.sorts.any_sort] * len(value), box)
+            return self.opaque.make_tuple(flatten_terms(items))
         if not (isinstance(value, Term) and value.sort == NODE or self.type_of(value)):
             if self.kind(value) == "ratio":
                 raise Untranslatable("a quotient outside of a comparison")
-            value = self.coerce_to_shape(value, self.sorts.inside_any(self.kind(value)), box)
+            value = self.coerce_to_shape(value, self.sorts.sort_inside_any(self.kind(value)), box)
         assert isinstance(value, Term)
         return self.opaque.as_any(value)
 
     def identity_formula(self, left: Value, right: Value) -> Term:
         """Return the formula that two values are the same.
 
-        Unlike `equal`, this also compares an `Any` with a typed value, if that needs no conversion.
+        Unlike `equality_formula`, this also compares an `Any` with a typed value, if that needs no
+        conversion.
         """
         if self.is_any(left) != self.is_any(right):
             if self._is_exact(left) and self._is_exact(right):
-                return equal(*terms_in(self.coerce_to_shape([left, right], [self.sorts.any] * 2)))
+                return equal(
+                    *flatten_terms(self.coerce_to_shape([left, right], [self.sorts.any_sort] * 2))
+                )
         elif isinstance(left, list) or isinstance(right, list):
             return and_(*(self.identity_formula(*pair) for pair in self._item_pairs(left, right)))
-        return self.equal(left, right)
+        return self.equality_formula(left, right)
 
     def _is_exact(self, value: Value) -> bool:
         if isinstance(value := self.unpack_record(value), list):
@@ -233,10 +236,10 @@ class ValueOperations:
             if self.sorts.field_sorts(sort):
                 self._add_record_order_axiom(sort)
                 continue
-            whole = self.theory.variable(sort)
-            key = terms_in(self.fresh_value(self.sorts.key_sorts(sort)))
+            whole = self.theory.new_variable(sort)
+            key = flatten_terms(self.fresh_value(self.sorts.key_sorts(sort)))
             # This call declares the symbols through which a counterexample is read.
-            self.opaque.contains(whole, key)
+            self.opaque.membership_formula(whole, key)
             if not self.opaque.map_value(whole, key) and self.sorts.key_sorts(sort) == NODE:
                 self.opaque.assert_quorum_intersection(sort)
 
@@ -251,15 +254,19 @@ class ValueOperations:
         if not symbols or not all(self.sorts.has_order(field(term).sort) for field in symbols):
             return
         if theory.bounds is not None:
-            for low, high in pairwise(theory.elements(sort)):
-                theory.add_axiom(self.less(self.unpack_record(low), self.unpack_record(high)))
+            for low, high in pairwise(theory.sort_values(sort)):
+                theory.add_axiom(
+                    self.less_than_formula(self.unpack_record(low), self.unpack_record(high))
+                )
             return
         firsts = symbols[0](term), symbols[0](other)
-        law = implies(self.less(term, other, True), self.less(*firsts, True))
+        law = implies(
+            self.less_than_formula(term, other, True), self.less_than_formula(*firsts, True)
+        )
         theory.add_axiom(
             forall([term, other], law, firsts),
             positive_use(symbols[0]),
-            positive_use(theory.rank(sort)),
+            positive_use(theory.rank_function(sort)),
         )
 
     def as_arithmetic_term(self, value: Value) -> Term:
@@ -269,7 +276,7 @@ class ValueOperations:
         if isinstance(value, Constant):
             return number(value.value, "Int")
         assert isinstance(value, Term)
-        return value if value.sort in NUMERIC else self.theory.rank(value.sort)(value)
+        return value if value.sort in NUMERIC else self.theory.rank_function(value.sort)(value)
 
     def _comparable_terms(self, left: Value, right: Value) -> tuple[Term, Term]:
         """Return two scalar values as terms that can be compared."""
@@ -281,29 +288,33 @@ class ValueOperations:
                 raise Untranslatable(f"a {self.kind(left)} that meets a {self.kind(right)}")
         if any(term.sort == "Int" for term in terms) or not terms and self.kind(left) == "int":
             return self.as_arithmetic_term(left), self.as_arithmetic_term(right)
-        shape = terms[0].sort if terms else self.sorts.shape(repr(left), ir.Plain(self.kind(left)))
-        first, second = terms_in(
+        shape = (
+            terms[0].sort
+            if terms
+            else self.sorts.shape_of_type(repr(left), ir.Plain(self.kind(left)))
+        )
+        first, second = flatten_terms(
             [self.coerce_to_shape(left, shape), self.coerce_to_shape(right, shape)]
         )
         return first, second
 
-    def equal(self, left: Value, right: Value) -> Term:
+    def equality_formula(self, left: Value, right: Value) -> Term:
         """Return the formula that two values are the same."""
         if isinstance(left, list) or isinstance(right, list):
-            return and_(*(self.equal(*pair) for pair in self._item_pairs(left, right)))
+            return and_(*(self.equality_formula(*pair) for pair in self._item_pairs(left, right)))
         for operand in (left, right):
             if isinstance(operand, SymbolicSet):
                 element = self.fresh_value(operand.shape)
                 sides = [self.contains(side, element) for side in (left, right)]
                 return and_(
                     *(
-                        universal_formula(terms_in(element), implies(*two))
+                        universal_formula(flatten_terms(element), implies(*two))
                         for two in (sides, sides[::-1])
                     )
                 )
         return equal(*self._comparable_terms(left, right))
 
-    def less(self, left: Value, right: Value, or_equal: bool = False) -> Term:
+    def less_than_formula(self, left: Value, right: Value, or_equal: bool = False) -> Term:
         """Return `left < right`, or `left <= right`.  Tuples compare item by item."""
         if isinstance(left, list) or isinstance(right, list):
             return self.lexicographic_less(list(self._item_pairs(left, right)), or_equal)
@@ -320,16 +331,19 @@ class ValueOperations:
         if kind == "bool":
             return or_(not_(first), second) if or_equal else and_(not_(first), second)
         if first.sort not in NUMERIC:
-            first, second = (self.theory.rank(term.sort)(term) for term in (first, second))
+            first, second = (self.theory.rank_function(term.sort)(term) for term in (first, second))
         return compare(symbol, first, second)
 
     def lexicographic_less(self, pairs: Sequence[tuple[Value, Value]], or_equal: bool) -> Term:
         """Return the lexicographic `<` of the pairs' left and right sides; `<=` with `or_equal`."""
         if not pairs:
             return TRUE if or_equal else FALSE
-        result = self.less(*pairs[-1], or_equal)
+        result = self.less_than_formula(*pairs[-1], or_equal)
         for left, right in reversed(pairs[:-1]):
-            result = or_(self.less(left, right), and_(self.equal(left, right), result))
+            result = or_(
+                self.less_than_formula(left, right),
+                and_(self.equality_formula(left, right), result),
+            )
         return result
 
     def if_then_else(self, test: Term, then: Value, otherwise: Value) -> Value:
@@ -341,15 +355,17 @@ class ValueOperations:
     def contains(self, set_: Value, element: Value) -> Term:
         """Return the formula that a set has an element."""
         if isinstance(set_, SetLiteral):
-            return or_(*(self.equal(element, item) for item in set_.items))
+            return or_(*(self.equality_formula(element, item) for item in set_.items))
         if not isinstance(set_ := self.as_symbolic_set(set_), SymbolicSet):
             raise untranslatable_error(set_)
         try:
-            return set_.has(terms_in(self.coerce_to_shape(element, set_.shape)))
+            return set_.has(flatten_terms(self.coerce_to_shape(element, set_.shape)))
         except Untranslatable:
             other = self.fresh_value(set_.shape)
-            terms = terms_in(other)
-            return existential_formula(terms, and_(set_.has(terms), self.equal(other, element)))
+            terms = flatten_terms(other)
+            return existential_formula(
+                terms, and_(set_.has(terms), self.equality_formula(other, element))
+            )
 
     def as_symbolic_set(self, value: Value) -> Value:
         """Return an opaque set as its elements, and any other value as it is."""
@@ -359,7 +375,9 @@ class ValueOperations:
         assert isinstance(value, Term)
         opaque = self.opaque
         return SymbolicSet(
-            opaque.key_shape(value), partial(opaque.contains, value), partial(opaque.size, value)
+            opaque.key_shape(value),
+            partial(opaque.membership_formula, value),
+            partial(opaque.size, value),
         )
 
     def _item_pairs(self, left: Value, right: Value) -> Iterator[tuple[Value, Value]]:

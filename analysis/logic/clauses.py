@@ -183,7 +183,7 @@ class RuleEncoder:
         """
         size = self.values.aggregate_total("size", self._roster_set(role), ["Real"])
         if role in self.nodes and self.theory.is_first_use(("roster", role)):
-            x = self.theory.variable()
+            x = self.theory.new_variable()
             member = self.theory.unknown("in", [self._roster_set(role), x], "Bool")
             self.theory.assume(forall([x], equal(member, self.is_node(role, x))))
             self.theory.assume(equal(size, number(len(self.nodes[role]), self.whole)))
@@ -199,14 +199,14 @@ class RuleEncoder:
         `known` fixes the values of some plain columns, by their index.
         """
         sorts = zip(plain_column_indices(collection), self.sorts(collection), strict=True)
-        at = {place: known.get(place) or self.theory.variable(sort) for place, sort in sorts}
+        at = {place: known.get(place) or self.theory.new_variable(sort) for place, sort in sorts}
         variables = [term for place, term in at.items() if place not in known]
         plain = [*at.values()]
         row = []
 
         def new_variable(sort: Sort) -> Term:
             """Return a new variable of the clause."""
-            variables.append(self.theory.variable(sort))
+            variables.append(self.theory.new_variable(sort))
             return variables[-1]
 
         for place, column in enumerate(collection.columns):
@@ -305,7 +305,7 @@ class RuleEncoder:
                     variables = [*clause.variables, *entry_clause.variables]
                     entries.append(Clause(variables, clause.condition, entry_clause.row))
                     longer.append([*key, entry_clause.row[0].term])
-            ys = [*xs, theory.variable(values.sort_of_type(entry[0]))]
+            ys = [*xs, theory.new_variable(values.sort_of_type(entry[0]))]
             inner = self._merged_lattice_function(entry[1], 1, entries, longer, ys, total=True)(*ys)
             found = values.map_lookup(SymbolicValue(term(*xs), plain), ys[-1])
             theory.assume(forall(ys, values.same(found, inner)))
@@ -325,7 +325,7 @@ class RuleEncoder:
         if whole.items is not None:
             return [Clause((), TRUE, whole.items[i : i + 2]) for i in range(0, len(whole.items), 2)]
         type_ = lattice_arguments(whole.type, "MapUnion")[0]
-        key = self.theory.variable(self.values.sort_of_type(type_))
+        key = self.theory.new_variable(self.values.sort_of_type(type_))
         return [
             Clause([key], TRUE, [SymbolicValue(key, type_), self.values.map_lookup(whole, key)])
         ]
@@ -379,7 +379,7 @@ class RuleEncoder:
                 return self._roster_size(collections[str(expr.of)].role)
             if moment.tick is None:
                 if expr not in clocks:
-                    clocks[expr] = self.theory.variable(self._clock_sort(expr))
+                    clocks[expr] = self.theory.new_variable(self._clock_sort(expr))
                     variables.append(clocks[expr])
                 return clocks[expr]
             if isinstance(expr, (ir.Now, ir.TickNumber)):
@@ -472,11 +472,11 @@ class RuleEncoder:
         element = lattice_arguments(source.type, "SetUnion")
         entry = lattice_arguments(source.type, "MapUnion")
         if not element and not entry:
-            row = [SymbolicValue(self.theory.variable(), ANY) for _ in range(count)]
+            row = [SymbolicValue(self.theory.new_variable(), ANY) for _ in range(count)]
             there = values.unknown("each", [source, *row], BOOL).term
             return Clause([value.term for value in row], there, row)
         type_ = (element or entry)[0]
-        x = SymbolicValue(self.theory.variable(values.sort_of_type(type_)), type_)
+        x = SymbolicValue(self.theory.new_variable(values.sort_of_type(type_)), type_)
         if element:
             return Clause([x.term], values.has_atom(source, source.type, [x.term]), [x])
         found = values.map_lookup(source, x.term)
@@ -531,7 +531,7 @@ class RuleEncoder:
 
         def fresh(sort: Sort) -> Term:
             """Return a new variable of the clause."""
-            variables.append(self.theory.variable(sort))
+            variables.append(self.theory.new_variable(sort))
             return variables[-1]
 
         matches = Clause(variables, and_(*holds.values()))

@@ -294,7 +294,7 @@ class MatchScope:
         if rises and values.theory.is_first_use((key, *(value.type for value in given))):
             types = [own.type, own.type, *(value.type for value in given)]
             low, high, *rest = every = [
-                SymbolicValue(values.theory.variable(values.sort_of_type(type_)), type_)
+                SymbolicValue(values.theory.new_variable(values.sort_of_type(type_)), type_)
                 for type_ in types
             ]
             before, after = (

@@ -156,13 +156,13 @@ class Theory:
         self._texts: dict[str | bytes, Term] = {}
         self._done: set[Hashable] = set()
 
-    def variable(self, sort: Sort = "Real") -> Term:
+    def new_variable(self, sort: Sort = "Real") -> Term:
         """Return a new variable.  The solver refuses a formula in which nothing binds it."""
         return Term(f"v{next(self._numbers)}", sort)
 
     def variables(self, sorts: Iterable[Sort]) -> list[Term]:
         """Return a new variable for each sort."""
-        return [self.variable(sort) for sort in sorts]
+        return [self.new_variable(sort) for sort in sorts]
 
     def constant(self, sort: Sort = "Real") -> Term:
         """Return a new unknown constant."""

@@ -64,7 +64,7 @@ class OptionalValues(ValueEncoder):
         """
         key = "any", value.type
         if self.theory.is_first_use((key, "is not None")):
-            x = self.theory.variable(value.term.sort)
+            x = self.theory.new_variable(value.term.sort)
             made = self._apply_injection(key, [x])
             self.theory.assume(forall([x], not_(equal(made, self.none)), [made]))
         return self._apply_injection(key, [value.term])
@@ -196,10 +196,10 @@ class IntegerEncoder(RuleEncoder):
         type_ = getattr(whole.type, "of", None) if is_list else None
         if type_ is None or not is_ordered(type_) or (numbered and not literal.items[1:]):
             return super().each_items(scope, literal)
-        item = SymbolicValue(self.theory.variable(values.sort_of_type(type_)), type_)
+        item = SymbolicValue(self.theory.new_variable(values.sort_of_type(type_)), type_)
         there = values.unknown("has item", [whole, item], BOOL).term
         if numbered:
-            place = SymbolicValue(self.theory.variable("Int"), INT)
+            place = SymbolicValue(self.theory.new_variable("Int"), INT)
             exists = values.unknown("has place", [whole, place], BOOL).term
             is_there = equal(item.term, values.unknown("item at", [whole, place], type_).term)
             return Clause([place.term, item.term], and_(there, exists, is_there), [place, item])

@@ -382,7 +382,7 @@ class ValueEncoder:
         theory = self.theory
         for total, sorts in self._totals:
             if total is theory.function(["Real"], self.whole, ("size", *sorts)):
-                i = theory.variable()
+                i = theory.new_variable()
                 v = theory.variables(sorts)
                 w = theory.variables(sorts)
                 both = (theory.unknown("in", [i, *candidate], "Bool") for candidate in (v, w))

@@ -306,7 +306,7 @@ def drains(table: Place) -> Premises:
         # such a node exists.
         if not named:
             alone = QuiescentMessages([node], resent=True)
-            x = question.theory.variable()
+            x = question.theory.new_variable()
             own = (place for place in sends if place.role is role and table in place.reads())
             sent = [clause for place in own for clause in alone.certain_rows(node, place, ("<=",))]
             some, it = (

@@ -79,7 +79,7 @@ class ObligationEncoder(RuleEncoder):
     def fact_clauses(self, place: Place) -> list[Clause]:
         """Return a clause for each fact of a place, or one for all nodes of a roster."""
         if place.kind == "roster":
-            x = self.theory.variable()
+            x = self.theory.new_variable()
             return [Clause([x], self.is_node(place.collection.role, x), [SymbolicValue(x, STR)])]
         require(
             len(place.facts) <= search_heuristics.FACTS,
@@ -216,7 +216,7 @@ class ObligationEncoder(RuleEncoder):
         With `barred`, the predicate also takes the columns of a message on that channel.  It then
         says that the row could be produced even if this message was never sent.
         """
-        node = self.theory.variable()
+        node = self.theory.new_variable()
         row = self.variables(place)
         wire, message = (barred.collection.wire, self.variables(barred)) if barred else ("", [])
         body = self._origin(place, node, row, (), (wire, message))
@@ -272,7 +272,7 @@ class ObligationEncoder(RuleEncoder):
             for sent in place.senders:
                 for rule in sent.rules:
                     role = sent.role
-                    sender = self.theory.variable()
+                    sender = self.theory.new_variable()
                     clause = self.received_clause(place, possible(role, rule, sender))
                     clause = clause.where(self.is_node(role.name, sender))
                     yield clause._replace(variables=[*clause.variables, sender])

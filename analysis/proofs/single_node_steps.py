@@ -326,7 +326,7 @@ def _key_conflict_formula(
     question: ObligationEncoder, place: Place, has: Function, bound: bool = False
 ) -> Term:
     """Return the formula that two different rows have the same key."""
-    make = question.theory.variable if bound else question.theory.constant
+    make = question.theory.new_variable if bound else question.theory.constant
     first = [make(sort) for sort in question.sorts(place.collection)]
     second = [
         term if i in place.key else make(term.sort)

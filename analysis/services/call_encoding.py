@@ -292,7 +292,9 @@ class SymbolicWrites:
                 yield machine.same_rows_formula(self.collection, *relations)
             elif kind == "set" and mine != theirs:
                 for place in self.setting:
-                    value = machine.theory.variable(machine.encoder.sorts(self.collection)[place])
+                    value = machine.theory.new_variable(
+                        machine.encoder.sorts(self.collection)[place]
+                    )
                     both = (
                         writes.sets_column_formula(place, key, value) for writes in (self, other)
                     )

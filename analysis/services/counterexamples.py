@@ -195,7 +195,7 @@ class SmallModelReader:
             return values.has_atom(whole, whole.type, [x])
 
         keys = [theory.constant(values.sort_of_type(sort)) for _ in range(ROWS)]
-        x = theory.variable(values.sort_of_type(sort))
+        x = theory.new_variable(values.sort_of_type(sort))
         theory.assume(forall([x], implies(has(x), or_(*(equal(x, key) for key in keys)))))
         elements = [
             (

@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from bloomish.analysis.induction.html_report import render_page
-from bloomish.analysis.induction.report import report_data, text_lines
+from bloomish.analysis.induction.report import report_data, report_text_lines
 from bloomish.cli.options import TARGET, IntegerType
 from bloomish.cli.printing import print_json
 from bloomish.cli.progress import ProgressLine
@@ -65,7 +65,7 @@ def prove(target: str, form: str, seed: int) -> int:
         data = report_data(target, cluster, cluster.claims, proof)
         print_json(data)
     else:
-        click.echo("\n".join(text_lines(target, cluster, cluster.claims, proof)))
+        click.echo("\n".join(report_text_lines(target, cluster, cluster.claims, proof)))
     return proof.status
 
 

@@ -14,7 +14,7 @@ from unittest.mock import patch
 
 from bloomish import ProgramError
 from bloomish.analysis.induction.lemmas import LemmaProver
-from bloomish.analysis.induction.report import text_lines
+from bloomish.analysis.induction.report import report_text_lines
 from bloomish.analysis.induction.result import InductionResult
 from bloomish.runtime.simulation.claims.function_contracts import check_contracts
 from bloomish.targets.load import load
@@ -345,7 +345,9 @@ def report(lemma: str) -> str:
         answer = LemmaProver(cluster, cluster.claims, lambda _: None).failure(lemma)
     if answer is None:
         return "proved"
-    return "\n".join(text_lines("the log", cluster, cluster.claims, InductionResult([answer], [])))
+    return "\n".join(
+        report_text_lines("the log", cluster, cluster.claims, InductionResult([answer], []))
+    )
 
 
 if __name__ == "__main__":

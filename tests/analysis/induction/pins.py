@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import pairwise
 
 from bloomish.analysis.induction.quantifiers import universal_formula
-from bloomish.analysis.induction.values import constant, terms_in
+from bloomish.analysis.induction.values import encode_constant, flatten_terms
 from bloomish.analysis.logic.formulas import Term, all_equal, equal, number, or_
 from bloomish.ir.order import order_key
 
@@ -21,16 +21,18 @@ class Pins:
     def is_value(self, term, value) -> Term:
         """Return the formula that a translated value is a real one."""
         if isinstance(term, list):
-            return all_equal(terms_in(term), self._terms(value, _shape(term)))
+            return all_equal(flatten_terms(term), self._terms(value, _shape(term)))
         if self._values.is_any(term) or self._values.type_of(term):
             return equal(term, self._whole(value, term.sort))
-        return self._values.equal(term, constant(value))
+        return self._values.equality_formula(term, encode_constant(value))
 
     def facts(self) -> list[Term]:
         """Return what is true of the constants so far: their parts, and their order."""
         for sort, constants in self._constants.items():
-            ranks = [self._theory.rank(sort)(constants[key]) for key in sorted(constants)]
-            self._facts += [self._values.less(low, high) for low, high in pairwise(ranks)]
+            ranks = [self._theory.rank_function(sort)(constants[key]) for key in sorted(constants)]
+            self._facts += [
+                self._values.less_than_formula(low, high) for low, high in pairwise(ranks)
+            ]
         return self._facts
 
     def _terms(self, value, shape) -> list[Term]:
@@ -38,7 +40,7 @@ class Pins:
             return [term for pair in zip(value, shape, strict=True) for term in self._terms(*pair)]
         if self._sorts.is_any(shape) or self._sorts.type_of(shape):
             return [self._whole(value, shape)]
-        return [self._values.coerce_to_shape(constant(value), shape)]
+        return [self._values.coerce_to_shape(encode_constant(value), shape)]
 
     def _whole(self, value, sort) -> Term:
         constants = self._constants.setdefault(sort, {})
@@ -55,7 +57,7 @@ class Pins:
             return
         if sorts.is_any(term.sort) and not isinstance(value, tuple):
             if value is not None:
-                yield equal(term, self._values.coerce_to_shape(constant(value), term.sort))
+                yield equal(term, self._values.coerce_to_shape(encode_constant(value), term.sort))
             return
         shape, entries = opaque.key_shape(term), sorts.map_value_sorts(term.sort)
         keys = [self._terms(one[0] if entries else one, shape) for one in _ordered(value)]
@@ -63,11 +65,14 @@ class Pins:
             yield equal(term, opaque.make_tuple([key for (key,) in keys]))
         for key, (_, entry) in zip(keys, value, strict=True) if entries else ():
             yield all_equal(opaque.map_value(term, key), self._terms(entry, entries))
-        key = terms_in(self._values.fresh_value(shape))
+        key = flatten_terms(self._values.fresh_value(shape))
         yield universal_formula(
-            key, equal(opaque.contains(term, key), or_(*(all_equal(key, one) for one in keys)))
+            key,
+            equal(
+                opaque.membership_formula(term, key), or_(*(all_equal(key, one) for one in keys))
+            ),
         )
-        yield from (opaque.contains(term, one) for one in keys)
+        yield from (opaque.membership_formula(term, one) for one in keys)
         yield equal(opaque.size(term), number(len(value), "Int"))
 
 

@@ -70,8 +70,8 @@ def pinned(
 ) -> tuple[list[Term], Term]:
     """Return the formulas of the state and the arrivals, and that of the evaluator's result."""
     theory, pins = transition.theory, Pins(transition.relations.values)
-    nodes = [theory.literal(name, NODE) for name in NODES]
-    node = theory.variable(NODE)
+    nodes = [theory.literal_constant(name, NODE) for name in NODES]
+    node = theory.new_variable(NODE)
     roster = universal_formula(
         [node], equal(theory.role_predicate("node")(node), or_(*(equal(node, n) for n in nodes)))
     )
@@ -274,7 +274,7 @@ OPAQUE_MISTAKES = {
     "every tick syncs": (
         Transition,
         "_table_on_disk",
-        lambda self, tick, observed, name: tick.next(name),
+        lambda self, tick, observed, name: tick.next_tick_rows(name),
     ),
     "an Any is no other value": (
         ValueOperations,

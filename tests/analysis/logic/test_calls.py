@@ -86,8 +86,8 @@ def exactly(machine, name, relation, rows):
 def listed(machine, whole, items):
     """Yield what a list holds.  The formulas know lists only by these three functions."""
     values, type_ = machine.values, whole.type.of
-    item = SymbolicValue(machine.theory.variable(values.sort_of_type(type_)), type_)
-    place = SymbolicValue(machine.theory.variable("Int"), INT)
+    item = SymbolicValue(machine.theory.new_variable(values.sort_of_type(type_)), type_)
+    place = SymbolicValue(machine.theory.new_variable("Int"), INT)
     known = [values.constant(one, type_) for one in items]
     places = [values.constant(one, INT) for one in range(len(items))]
     for name, x, real in (("has item", item, known), ("has place", place, places)):
