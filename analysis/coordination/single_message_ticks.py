@@ -58,7 +58,7 @@ class _SingleMessageTick:
 
     def never_matches(self, unit: RuleNode) -> bool:
         """Return whether a rule is proved to have no match."""
-        goal = self.encoder.clause(unit.rule, self.moment).exists_match()
+        goal = self.encoder.encode_rule(unit.rule, self.moment).exists_match()
         self.encoder.values.add_singleton_axioms()
         return solve(self.encoder.theory, goal, RLIMIT).result == "unsat"
 
@@ -89,10 +89,12 @@ class _SingleMessageTick:
             self._is_cyclic(maker) or self._breaks_ties(maker) for maker in makers
         ):
             clauses = [
-                encoder.clause(self._with_counts_of_one(unit), self.moment) for unit in makers
+                encoder.encode_rule(self._with_counts_of_one(unit), self.moment) for unit in makers
             ]
             return encoder.union(collection, clauses)
-        return SymbolicRelation(encoder.theory.function(encoder.sorts(collection), "Bool"))
+        return SymbolicRelation(
+            encoder.theory.declare_function(encoder.column_sorts(collection), "Bool")
+        )
 
     def _is_cyclic(self, unit: RuleNode) -> bool:
         """Return whether a view depends on itself by way of other views."""

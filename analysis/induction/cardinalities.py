@@ -21,20 +21,20 @@ from bloomish.analysis.logic.formulas import (
     Term,
     all_equal,
     and_,
-    apply,
+    apply_symbol,
     compare,
     forall,
     if_,
     implies,
     not_,
-    number,
+    numeral,
     or_,
 )
 
 Test = Callable[[Sequence[Term]], Term]
 """Says whether these terms are an element of a set."""
-ZERO = number(0, "Int")
-ONE = number(1, "Int")
+ZERO = numeral(0, "Int")
+ONE = numeral(1, "Int")
 
 
 @dataclass(frozen=True)
@@ -83,10 +83,10 @@ class SymbolicCardinalities:
         if theory.bounds is not None:
             possible = product(*map(theory.sort_values, elements))
             ones = (if_(member(*key, *element), ONE, ZERO) for element in possible)
-            return apply("+", ZERO, *ones, sort="Int")
+            return apply_symbol("+", ZERO, *ones, sort="Int")
         if name not in self._families:
             keys = [term.sort for term in key]
-            size = theory.function(keys, "Int")
+            size = theory.declare_function(keys, "Int")
             self._families[name] = SetFamily(keys, elements, member, size, is_roster)
         return self._families[name].size(*key)
 
@@ -156,9 +156,9 @@ class SymbolicCardinalities:
         ints = self._arbitrary_set(family)
         (sort,) = family.elements
         rank = theory.rank_function(sort)
-        least = theory.function(family.keys, sort)(*ints.key)
-        greatest = theory.function(family.keys, sort)(*ints.key)
-        distance = apply("-", rank(greatest), rank(least), sort="Int")
+        least = theory.declare_function(family.keys, sort)(*ints.key)
+        greatest = theory.declare_function(family.keys, sort)(*ints.key)
+        distance = apply_symbol("-", rank(greatest), rank(least), sort="Int")
         gap = theory.new_variable(sort)
         is_gap = and_(
             compare("<=", rank(least), rank(gap)),
@@ -168,7 +168,7 @@ class SymbolicCardinalities:
         law = and_(
             ints.has([least]),
             ints.has([greatest]),
-            compare("<=", ints.size, apply("+", distance, ONE, sort="Int")),
+            compare("<=", ints.size, apply_symbol("+", distance, ONE, sort="Int")),
             forall([gap], implies(is_gap, compare("<=", ints.size, distance)), [rank(gap)]),
         )
         self._add_axiom(implies(compare(">", ints.size, ZERO), law), [ints], [family])
@@ -207,7 +207,7 @@ class SymbolicCardinalities:
             [*first, *second], and_(own(first), own(second), not_(all_equal(first, second)))
         )
         yield implies(
-            compare(">", first_set.size, apply("+", second_set.size, ONE, sort="Int")), two
+            compare(">", first_set.size, apply_symbol("+", second_set.size, ONE, sort="Int")), two
         )
 
     def _add_quorum_intersection_axiom(
@@ -220,7 +220,7 @@ class SymbolicCardinalities:
         first, second = self._arbitrary_set(family), self._arbitrary_set(other_family)
         node = self._theory.variables([NODE])
         stranger = and_(or_(first.has(node), second.has(node)), not_(roster.member(*node)))
-        together = apply("+", first.size, second.size, sort="Int")
+        together = apply_symbol("+", first.size, second.size, sort="Int")
         witness = existential_formula(node, or_(and_(first.has(node), second.has(node)), stranger))
         law = implies(compare(">", together, roster.size()), witness)
         self._add_axiom(law, [first, second], [family, other_family, roster])

@@ -29,7 +29,7 @@ from bloomish.analysis.logic.formulas import (
     compare,
     implies,
     not_,
-    number,
+    numeral,
     or_,
 )
 from bloomish.analysis.logic.induction_solver import ModelSearch
@@ -98,7 +98,7 @@ class CounterexampleSearch:
 
     def find_counterexample(self, goal: Term, steps: int) -> CounterexampleCandidate | None:
         """Return a state and a step that satisfy a goal, with few rows and small numbers."""
-        with self.solver.scope():
+        with self.solver.temporary_scope():
             if not self.add(goal, steps):
                 return None
             self._shrink_model()
@@ -121,8 +121,8 @@ class CounterexampleSearch:
         for sort, rank in theory.ranks.items():
             if theory.sorts.kind(sort) == "int":
                 ranks = [rank(element) for element in theory.sort_values(sort)]
-                self.add(compare(">=", ranks[0], number(0, "Int")))
-                self.add(compare("<=", ranks[-1], number(max(SMALL_INT, len(ranks)), "Int")))
+                self.add(compare(">=", ranks[0], numeral(0, "Int")))
+                self.add(compare("<=", ranks[-1], numeral(max(SMALL_INT, len(ranks)), "Int")))
 
     def _find_model_with_fewer_rows(self, relation: SymbolicRows, keys: Keys) -> Keys | None:
         """Look for a model in which `relation` has only some of the rows `keys`.

@@ -27,7 +27,16 @@ from bloomish.analysis.induction.values import (
     nest_terms,
     untranslatable_error,
 )
-from bloomish.analysis.logic.formulas import Term, and_, apply, compare, implies, not_, number, or_
+from bloomish.analysis.logic.formulas import (
+    Term,
+    and_,
+    apply_symbol,
+    compare,
+    implies,
+    not_,
+    numeral,
+    or_,
+)
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.ir.text import expr_text, type_text
 from bloomish.lattices.composed_types import has_any
@@ -261,17 +270,17 @@ class ExpressionTranslator:
         if op in ("+", "-") and len(quotients) == 1:
             if self._may_round(quotients[0], right if first.sort == "Real" else left):
                 raise Untranslatable(f"`{op}` on a quotient of `/`, which may round")
-            return apply(op, _to_real(first), _to_real(second), sort="Real")
+            return apply_symbol(op, _to_real(first), _to_real(second), sort="Real")
         if not quotients:
             if op in ("+", "-") or op == "*" and Constant in (type(left), type(right)):
-                return apply(op, first, second, sort="Int")
+                return apply_symbol(op, first, second, sort="Int")
             if isinstance(right, Constant) and right.value > 0:
                 if op == "/":
-                    quotient = apply("/", _to_real(first), number(right.value), sort="Real")
+                    quotient = apply_symbol("/", _to_real(first), numeral(right.value), sort="Real")
                     self._divisors[quotient] = right.value
                     return quotient
                 if op in ("//", "%"):
-                    return apply("div" if op == "//" else "mod", first, second, sort="Int")
+                    return apply_symbol("div" if op == "//" else "mod", first, second, sort="Int")
         raise Untranslatable(f"`{op}` on these operands")
 
     def _translate_size(self, of: Value) -> Value:
@@ -346,4 +355,4 @@ def _element_shape(*sets: Value) -> Shape:
 
 
 def _to_real(term: Term) -> Term:
-    return term if term.sort == "Real" else apply("to_real", term, sort="Real")
+    return term if term.sort == "Real" else apply_symbol("to_real", term, sort="Real")

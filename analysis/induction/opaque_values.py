@@ -21,13 +21,13 @@ from bloomish.analysis.logic.formulas import (
     Term,
     all_equal,
     and_,
-    apply,
+    apply_symbol,
     compare,
     equal,
     forall,
     implies,
     not_,
-    number,
+    numeral,
     or_,
 )
 
@@ -49,7 +49,7 @@ class OpaqueValues:
         reads the whole value as an address."""
 
     def _function_symbol(self, key: Hashable, sorts: Sequence[Sort], result: Sort) -> Function:
-        return self._theory.function(sorts, result, key=("opaque", key))
+        return self._theory.declare_function(sorts, result, key=("opaque", key))
 
     def _construct_value(
         self, key: Hashable, terms: Sequence[Term], parts: Sequence[Function], sort: Sort
@@ -68,7 +68,7 @@ class OpaqueValues:
             if isinstance(key, int):
                 law = and_(
                     law,
-                    equal(self._function_symbol("tag", [sort], "Int")(made), number(key, "Int")),
+                    equal(self._function_symbol("tag", [sort], "Int")(made), numeral(key, "Int")),
                 )
             theory.add_axiom(forall(items, law, [made]), positive_use(make))
         return make(*terms)
@@ -172,7 +172,7 @@ class OpaqueValues:
             inside = [self.membership_formula(term, [node]), self.membership_formula(other, [node])]
             witness = existential_formula([node], or_(and_(*inside), and_(or_(*inside), stranger)))
             sizes = [self.size(term), self.size(other), self.size(members)]
-            larger = compare(">", apply("+", *sizes[:2], sort="Int"), sizes[2])
+            larger = compare(">", apply_symbol("+", *sizes[:2], sort="Int"), sizes[2])
             law = forall([term, other, members], implies(larger, witness), sizes)
             uses = [positive_use(self._size_symbol(sort)), positive_use(self._size_symbol(any_))]
             theory.add_axiom(law, *uses, remote=True)

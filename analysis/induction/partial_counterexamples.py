@@ -24,7 +24,7 @@ from bloomish.analysis.logic.formulas import (
     forall,
     implies,
     not_,
-    number,
+    numeral,
     or_,
 )
 from bloomish.analysis.logic.induction_solver import PartialSearch
@@ -96,8 +96,8 @@ def _int_range_formulas(transition: Transition, low: int, high: int) -> Iterator
     for sort, rank in theory.ranks.items():
         if theory.sorts.kind(sort) == "int":
             value = rank(term := theory.new_variable(sort))
-            above = compare(">=", value, number(low, "Int"))
-            yield forall([term], and_(above, compare("<=", value, number(high, "Int"))), [value])
+            above = compare(">=", value, numeral(low, "Int"))
+            yield forall([term], and_(above, compare("<=", value, numeral(high, "Int"))), [value])
 
 
 def _build_scene(

@@ -30,7 +30,7 @@ from bloomish.analysis.induction.transitions import (
     step_kinds,
 )
 from bloomish.analysis.logic.formulas import FALSE, TRUE, Term, and_, not_
-from bloomish.analysis.logic.induction_solver import cached_result, refute
+from bloomish.analysis.logic.induction_solver import cached_result, check_satisfiability
 from bloomish.ir.errors import ProgramError
 from bloomish.notation.claims import CompiledClaims
 from bloomish.notation.cluster import CompiledCluster
@@ -262,7 +262,7 @@ class InductionProver:
         goal: Term,
         premises: Sequence[Term],
         stage: EffortStage,
-        solve: Callable[[str, int, int], str] = refute,
+        solve: Callable[[str, int, int], str] = check_satisfiability,
     ) -> bool:
         theory = transition.theory
         for attempt in stage.attempts:

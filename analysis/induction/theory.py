@@ -34,7 +34,7 @@ from bloomish.analysis.logic.formulas import (
     implies,
     let,
     not_,
-    number,
+    numeral,
     or_,
 )
 
@@ -163,7 +163,7 @@ class StepTheory(Theory):
 
     def new_function_symbol(self, arguments: Sequence[Term], result: Sort = "Bool") -> Function:
         """Return a new function symbol whose parameters have the sorts of `arguments`."""
-        return self.function((term.sort for term in arguments), result)
+        return self.declare_function((term.sort for term in arguments), result)
 
     def uninterpreted_term(
         self, arguments: Sequence[Term], result: Sort, gap: TranslationGap
@@ -175,7 +175,7 @@ class StepTheory(Theory):
 
     def role_predicate(self, name: str) -> Function:
         """Return the predicate that holds of the nodes of a role."""
-        return self.function([NODE], "Bool", key=("role", name))
+        return self.declare_function([NODE], "Bool", key=("role", name))
 
     def sort_values(self, sort: Sort) -> list[Term]:
         """Return all values of a sort, in ascending order.  The theory must have bounds."""
@@ -188,10 +188,10 @@ class StepTheory(Theory):
         """Return the function that numbers the values of a sort.  An int is its own number."""
         if sort not in self.ranks:
             self.sorts.mark_sort_ordered(sort)
-            rank = self.ranks[sort] = self.function([sort], "Int")
+            rank = self.ranks[sort] = self.declare_function([sort], "Int")
             if self.bounds is None:
                 term = self.new_variable(sort)
-                inverse = self.function(["Int"], sort)
+                inverse = self.declare_function(["Int"], sort)
                 self.add_axiom(
                     forall([term], equal(inverse(rank(term)), term), [rank(term)]),
                     positive_use(rank),
@@ -201,7 +201,7 @@ class StepTheory(Theory):
                     self.add_axiom(compare("<", rank(low), rank(high)))
             else:
                 for place, element in enumerate(self.sort_values(sort)):
-                    self.add_axiom(equal(rank(element), number(place, "Int")))
+                    self.add_axiom(equal(rank(element), numeral(place, "Int")))
         return self.ranks[sort]
 
     def literal_constant(self, value: Any, sort: Sort) -> Term:
@@ -209,11 +209,11 @@ class StepTheory(Theory):
         self.sorts.note_constant(sort, value)
         others = self.literals.setdefault(sort, {})
         if value not in others:
-            new = self.function((), sort)
+            new = self.declare_function((), sort)
             rank = self.rank_function(sort)
             if isinstance(value, int):
                 self.add_axiom(
-                    equal(rank(new()), number(value, "Int")), positive_use(new), positive_use(rank)
+                    equal(rank(new()), numeral(value, "Int")), positive_use(new), positive_use(rank)
                 )
             elif value == "":
                 term = self.new_variable(sort)

@@ -331,7 +331,7 @@ class Transition:
         """
         part = self.system.roles[self.step.role]
         relations = self.relations
-        syncs = self.theory.function((), "Bool", key="syncs")
+        syncs = self.theory.declare_function((), "Bool", key="syncs")
         if self.theory.is_first_use("syncs"):
             regained = regained_tables(part.source.program)
             for table, shown in part.observed.items():

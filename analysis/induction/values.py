@@ -31,7 +31,7 @@ from bloomish.analysis.logic.formulas import (
     if_,
     implies,
     not_,
-    number,
+    numeral,
     or_,
 )
 
@@ -274,7 +274,7 @@ class ValueOperations:
         if self.kind(value) not in ("int", "ratio"):
             raise Untranslatable(f"arithmetic on a {self.kind(value)}")
         if isinstance(value, Constant):
-            return number(value.value, "Int")
+            return numeral(value.value, "Int")
         assert isinstance(value, Term)
         return value if value.sort in NUMERIC else self.theory.rank_function(value.sort)(value)
 

@@ -29,7 +29,7 @@ from bloomish.analysis.logic.formulas import (
     implies,
     let,
     not_,
-    number,
+    numeral,
     or_,
 )
 from bloomish.analysis.logic.values import (
@@ -37,7 +37,7 @@ from bloomish.analysis.logic.values import (
     UnsupportedRule,
     ValueEncoder,
     carrier,
-    is_chain,
+    is_totally_ordered_lattice,
     lattice_arguments,
 )
 from bloomish.checks.rule_types import RuleChecker
@@ -75,7 +75,7 @@ class Clause(NamedTuple):
     condition: Term
     row: Sequence[SymbolicValue] = ()
 
-    def where(self, condition: Term) -> Clause:
+    def with_condition(self, condition: Term) -> Clause:
         """Return the clause with one more condition."""
         return self._replace(condition=and_(self.condition, condition))
 
@@ -149,7 +149,7 @@ class RuleEncoder:
         self.values = ValueEncoder(self.theory, self.whole)
         self._bests: dict[object, Function] = {}
 
-    def sorts(self, collection: ir.Collection) -> list[Sort]:
+    def column_sorts(self, collection: ir.Collection) -> list[Sort]:
         """Return the sorts of the plain columns."""
         return [
             self.values.sort_of_type(collection.columns[i].type)
@@ -185,8 +185,8 @@ class RuleEncoder:
         if role in self.nodes and self.theory.is_first_use(("roster", role)):
             x = self.theory.new_variable()
             member = self.theory.unknown("in", [self._roster_set(role), x], "Bool")
-            self.theory.assume(forall([x], equal(member, self.is_node(role, x))))
-            self.theory.assume(equal(size, number(len(self.nodes[role]), self.whole)))
+            self.theory.assume_axiom(forall([x], equal(member, self.is_node(role, x))))
+            self.theory.assume_axiom(equal(size, numeral(len(self.nodes[role]), self.whole)))
         return size
 
     # --------------------------------------------------------------- relations
@@ -198,7 +198,7 @@ class RuleEncoder:
 
         `known` fixes the values of some plain columns, by their index.
         """
-        sorts = zip(plain_column_indices(collection), self.sorts(collection), strict=True)
+        sorts = zip(plain_column_indices(collection), self.column_sorts(collection), strict=True)
         at = {place: known.get(place) or self.theory.new_variable(sort) for place, sort in sorts}
         variables = [term for place, term in at.items() if place not in known]
         plain = [*at.values()]
@@ -218,16 +218,16 @@ class RuleEncoder:
                 row.append(self.values.arbitrary_value(column.type, new_variable))
         return Clause(variables, relation.has(*plain), row)
 
-    def fact(self, collection: ir.Collection, row: Sequence[object]) -> Clause:
+    def encode_fact(self, collection: ir.Collection, row: Sequence[object]) -> Clause:
         """Return the clause that has one row of constants."""
         types = (column.type for column in collection.columns)
-        return Clause((), TRUE, [*map(self.values.constant, row, types)])
+        return Clause((), TRUE, [*map(self.values.encode_constant, row, types)])
 
     def union(self, collection: ir.Collection, clauses: Sequence[Clause]) -> SymbolicRelation:
         """Return the relation with the rows of all clauses, in which cells are merged."""
         clauses = [clause for clause in clauses if clause.condition != FALSE]
         keys = [clause.terms(plain_column_indices(collection)) for clause in clauses]
-        xs = self.theory.variables(self.sorts(collection))
+        xs = self.theory.variables(self.column_sorts(collection))
         has = or_(
             *(clause.exists_match(key, xs) for clause, key in zip(clauses, keys, strict=True))
         )
@@ -249,7 +249,7 @@ class RuleEncoder:
             place: partial(merged_cell, place) if self.lean else merged_cells(place)
             for place in places
         }
-        return SymbolicRelation(self.theory.define(xs, has), cells)
+        return SymbolicRelation(self.theory.define_function(xs, has), cells)
 
     def _merged_lattice_function(
         self,
@@ -273,31 +273,38 @@ class RuleEncoder:
             """Return the formula that some row with the key has a cell that passes a test."""
             both = zip(clauses, cells, keys, strict=True)
             return or_(
-                *(clause.where(test(cell)).exists_match(key, xs) for clause, cell, key in both)
+                *(
+                    clause.with_condition(test(cell)).exists_match(key, xs)
+                    for clause, cell, key in both
+                )
             )
 
-        bottom = theory.define((), FALSE)
+        bottom = theory.define_function((), FALSE)
         copied = len(clauses) == 1 and keys[0] == [*clauses[0].variables] and not total
         if copied and cells[0].atoms is None:
             term, bottom = (
-                theory.define(keys[0], cell_term) for cell_term in (cells[0].term, cells[0].bottom)
+                theory.define_function(keys[0], cell_term)
+                for cell_term in (cells[0].term, cells[0].bottom)
             )
         elif type_ == ir.Lattice("Bool"):
-            term = theory.define(xs, some_cell_passes(lambda cell: cell.term))
-        elif is_chain(type_) and isinstance(type_, ir.Lattice):
+            term = theory.define_function(xs, some_cell_passes(lambda cell: cell.term))
+        elif is_totally_ordered_lattice(type_) and isinstance(type_, ir.Lattice):
             known = [
-                clause.where(not_(cell.bottom)) for clause, cell in zip(clauses, cells, strict=True)
+                clause.with_condition(not_(cell.bottom))
+                for clause, cell in zip(clauses, cells, strict=True)
             ]
             matches = [*zip(known, keys, (cell.term for cell in cells), strict=True)]
             term = self._group_extremum(
                 matches, xs, values.sort_of_type(type_), least=type_.name == "Min"
             )
             if total or any(cell.bottom != FALSE for cell in cells):
-                bottom = theory.define(xs, not_(some_cell_passes(lambda cell: not_(cell.bottom))))
+                bottom = theory.define_function(
+                    xs, not_(some_cell_passes(lambda cell: not_(cell.bottom)))
+                )
         elif entry := lattice_arguments(
             plain, "MapUnion"
         ):  # a map merges as a table of its entries does
-            term = theory.function((variable.sort for variable in xs), "Real")
+            term = theory.declare_function((variable.sort for variable in xs), "Real")
             entries = []
             longer = []
             for clause, cell, key in zip(clauses, cells, keys, strict=True):
@@ -308,13 +315,13 @@ class RuleEncoder:
             ys = [*xs, theory.new_variable(values.sort_of_type(entry[0]))]
             inner = self._merged_lattice_function(entry[1], 1, entries, longer, ys, total=True)(*ys)
             found = values.map_lookup(SymbolicValue(term(*xs), plain), ys[-1])
-            theory.assume(forall(ys, values.same(found, inner)))
+            theory.assume_axiom(forall(ys, values.identity_formula(found, inner)))
         else:
-            term = theory.function((variable.sort for variable in xs), "Real")
+            term = theory.declare_function((variable.sort for variable in xs), "Real")
             atom = theory.variables(values.atom_sorts(type_))
             merged = values.has_atom(SymbolicValue(term(*xs), plain), type_, atom)
             given = some_cell_passes(lambda cell: values.has_atom(cell, type_, atom))
-            theory.assume(forall([*xs, *atom], equal(merged, given)))
+            theory.assume_axiom(forall([*xs, *atom], equal(merged, given)))
         return lambda *key: SymbolicValue(term(*key), plain, bottom(*key))
 
     def _map_entry_clauses(self, whole: SymbolicValue) -> list[Clause]:
@@ -341,10 +348,10 @@ class RuleEncoder:
 
         No match has a better value, and some match has this value.
         """
-        best = self.theory.function((term.sort for term in xs), sort)
+        best = self.theory.declare_function((term.sort for term in xs), sort)
         for clause, group, value in matches:
             bounds = compare("<=" if least else ">=", best(*group), value)
-            self.theory.assume(forall(clause.variables, implies(clause.condition, bounds)))
+            self.theory.assume_axiom(forall(clause.variables, implies(clause.condition, bounds)))
         there = or_(*(clause.exists_match(group, xs) for clause, group, _ in matches))
         has = or_(
             *(
@@ -352,7 +359,7 @@ class RuleEncoder:
                 for clause, group, value in matches
             )
         )
-        self.theory.assume(forall(xs, implies(there, has)))
+        self.theory.assume_axiom(forall(xs, implies(there, has)))
         return best
 
     # ------------------------------------------------------------------- rules
@@ -473,7 +480,7 @@ class RuleEncoder:
         entry = lattice_arguments(source.type, "MapUnion")
         if not element and not entry:
             row = [SymbolicValue(self.theory.new_variable(), ANY) for _ in range(count)]
-            there = values.unknown("each", [source, *row], BOOL).term
+            there = values.unknown_result("each", [source, *row], BOOL).term
             return Clause([value.term for value in row], there, row)
         type_ = (element or entry)[0]
         x = SymbolicValue(self.theory.new_variable(values.sort_of_type(type_)), type_)
@@ -490,11 +497,11 @@ class RuleEncoder:
         if isinstance(arg, ir.Wild):
             return TRUE
         if isinstance(arg, ir.Const):
-            return self.values.same(scope.column_value(arg, type_), value)
+            return self.values.identity_formula(scope.column_value(arg, type_), value)
         mine = scope.value(arg)
         if isinstance(arg, ir.Var) or value.type in (mine.type, ANY):
-            return self.values.same(mine, value)
-        return self.values.unknown("matches", [mine, value], BOOL).term
+            return self.values.identity_formula(mine, value)
+        return self.values.unknown_result("matches", [mine, value], BOOL).term
 
     def _atom_holds(
         self,
@@ -512,12 +519,12 @@ class RuleEncoder:
             if mine and (mine.type, mine.bottom) == (value.type, FALSE) and value.term in rows[0]:
                 own.append(value.term)
                 given.append(mine.term)
-                rows = rows.where(not_(value.bottom))
+                rows = rows.with_condition(not_(value.bottom))
             else:
-                rows = rows.where(self._argument_matches(scope, arg, value, column.type))
+                rows = rows.with_condition(self._argument_matches(scope, arg, value, column.type))
         return rows.exists_match(own, given)
 
-    def clause(self, rule: ir.Rule, moment: EvaluationContext) -> Clause:
+    def encode_rule(self, rule: ir.Rule, moment: EvaluationContext) -> Clause:
         """Return the rows that a rule derives; raise Unsupported."""
         variables, holds, scope = self.encode_body(rule, moment)
         head = moment.checker.schema.collections[rule.head]
@@ -591,7 +598,7 @@ class RuleEncoder:
                     found = [(matches, group, operand.term)]
                     self._bests[key] = self._group_extremum(found, xs, operand.term.sort, least)
                 best = self._bests[key](*group)
-                matches = matches.where(equal(best, operand.term))
+                matches = matches.with_condition(equal(best, operand.term))
             return SymbolicValue(best, operands[0].type)
         element = [term for value in operands for term in values.terms(value)]
         if not operands or arg.name in ("sum", "avg"):
@@ -599,11 +606,11 @@ class RuleEncoder:
         if all(term.sort == "Bool" for term in element):
             # Sets are encoded as real numbers, and different numbers must mean different sets.
             # That needs infinitely many possible elements, so add a number to the bools.
-            element.append(number(0))
-        bag = theory.function((term.sort for term in xs), "Real")
+            element.append(numeral(0))
+        bag = theory.declare_function((term.sort for term in xs), "Real")
         ws = theory.variables(term.sort for term in element)
         member = theory.unknown("in", [bag(*xs), *ws], "Bool")
-        theory.assume(
+        theory.assume_axiom(
             forall(xs + ws, equal(member, matches.exists_match(group + element, xs + ws)))
         )
         sorts = [term.sort for term in ws]
@@ -618,7 +625,9 @@ class RuleEncoder:
             for expr in _upper_bound_variables(rule, arg.value):
                 limit = scope.value(expr)
                 if limit.type == INT and limit.is_ordered_non_null and limit not in plain:
-                    limits.append(matches.where(all_equal(group, xs))._replace(row=[limit]))
+                    limits.append(
+                        matches.with_condition(all_equal(group, xs))._replace(row=[limit])
+                    )
             self.bound_count(
                 rule, place, counted, values.aggregate_total("size", bag(*xs), sorts), limits
             )
@@ -636,17 +645,17 @@ class RuleEncoder:
             place,
             *(operand.type for operand in operands),
         )
-        result = theory.function(
+        result = theory.declare_function(
             ["Real", *(term.sort for term in xs)], values.sort_of_type(type_), key
         )
         if theory.is_first_use((key, *sorts)):
             i, j = theory.variables(["Real", "Real"])
             differ = not_(equal(*(theory.unknown("in", [term, *ws], "Bool") for term in (i, j))))
             trigger = [result(i, *xs), result(j, *xs)]
-            theory.assume(forall([i, j, *xs], or_(equal(i, j), exists(ws, differ)), trigger))
+            theory.assume_axiom(forall([i, j, *xs], or_(equal(i, j), exists(ws, differ)), trigger))
         if arg.name == "choose" and exact:
             chosen = matches.exists_match(group + element, [*xs, result(bag(*xs), *xs)])
-            theory.assume(forall(xs, implies(matches.exists_match(group, xs), chosen)))
+            theory.assume_axiom(forall(xs, implies(matches.exists_match(group, xs), chosen)))
         return SymbolicValue(result(bag(*group), *group), type_)
 
     def _encode_rank(self, matches: Clause, value: Term, *per: Term) -> SymbolicValue:
@@ -655,9 +664,9 @@ class RuleEncoder:
             raise UnsupportedRule("it uses `index` on bools")
         theory = self.theory
         *xs, x, w = theory.variables(term.sort for term in (*per, value, value))
-        bag = theory.function((term.sort for term in (*xs, x)), "Real")
+        bag = theory.declare_function((term.sort for term in (*xs, x)), "Real")
         less = and_(compare("<", w, x), matches.exists_match([*per, value], [*xs, w]))
-        theory.assume(
+        theory.assume_axiom(
             forall([*xs, x, w], equal(theory.unknown("in", [bag(*xs, x), w], "Bool"), less))
         )
         return SymbolicValue(self.values.aggregate_total("size", bag(*per, value), ["Real"]), INT)

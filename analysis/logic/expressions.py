@@ -12,7 +12,7 @@ from bloomish.analysis.logic.formulas import (
     TRUE,
     Term,
     and_,
-    apply,
+    apply_symbol,
     compare,
     equal,
     forall,
@@ -20,7 +20,7 @@ from bloomish.analysis.logic.formulas import (
     implies,
     is_positive_number,
     not_,
-    number,
+    numeral,
     or_,
 )
 from bloomish.analysis.logic.values import (
@@ -28,7 +28,7 @@ from bloomish.analysis.logic.values import (
     UnsupportedRule,
     ValueEncoder,
     carrier,
-    is_ordered,
+    has_order_preserving_encoding,
     lattice_arguments,
 )
 from bloomish.checks.expression_types import COMPARISONS, ExpressionChecker, TypeMismatch
@@ -74,7 +74,7 @@ class MatchScope:
         values = self.values
         plain = carrier(type_)
         if isinstance(expr, ir.Const):
-            return values.constant(expr.value, type_)
+            return values.encode_constant(expr.value, type_)
         if isinstance(expr, ir.SetExpr) and (element := lattice_arguments(plain, "SetUnion")):
             return values.make_set(
                 [self.column_value(item, element[0]) for item in expr.items], plain
@@ -94,7 +94,9 @@ class MatchScope:
                 return or_(*has)
 
             flat = tuple(part for pair in pairs for part in pair)
-            return values.unknown("map", flat, plain)._replace(atoms=map_has_atom, items=flat)
+            return values.unknown_result("map", flat, plain)._replace(
+                atoms=map_has_atom, items=flat
+            )
         return values.cast_to_column(self.value(expr), type_)
 
     def value(self, expr: ir.Expr) -> SymbolicValue:
@@ -104,7 +106,7 @@ class MatchScope:
             case ir.Var(name):
                 return self.bound[name]
             case ir.Const(value):
-                return values.constant(value, type_of_constant(value))
+                return values.encode_constant(value, type_of_constant(value))
             case ir.Here():
                 return SymbolicValue(self.outside(expr), STR)
             case ir.Now() | ir.Random():
@@ -134,17 +136,19 @@ class MatchScope:
             case ir.Call(name, args):
                 declared = self.checker.schema.functions[name]
                 optional = isinstance(declared.result, ir.Lattice)
-                optional &= is_ordered(carrier(declared.result))
+                optional &= has_order_preserving_encoding(carrier(declared.result))
                 operands = [*map(self.value, args)]
                 # two roles may have different functions of one name
                 key: object = (self.checker, name)
-                return values.unknown(key, operands, declared.result, optional)
+                return values.unknown_result(key, operands, declared.result, optional)
             case ir.Field(of, place, type_):
                 whole = self.value(of)
-                if isinstance(whole.type, ir.TupleOf) and is_ordered(whole.type):
+                if isinstance(whole.type, ir.TupleOf) and has_order_preserving_encoding(whole.type):
                     return values.cast_to_column(values.tuple_item(whole, place), type_)
                 key = ("field", place, self._expression_type(of))
-                return values.unknown(key, [whole], type_, is_ordered(carrier(type_)))
+                return values.unknown_result(
+                    key, [whole], type_, has_order_preserving_encoding(carrier(type_))
+                )
             case ir.TupleExpr(items):
                 return values.make_tuple([*map(self.value, items)])
             case ir.SetExpr(items):
@@ -152,9 +156,9 @@ class MatchScope:
                 kinds = {(element.type, element.bottom) for element in elements}
                 if len(kinds) == 1 and elements[0].is_ordered_non_null:
                     return values.make_set(elements, ir.Lattice("SetUnion", (elements[0].type,)))
-                return values.unknown("set", elements, ANY)
+                return values.unknown_result("set", elements, ANY)
             case ir.MapExpr(pairs):
-                return values.unknown(
+                return values.unknown_result(
                     "map", [self.value(side) for pair in pairs for side in pair], ANY
                 )
             case ir.Wild():
@@ -182,7 +186,9 @@ class MatchScope:
         values = self.values
         plain = carrier(type_)
         sides = [self.column_value(side, type_) for side in (left, right)]
-        merged = values.unknown(("|", type_), sides, type_, is_ordered(plain))
+        merged = values.unknown_result(
+            ("|", type_), sides, type_, has_order_preserving_encoding(plain)
+        )
         if not isinstance(plain, ir.Lattice):
             return merged
         return merged._replace(
@@ -198,19 +204,23 @@ class MatchScope:
         if op == "!=":
             return SymbolicValue(not_(self._encode_binary("==", left, right).term), BOOL)
         by_value = numbers or types == {INT, DECIMAL}
-        if op in COMPARISONS and not (by_value or (len(types) == 1 and is_ordered(left.type))):
-            unknown = values.unknown(op, [left, right], BOOL).term
+        if op in COMPARISONS and not (
+            by_value or (len(types) == 1 and has_order_preserving_encoding(left.type))
+        ):
+            unknown = values.unknown_result(op, [left, right], BOOL).term
             return SymbolicValue(
-                or_(values.same(left, right), unknown) if op == "==" else unknown, BOOL
+                or_(values.identity_formula(left, right), unknown) if op == "==" else unknown, BOOL
             )
         if op == "==":
-            return SymbolicValue(values.same(left, right._replace(type=left.type)), BOOL)
+            return SymbolicValue(
+                values.identity_formula(left, right._replace(type=left.type)), BOOL
+            )
         if op in COMPARISONS:
             return SymbolicValue(and_(not_(bottom), _encode_comparison(op, left, right)), BOOL)
         if (known := self.arithmetic(op, left, right)) is not None:
             return known._replace(bottom=bottom)
         result = ANY if not numbers else FLOAT if op == "/" or FLOAT in types else INT
-        unknown_value = values.unknown(op, [left, right], STR if types == {STR} else result)
+        unknown_value = values.unknown_result(op, [left, right], STR if types == {STR} else result)
         return unknown_value if unknown_value.type == ANY else unknown_value._replace(bottom=bottom)
 
     def arithmetic(
@@ -233,18 +243,20 @@ class MatchScope:
         if not result or not (adds or (op in ("*", "/", "//") and is_positive_number(right.term))):
             return None
         if whole and op != "//":
-            return SymbolicValue(apply(op, left.term, right.term, sort="Real"), INT)
+            return SymbolicValue(apply_symbol(op, left.term, right.term, sort="Real"), INT)
         key = (op, left_name, right_name, adds or right.term)
-        function = theory.function(["Real", "Real"], "Real", key)
+        function = theory.declare_function(["Real", "Real"], "Real", key)
         if theory.is_first_use(key):
             x, y, *rest = theory.variables(["Real"] * (4 if adds else 2))
             v, w = rest or [right.term] * 2
             less = and_(compare("<=", x, y), compare(">=" if op == "-" else "<=", v, w))
             both = [function(x, v), function(y, w)]
-            theory.assume(forall([x, y, *rest], implies(less, compare("<=", *both)), both))
+            theory.assume_axiom(forall([x, y, *rest], implies(less, compare("<=", *both)), both))
             if adds and result == left_name:
                 moves = compare("<=" if op == "-" else ">=", both[0], x)
-                theory.assume(forall([x, v], implies(compare(">=", v, number(0)), moves), both[:1]))
+                theory.assume_axiom(
+                    forall([x, v], implies(compare(">=", v, numeral(0)), moves), both[:1])
+                )
         return SymbolicValue(function(left.term, right.term), ir.Plain(result))
 
     def _encode_method(
@@ -262,11 +274,13 @@ class MatchScope:
         if own.type == carrier(declared) and isinstance(declared, ir.Lattice):
             element = lattice_arguments(own.type, "SetUnion")
             entry = lattice_arguments(own.type, "MapUnion")
-            first = own.type if is_ordered(own.type) else (*element, *entry, ANY)[0]
+            first = (
+                own.type if has_order_preserving_encoding(own.type) else (*element, *entry, ANY)[0]
+            )
             fits = [(value.type, value.bottom) for value in given] == [(first, FALSE)]
-            if is_ordered(own.type) and name in ("value", "when_true"):
+            if has_order_preserving_encoding(own.type) and name in ("value", "when_true"):
                 return own
-            if is_ordered(own.type) and name in OPERATORS and fits:
+            if has_order_preserving_encoding(own.type) and name in OPERATORS and fits:
                 return self._encode_binary(OPERATORS[name], own, given[0])
             if element and name == "contains" and fits:
                 return SymbolicValue(values.has_atom(own, own.type, [given[0].term]), BOOL)
@@ -284,9 +298,12 @@ class MatchScope:
         rises = values.whole == "Real" and self._is_monotone_call(
             name, declared, own, given, result
         )
-        optional = is_ordered(carrier(result)) and not (rises and result == ir.Lattice("Bool"))
+        optional = has_order_preserving_encoding(carrier(result)) and not (
+            rises and result == ir.Lattice("Bool")
+        )
         optional &= not (
-            is_ordered(declared) and all(value.is_ordered_non_null for value in (own, *given))
+            has_order_preserving_encoding(declared)
+            and all(value.is_ordered_non_null for value in (own, *given))
         )
         marked = self.checker.schema.lattices.get(getattr(declared, "name", ""))
         if rises and marked and name in dict(marked.methods):
@@ -298,15 +315,16 @@ class MatchScope:
                 for type_ in types
             ]
             before, after = (
-                values.unknown(key, [value, *rest], result, optional) for value in (low, high)
+                values.unknown_result(key, [value, *rest], result, optional)
+                for value in (low, high)
             )
             law = implies(
                 values.leq_formula(low, high, own.type), values.leq_formula(before, after, result)
             )
-            values.theory.assume(
+            values.theory.assume_axiom(
                 forall([value.term for value in every], law, [before.term, after.term])
             )
-        return values.unknown(key, [own, *given], result, optional)
+        return values.unknown_result(key, [own, *given], result, optional)
 
     def _is_monotone_call(
         self,

@@ -25,12 +25,12 @@ Function = Callable[..., Term]
 TRUE, FALSE = Term("true"), Term("false")
 
 
-def apply(symbol: str, *args: Term, sort: Sort = "Bool") -> Term:
+def apply_symbol(symbol: str, *args: Term, sort: Sort = "Bool") -> Term:
     """Return a symbol of SMT-LIB, or of a theory, applied to arguments."""
     return Term(f"({symbol} {' '.join(term.text for term in args)})" if args else symbol, sort)
 
 
-def number(value: int | Fraction, sort: Sort = "Real") -> Term:
+def numeral(value: int | Fraction, sort: Sort = "Real") -> Term:
     """Return a numeral."""
     top = abs(value.numerator)
     bottom = value.denominator
@@ -52,7 +52,7 @@ def _simplified_connective(
         if part == deciding:
             return deciding
         kept += [] if part == neutral or part in kept else [part]
-    return apply(symbol, *kept) if len(kept) > 1 else kept[0] if kept else neutral
+    return apply_symbol(symbol, *kept) if len(kept) > 1 else kept[0] if kept else neutral
 
 
 def and_(*parts: Term) -> Term:
@@ -72,7 +72,7 @@ def lazy_or(parts: Iterable[Term]) -> Term:
 
 def not_(part: Term) -> Term:
     """Return the formula that a formula does not hold."""
-    return FALSE if part == TRUE else TRUE if part == FALSE else apply("not", part)
+    return FALSE if part == TRUE else TRUE if part == FALSE else apply_symbol("not", part)
 
 
 def implies(premise: Term, conclusion: Term) -> Term:
@@ -84,14 +84,14 @@ def if_(test: Term, then: Term, otherwise: Term) -> Term:
     """Return one of two terms."""
     if test in (TRUE, FALSE):
         return then if test == TRUE else otherwise
-    return apply("ite", test, then, otherwise, sort=then.sort)
+    return apply_symbol("ite", test, then, otherwise, sort=then.sort)
 
 
 def compare(symbol: str, left: Term, right: Term) -> Term:
     """Return `left < right`, or the same with `<=`, `>` or `>=`.  False is less than true."""
     if left.sort == right.sort != "Bool":
-        return apply(symbol, left, right)
-    return apply(symbol, _to_real(left), _to_real(right))
+        return apply_symbol(symbol, left, right)
+    return apply_symbol(symbol, _to_real(left), _to_real(right))
 
 
 def equal(left: Term, right: Term) -> Term:
@@ -101,7 +101,7 @@ def equal(left: Term, right: Term) -> Term:
     """
     if left.sort != right.sort:
         left, right = _to_real(left), _to_real(right)
-    return TRUE if left == right else apply("=", left, right)
+    return TRUE if left == right else apply_symbol("=", left, right)
 
 
 def all_equal(left: Sequence[Term], right: Sequence[Term]) -> Term:
@@ -112,8 +112,8 @@ def all_equal(left: Sequence[Term], right: Sequence[Term]) -> Term:
 def _to_real(term: Term) -> Term:
     """Return a term as a real.  False is 0, and true is 1."""
     if term.sort == "Bool":
-        return if_(term, number(1), number(0))
-    return apply("to_real", term, sort="Real") if term.sort == "Int" else term
+        return if_(term, numeral(1), numeral(0))
+    return apply_symbol("to_real", term, sort="Real") if term.sort == "Int" else term
 
 
 def _binder_text(variables: Sequence[Term]) -> str:
@@ -166,9 +166,11 @@ class Theory:
 
     def constant(self, sort: Sort = "Real") -> Term:
         """Return a new unknown constant."""
-        return self.function((), sort)()
+        return self.declare_function((), sort)()
 
-    def function(self, sorts: Iterable[Sort], result: Sort, key: Hashable = None) -> Function:
+    def declare_function(
+        self, sorts: Iterable[Sort], result: Sort, key: Hashable = None
+    ) -> Function:
         """Return a new unknown function, or the one that has this `key` and these sorts."""
         signature = f"({' '.join(sorts)}) {result}"
         if (key, signature) in self._shared:
@@ -178,7 +180,7 @@ class Theory:
 
         def function(*args: Term) -> Term:
             """Return the function, applied to arguments."""
-            return apply(name, *args, sort=result)
+            return apply_symbol(name, *args, sort=result)
 
         if key is not None:
             self._shared[key, signature] = function
@@ -186,16 +188,16 @@ class Theory:
 
     def unknown(self, key: Hashable, args: Sequence[Term], result: Sort) -> Term:
         """Return the unknown function that `key` names, applied to arguments."""
-        return self.function((arg.sort for arg in args), result, key)(*args)
+        return self.declare_function((arg.sort for arg in args), result, key)(*args)
 
-    def define(self, parameters: Sequence[Term], body: Term) -> Function:
+    def define_function(self, parameters: Sequence[Term], body: Term) -> Function:
         """Return the function with this body.  The body is written only once."""
         if body in (TRUE, FALSE):
             return lambda *args: body
         name = f"d{next(self._numbers)}"
         head = f"{name} ({_binder_text(parameters)}) {body.sort}"
         self._declarations.append(f"(define-fun {head} {body.text})")
-        return lambda *args: apply(name, *args, sort=body.sort)
+        return lambda *args: apply_symbol(name, *args, sort=body.sort)
 
     def encode_string(self, value: str | bytes) -> Term:
         """Return a string as a number.  Strings keep their order."""
@@ -205,7 +207,7 @@ class Theory:
         """Return the strings of the theory.  The number of each is its place in this list."""
         return sorted(self._texts, key=lambda value: (isinstance(value, bytes), value))
 
-    def assume(self, axiom: Term) -> None:
+    def assume_axiom(self, axiom: Term) -> None:
         """Add an axiom, which each later question may use."""
         if axiom != TRUE:
             self.axioms.append(axiom)

@@ -23,7 +23,7 @@ Points = Mapping[str, Mapping[tuple[str, ...], str]]
 """The values of symbols, for those arguments that the solver has looked at."""
 
 
-def refute(script: str, steps: int, seed: int) -> str:
+def check_satisfiability(script: str, steps: int, seed: int) -> str:
     """Return "unsat" if the formulas of a script contradict each other, or "sat" or "unknown"."""
     digest = _query_digest(script, steps, seed)
     return _answer_cache().get_or_compute(
@@ -32,7 +32,7 @@ def refute(script: str, steps: int, seed: int) -> str:
 
 
 def cached_result(script: str, steps: int, seed: int) -> str:
-    """Return the result of `refute` if it is in the cache, else "unknown"."""
+    """Return the result of `check_satisfiability` if it is in the cache, else "unknown"."""
     return _answer_cache().get(_query_digest(script, steps, seed)) or "unknown"
 
 
@@ -75,7 +75,7 @@ class ModelSearch:
         self._model: Any = None
 
     @contextmanager
-    def scope(self) -> Iterator[None]:
+    def temporary_scope(self) -> Iterator[None]:
         """Take back what a block has added."""
         before = self._solver.num_scopes()
         yield

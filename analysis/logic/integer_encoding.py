@@ -10,21 +10,26 @@ from bloomish.analysis.logic.formulas import (
     Term,
     Theory,
     and_,
-    apply,
+    apply_symbol,
     compare,
     equal,
     forall,
     if_,
     not_,
-    number,
+    numeral,
 )
-from bloomish.analysis.logic.values import SymbolicValue, ValueEncoder, carrier, is_ordered
+from bloomish.analysis.logic.values import (
+    SymbolicValue,
+    ValueEncoder,
+    carrier,
+    has_order_preserving_encoding,
+)
 from bloomish.checks.type_relations import ANY, BOOL, INT, STR
 from bloomish.ir.service import split_constant_prefix
 from bloomish.lattices.composed_types import is_optional
 from bloomish.lattices.plain_methods import ENUMERATED
 
-ZERO = number(0, "Int")
+ZERO = numeral(0, "Int")
 
 
 class OptionalValues(ValueEncoder):
@@ -32,14 +37,14 @@ class OptionalValues(ValueEncoder):
 
     @property
     def none(self) -> Term:
-        return super().constant(None, ANY).term
+        return super().encode_constant(None, ANY).term
 
-    def constant(self, value: object, type_: ir.Type) -> SymbolicValue:
+    def encode_constant(self, value: object, type_: ir.Type) -> SymbolicValue:
         if (inner := _ordered_inner_type(carrier(type_))) is None:
-            return super().constant(value, type_)
+            return super().encode_constant(value, type_)
         if value is None:
             return SymbolicValue(self.none, carrier(type_))
-        return self.cast_to_column(self.constant(value, inner), type_)
+        return self.cast_to_column(self.encode_constant(value, inner), type_)
 
     def cast_to_column(self, value: SymbolicValue, type_: ir.Type) -> SymbolicValue:
         plain = carrier(type_)
@@ -49,7 +54,7 @@ class OptionalValues(ValueEncoder):
             return SymbolicValue(
                 self._from_any(value.term, plain), plain, equal(value.term, self.none)
             )
-        if _ordered_inner_type(plain) and value == super().constant(None, ANY):
+        if _ordered_inner_type(plain) and value == super().encode_constant(None, ANY):
             return SymbolicValue(self.none, plain)
         if _ordered_inner_type(plain) == value.type:
             return SymbolicValue(if_(value.bottom, self.none, self._as_any(value)), plain)
@@ -66,7 +71,7 @@ class OptionalValues(ValueEncoder):
         if self.theory.is_first_use((key, "is not None")):
             x = self.theory.new_variable(value.term.sort)
             made = self._apply_injection(key, [x])
-            self.theory.assume(forall([x], not_(equal(made, self.none)), [made]))
+            self.theory.assume_axiom(forall([x], not_(equal(made, self.none)), [made]))
         return self._apply_injection(key, [value.term])
 
     def _from_any(self, term: Term, type_: ir.Type) -> Term:
@@ -84,17 +89,19 @@ class ExampleValues(OptionalValues):
 
     def __init__(self, theory: Theory, whole: Sort) -> None:
         super().__init__(theory, whole)
-        theory.assume(equal(self.none, number(0)))
+        theory.assume_axiom(equal(self.none, numeral(0)))
 
     def _as_any(self, value: SymbolicValue) -> Term:
-        x = if_(value.term, number(1), number(0)) if value.type == BOOL else value.term
-        x = apply("to_real", x, sort="Real") if x.sort == "Int" else x
-        return if_(compare("<", x, number(0)), x, apply("+", x, number(1), sort="Real"))
+        x = if_(value.term, numeral(1), numeral(0)) if value.type == BOOL else value.term
+        x = apply_symbol("to_real", x, sort="Real") if x.sort == "Int" else x
+        return if_(compare("<", x, numeral(0)), x, apply_symbol("+", x, numeral(1), sort="Real"))
 
     def _from_any(self, term: Term, type_: ir.Type) -> Term:
-        x = if_(compare("<", term, number(0)), term, apply("-", term, number(1), sort="Real"))
+        x = if_(
+            compare("<", term, numeral(0)), term, apply_symbol("-", term, numeral(1), sort="Real")
+        )
         return (
-            equal(x, number(1))
+            equal(x, numeral(1))
             if type_ == BOOL
             else _int_application("to_int", x)
             if type_ == INT
@@ -105,7 +112,7 @@ class ExampleValues(OptionalValues):
 def _ordered_inner_type(type_: ir.Type) -> ir.Type | None:
     """Return the T of a `T | None`, if T is ordered."""
     inner = getattr(type_, "of", None) if is_optional(type_) else None
-    return inner if inner and is_ordered(inner) else None
+    return inner if inner and has_order_preserving_encoding(inner) else None
 
 
 class IntegerScope(MatchScope):
@@ -135,7 +142,7 @@ class IntegerScope(MatchScope):
         if op == "==":
             for value, other in ((left, right), (right, left)):
                 if inner := _ordered_inner_type(value.type):
-                    if other.type in (inner, value.type) or other == self.values.constant(
+                    if other.type in (inner, value.type) or other == self.values.encode_constant(
                         None, ANY
                     ):
                         return SymbolicValue(
@@ -166,7 +173,7 @@ class IntegerScope(MatchScope):
 
 
 def _int_application(symbol: str, *args: Term) -> Term:
-    return apply(symbol, *args, sort="Int")
+    return apply_symbol(symbol, *args, sort="Int")
 
 
 class IntegerEncoder(RuleEncoder):
@@ -194,14 +201,20 @@ class IntegerEncoder(RuleEncoder):
         whole = scope.value(numbered.receiver if numbered else source)
         is_list = isinstance(whole.type, ir.Plain) and whole.type.name == "List"
         type_ = getattr(whole.type, "of", None) if is_list else None
-        if type_ is None or not is_ordered(type_) or (numbered and not literal.items[1:]):
+        if (
+            type_ is None
+            or not has_order_preserving_encoding(type_)
+            or (numbered and not literal.items[1:])
+        ):
             return super().each_items(scope, literal)
         item = SymbolicValue(self.theory.new_variable(values.sort_of_type(type_)), type_)
-        there = values.unknown("has item", [whole, item], BOOL).term
+        there = values.unknown_result("has item", [whole, item], BOOL).term
         if numbered:
             place = SymbolicValue(self.theory.new_variable("Int"), INT)
-            exists = values.unknown("has place", [whole, place], BOOL).term
-            is_there = equal(item.term, values.unknown("item at", [whole, place], type_).term)
+            exists = values.unknown_result("has place", [whole, place], BOOL).term
+            is_there = equal(
+                item.term, values.unknown_result("item at", [whole, place], type_).term
+            )
             return Clause([place.term, item.term], and_(there, exists, is_there), [place, item])
         items = (
             [values.tuple_item(item, 0), values.tuple_item(item, 1)]

@@ -7,7 +7,7 @@ from decimal import Decimal
 from fractions import Fraction
 from typing import Any
 
-from bloomish.analysis.logic.formulas import Term, Theory, apply
+from bloomish.analysis.logic.formulas import Term, Theory, apply_symbol
 from bloomish.analysis.logic.solver import run_z3, solve
 from bloomish.ir.scalars import BY_NAME, EXACT
 
@@ -23,7 +23,7 @@ class SolverModel:
         """Return the values of terms without free variables; None if z3 cannot compute one."""
         import z3
 
-        script = self._theory.script(apply("=", term, term) for term in terms)
+        script = self._theory.script(apply_symbol("=", term, term) for term in terms)
         parsed = z3.parse_smt2_string(script, ctx=self._model.ctx)
         return [
             _to_python_value(self._model.eval(equation.arg(0), model_completion=True))

@@ -16,10 +16,10 @@ from bloomish.analysis.logic.formulas import (
     exists,
     if_,
     not_,
-    number,
+    numeral,
     or_,
 )
-from bloomish.analysis.logic.values import is_ordered
+from bloomish.analysis.logic.values import has_order_preserving_encoding
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.checks.type_relations import BOOL, FLOAT, INT
 from bloomish.ir.variable_binding import assignments, generated_variables
@@ -92,7 +92,7 @@ def _operation_raises_formula(scope: MatchScope, node: ir.HeadArg | ir.Literal) 
             if types == {INT}:
                 divisor = operands[1].term
                 known = not_(or_(*(operand.bottom for operand in operands)))
-                zero = and_(known, equal(divisor, number(0, divisor.sort)))
+                zero = and_(known, equal(divisor, numeral(0, divisor.sort)))
                 return FALSE if op in ("-", "*") else zero
             if op == "-" and types <= _TIMES:
                 return FALSE
@@ -123,11 +123,11 @@ def _operation_raises_formula(scope: MatchScope, node: ir.HeadArg | ir.Literal) 
             name = (place, type_)
         case ir.Call(function):
             name = (scope.checker.schema.functions[function].path, function)
-    return scope.values.unknown(("raises", name), operands, BOOL).term
+    return scope.values.unknown_result(("raises", name), operands, BOOL).term
 
 
 def _are_ordered_types(types: set[ir.Type]) -> bool:
-    return all(map(is_ordered, types))
+    return all(map(has_order_preserving_encoding, types))
 
 
 def _is_clock_expression(expr: ir.Expr) -> bool:

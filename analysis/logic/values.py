@@ -28,7 +28,7 @@ from bloomish.analysis.logic.formulas import (
     Theory,
     all_equal,
     and_,
-    apply,
+    apply_symbol,
     compare,
     equal,
     exists,
@@ -36,7 +36,7 @@ from bloomish.analysis.logic.formulas import (
     if_,
     implies,
     not_,
-    number,
+    numeral,
     or_,
 )
 from bloomish.checks.type_relations import ADDRESS, ANY, BOOL, BYTES, FLOAT, INT, STR
@@ -68,23 +68,27 @@ class SymbolicValue(NamedTuple):
     @property
     def is_ordered_non_null(self) -> bool:
         """Whether the value is never None, and is ordered like the number that encodes it."""
-        return is_ordered(self.type) and self.bottom == FALSE
+        return has_order_preserving_encoding(self.type) and self.bottom == FALSE
 
 
-def is_ordered(type_: ir.Type) -> bool:
+def has_order_preserving_encoding(type_: ir.Type) -> bool:
     """Return whether `==` and `<` on a type agree with the numbers that encode its values.
 
     That is not so for `Any`, where 1 equals 1.0.
     """
     if isinstance(type_, ir.TupleOf):
-        return all(map(is_ordered, type_.items))
+        return all(map(has_order_preserving_encoding, type_.items))
     return isinstance(type_, ir.Plain) and type_ != ANY and type_.of is None
 
 
-def is_chain(type_: ir.Type) -> bool:
+def is_totally_ordered_lattice(type_: ir.Type) -> bool:
     """Return whether a type is a lattice whose values are plain ordered values."""
     named = isinstance(type_, ir.Lattice) and type_.name in ("Max", "Min", "Bool")
-    return named and isinstance(type_, ir.Lattice) and all(map(is_ordered, type_.args))
+    return (
+        named
+        and isinstance(type_, ir.Lattice)
+        and all(map(has_order_preserving_encoding, type_.args))
+    )
 
 
 @cache
@@ -101,7 +105,7 @@ def carrier(type_: ir.Type) -> ir.Type:
         return _plain_carrier(type_.name)
     if isinstance(type_, ir.TupleOf):
         return ir.TupleOf(tuple(map(_nested_carrier, type_.items)))
-    if is_chain(type_):
+    if is_totally_ordered_lattice(type_):
         return carrier(type_.args[0]) if type_.args else BOOL
     core = expand(type_)
     return ir.Lattice(core.name, tuple(map(_nested_carrier, core.args)))
@@ -109,7 +113,7 @@ def carrier(type_: ir.Type) -> ir.Type:
 
 def _nested_carrier(type_: ir.Type) -> ir.Type:
     """Return the carrier of a part of a value.  There, a `Max` or `Min` stays a lattice."""
-    if isinstance(type_, ir.Lattice) and is_chain(type_):
+    if isinstance(type_, ir.Lattice) and is_totally_ordered_lattice(type_):
         return ir.Lattice(type_.name, tuple(map(carrier, type_.args)))
     return carrier(type_)
 
@@ -121,7 +125,11 @@ def lattice_arguments(type_: ir.Type, name: str) -> tuple[ir.Type, ...]:
     bool.  Sets and maps are encoded as real numbers, and different numbers must mean different
     values.  That needs infinitely many possible elements.
     """
-    if isinstance(type_, ir.Lattice) and type_.name == name and is_ordered(type_.args[0]):
+    if (
+        isinstance(type_, ir.Lattice)
+        and type_.name == name
+        and has_order_preserving_encoding(type_.args[0])
+    ):
         return type_.args if type_.args[0] != BOOL else ()
     return ()
 
@@ -148,7 +156,7 @@ class ValueEncoder:
 
         The value may be None only if `bottom` is set.
         """
-        optional = bottom and is_chain(type_) and type_ != ir.Lattice("Bool")
+        optional = bottom and is_totally_ordered_lattice(type_) and type_ != ir.Lattice("Bool")
         return SymbolicValue(
             make(self.sort_of_type(type_)), carrier(type_), make("Bool") if optional else FALSE
         )
@@ -162,34 +170,38 @@ class ValueEncoder:
             type_, lambda sort: self.theory.unknown((name, next(parts)), args, sort), bottom
         )
 
-    def constant(self, value: object, type_: ir.Type) -> SymbolicValue:
+    def encode_constant(self, value: object, type_: ir.Type) -> SymbolicValue:
         """Return a constant as a value of a column."""
         plain = carrier(type_)
         kind = type(value)
-        if value is None and is_chain(type_):
+        if value is None and is_totally_ordered_lattice(type_):
             return SymbolicValue(self._none_placeholder(self.sort_of_type(plain)), plain, TRUE)
         if isinstance(value, (str, bytes)) and plain == (STR if kind is str else BYTES):
             return SymbolicValue(self.theory.encode_string(value), plain)
         if isinstance(value, bool) and plain == BOOL:
             return SymbolicValue(TRUE if value else FALSE, plain)
         if isinstance(value, int) and kind is int and plain == INT:
-            return SymbolicValue(number(value, self.whole), plain)
+            return SymbolicValue(numeral(value, self.whole), plain)
         if isinstance(value, (int, float)) and kind is not bool and plain == FLOAT:
             exact = Fraction(float(value)) if isfinite(value) else INFINITY * (2 * (value > 0) - 1)
-            return SymbolicValue(number(exact), plain)
+            return SymbolicValue(numeral(exact), plain)
         scalar = BY_CLASS.get(Decimal if kind is int else kind)
         if scalar is not None and plain == ir.Plain(scalar.name):
-            return SymbolicValue(number(Fraction(scalar.to_number(value))), plain)
-        if isinstance(value, tuple) and isinstance(plain, ir.TupleOf) and is_ordered(plain):
+            return SymbolicValue(numeral(Fraction(scalar.to_number(value))), plain)
+        if (
+            isinstance(value, tuple)
+            and isinstance(plain, ir.TupleOf)
+            and has_order_preserving_encoding(plain)
+        ):
             if len(value) == len(plain.items):
-                return self.make_tuple([*map(self.constant, value, plain.items)])
+                return self.make_tuple([*map(self.encode_constant, value, plain.items)])
         if isinstance(value, frozenset) and (element := lattice_arguments(plain, "SetUnion")):
             return self.make_set(
-                [self.constant(member, element[0]) for member in sorted(value)], plain
+                [self.encode_constant(member, element[0]) for member in sorted(value)], plain
             )
-        if plain == ANY and is_ordered(own := type_of(value)):
-            return self.cast_to_column(self.constant(value, own), ANY)
-        if is_ordered(plain):
+        if plain == ANY and has_order_preserving_encoding(own := type_of(value)):
+            return self.cast_to_column(self.encode_constant(value, own), ANY)
+        if has_order_preserving_encoding(plain):
             raise UnsupportedRule(f"{value!r} does not fit its column")
         return SymbolicValue(
             self.theory.unknown(("constant", repr(value), plain), (), "Real"), plain
@@ -198,7 +210,7 @@ class ValueEncoder:
     def make_tuple(self, items: Sequence[SymbolicValue]) -> SymbolicValue:
         """Return the tuple of `items`.  It is unknown unless each item `is_ordered_non_null`."""
         if not all(item.is_ordered_non_null for item in items):
-            return self.unknown("tuple", items, ANY)
+            return self.unknown_result("tuple", items, ANY)
         type_ = ir.TupleOf(tuple(item.type for item in items))
         term = self._apply_injection(type_, [item.term for item in items])
         return SymbolicValue(term, type_, items=tuple(items))
@@ -221,12 +233,12 @@ class ValueEncoder:
             back = [
                 theory.unknown((key, place), [made], term.sort) for place, term in enumerate(xs)
             ]
-            theory.assume(forall(xs, all_equal(back, xs), [made]))
+            theory.assume_axiom(forall(xs, all_equal(back, xs), [made]))
         return theory.unknown(key, args, "Real")
 
     def _none_placeholder(self, sort: Sort) -> Term:
         """Return the term that stands in for None."""
-        return FALSE if sort == "Bool" else number(0, sort)
+        return FALSE if sort == "Bool" else numeral(0, sort)
 
     def terms(self, value: SymbolicValue) -> list[Term]:
         """Return terms that identify a value: they are equal exactly if the values are equal."""
@@ -237,7 +249,7 @@ class ValueEncoder:
             value.bottom,
         ]
 
-    def unknown(
+    def unknown_result(
         self, name: Hashable, args: Sequence[SymbolicValue], type_: ir.Type, bottom: bool = False
     ) -> SymbolicValue:
         """Return the result of an unknown function.  With `bottom`, the result may be None."""
@@ -263,9 +275,13 @@ class ValueEncoder:
         It applies to the values that are passed as argument `place` of the function `key`.
         """
         xs, ys = (self.theory.variables(arg.sort for arg in args) for _ in "xy")
-        alike = self.same(SymbolicValue(xs[place], lattice), SymbolicValue(ys[place], lattice))
+        alike = self.identity_formula(
+            SymbolicValue(xs[place], lattice), SymbolicValue(ys[place], lattice)
+        )
         trigger = [self.theory.unknown(key, zs, self.sort_of_type(result)) for zs in (xs, ys)]
-        self.theory.assume(forall(xs + ys, implies(alike, equal(xs[place], ys[place])), trigger))
+        self.theory.assume_axiom(
+            forall(xs + ys, implies(alike, equal(xs[place], ys[place])), trigger)
+        )
 
     def cast_to_column(self, value: SymbolicValue, type_: ir.Type) -> SymbolicValue:
         """Return a value as a column of this type holds it."""
@@ -275,11 +291,11 @@ class ValueEncoder:
         if plain == ANY and value.is_ordered_non_null:
             return SymbolicValue(self._apply_injection(("any", value.type), [value.term]), ANY)
         optional = not takes_none(plain)
-        return self.unknown(
+        return self.unknown_result(
             "cast", [value], plain, bottom=optional and not value.is_ordered_non_null
         )
 
-    def same(self, left: SymbolicValue, right: SymbolicValue) -> Term:
+    def identity_formula(self, left: SymbolicValue, right: SymbolicValue) -> Term:
         """Return the formula that two values are identical, as a join compares them."""
         if left.type != right.type:
             left, right = self.cast_to_column(left, ANY), self.cast_to_column(right, ANY)
@@ -288,15 +304,19 @@ class ValueEncoder:
             has = (self.has_atom(value, left.type, atom) for value in (left, right))
             return forall(atom, equal(*has))
         alike = equal(left.term, right.term)
-        if left.items is not None and right.items is not None and is_ordered(left.type):
-            alike = and_(*map(self.same, left.items, right.items))
+        if (
+            left.items is not None
+            and right.items is not None
+            and has_order_preserving_encoding(left.type)
+        ):
+            alike = and_(*map(self.identity_formula, left.items, right.items))
         return and_(equal(left.bottom, right.bottom), or_(left.bottom, alike))
 
     # ------------------------------------------------------------------ lattices
 
     def atom_sorts(self, type_: ir.Type) -> list[Sort]:
         """Return the sorts of the terms that name one atom of a lattice."""
-        if is_chain(type_) and isinstance(type_, ir.Lattice):
+        if is_totally_ordered_lattice(type_) and isinstance(type_, ir.Lattice):
             return [self.sort_of_type(arg) for arg in type_.args]
         if entry := lattice_arguments(carrier(type_), "MapUnion"):
             return [self.sort_of_type(entry[0]), *self.atom_sorts(entry[1])]
@@ -311,7 +331,7 @@ class ValueEncoder:
         """
         if value.atoms is not None:
             return value.atoms(*atom)
-        if is_chain(type_) and isinstance(type_, ir.Lattice):
+        if is_totally_ordered_lattice(type_) and isinstance(type_, ir.Lattice):
             order = ">=" if type_.name == "Max" else "<="
             return and_(
                 not_(value.bottom), compare(order, value.term, *atom) if atom else value.term
@@ -328,7 +348,7 @@ class ValueEncoder:
 
     def is_bottom(self, value: SymbolicValue, type_: ir.Type) -> Term:
         """Return the formula that a value of a lattice has no atom."""
-        if is_chain(type_) and type_ != ir.Lattice("Bool"):
+        if is_totally_ordered_lattice(type_) and type_ != ir.Lattice("Bool"):
             return value.bottom
         atom = self.theory.variables(self.atom_sorts(type_))
         return not_(exists(atom, self.has_atom(value, type_, atom)))
@@ -340,7 +360,7 @@ class ValueEncoder:
 
     def make_set(self, elements: Sequence[SymbolicValue], type_: ir.Type) -> SymbolicValue:
         """Return the set that has just these elements."""
-        name = self.unknown("set", elements, type_)
+        name = self.unknown_result("set", elements, type_)
         return name._replace(
             atoms=lambda atom: or_(*(equal(atom, element.term) for element in elements))
         )
@@ -352,43 +372,45 @@ class ValueEncoder:
         sum of their last items, which are ints.  Any other `name` stands for a sum with rounding.
         """
         theory = self.theory
-        total = theory.function(["Real"], self.whole, (name, *sorts))
+        total = theory.declare_function(["Real"], self.whole, (name, *sorts))
         if theory.is_first_use((name, *sorts)):
             self._totals += [(total, sorts)] if name in ("size", "sum") else []
             i, j = theory.variables(["Real", "Real"])
             w = theory.variables(sorts)
             in_i, in_j = (theory.unknown("in", [term, *w], "Bool") for term in (i, j))
-            zero = number(0, self.whole)
-            term = number(1, self.whole)
+            zero = numeral(0, self.whole)
+            term = numeral(1, self.whole)
             lost = and_(in_i, not_(in_j))
             both = [total(i), total(j)]
-            theory.assume(forall([i], or_(equal(total(i), zero), exists(w, in_i)), both[:1]))
+            theory.assume_axiom(forall([i], or_(equal(total(i), zero), exists(w, in_i)), both[:1]))
             if name == "size":
-                grown = compare("<=", apply("+", total(i), term, sort=self.whole), total(j))
-                theory.assume(forall([i, j], or_(equal(i, j), grown, exists(w, lost)), both))
+                grown = compare("<=", apply_symbol("+", total(i), term, sort=self.whole), total(j))
+                theory.assume_axiom(forall([i, j], or_(equal(i, j), grown, exists(w, lost)), both))
                 trigger = [in_i, total(i)] if self.whole == "Real" else []
-                theory.assume(
+                theory.assume_axiom(
                     forall([i, *w], implies(in_i, compare(">=", total(i), term)), trigger)
                 )
             else:
                 falls = or_(lost, and_(in_j, not_(in_i), compare("<", w[-1], zero)))
-                theory.assume(forall([i, j], or_(compare("<=", *both), exists(w, falls)), both))
+                theory.assume_axiom(
+                    forall([i, j], or_(compare("<=", *both), exists(w, falls)), both)
+                )
                 differ = exists(w, not_(equal(in_i, in_j)))
-                theory.assume(forall([i, j], or_(equal(i, j), differ), both))
+                theory.assume_axiom(forall([i, j], or_(equal(i, j), differ), both))
         return total(bag)
 
     def add_singleton_axioms(self) -> None:
         """State that a set without two different elements has a size of at most 1."""
         theory = self.theory
         for total, sorts in self._totals:
-            if total is theory.function(["Real"], self.whole, ("size", *sorts)):
+            if total is theory.declare_function(["Real"], self.whole, ("size", *sorts)):
                 i = theory.new_variable()
                 v = theory.variables(sorts)
                 w = theory.variables(sorts)
                 both = (theory.unknown("in", [i, *candidate], "Bool") for candidate in (v, w))
                 two = exists(v + w, and_(*both, not_(all_equal(v, w))))
-                small = compare("<=", total(i), number(1, self.whole))
-                theory.assume(forall([i], or_(small, two), [total(i)]))
+                small = compare("<=", total(i), numeral(1, self.whole))
+                theory.assume_axiom(forall([i], or_(small, two), [total(i)]))
 
     def add_disjoint_union_axioms(self) -> None:
         """State that the totals of two disjoint sets add up to the total of their union."""
@@ -400,5 +422,5 @@ class ValueEncoder:
             in_i, in_j, in_both = (theory.unknown("in", [term, *w], "Bool") for term in sets)
             other = exists(w, or_(and_(in_i, in_j), not_(equal(in_both, or_(in_i, in_j)))))
             i, j, both = map(total, sets)
-            adds = equal(apply("+", i, j, sort=self.whole), both)
-            theory.assume(forall(sets, or_(adds, other), [i, j, both]))
+            adds = equal(apply_symbol("+", i, j, sort=self.whole), both)
+            theory.assume_axiom(forall(sets, or_(adds, other), [i, j, both]))

@@ -13,7 +13,7 @@ from typing import cast
 from bloomish import ir
 from bloomish.analysis.analysis_graph import frame_rule_negations
 from bloomish.analysis.logic.clauses import PICKING
-from bloomish.analysis.logic.values import is_ordered
+from bloomish.analysis.logic.values import has_order_preserving_encoding
 from bloomish.analysis.proofs.normal_form import NormalForm, NormalRole, Place
 from bloomish.analysis.proofs.protocol_promises import covers_rule
 from bloomish.checks.type_relations import INT
@@ -281,7 +281,7 @@ def _rewrite_keep_maximum(table: Place) -> None:
             args = tuple(atom.args[i] for i in used)
             best = [arg for arg in args if arg in sides and [*walk(rule)].count(arg) == 2]
             if atom.collection == table.name and len(best) == 1 and are_distinct_variables(args):
-                if is_ordered(table.types[atom.args.index(best[0])]):
+                if has_order_preserving_encoding(table.types[atom.args.index(best[0])]):
                     columns = [table.collection.columns[i] for i in used]
                     view = _add_helper_view(role.places[rule.head], columns)
                     head = tuple(
@@ -402,7 +402,8 @@ def _rewrite_cursor_join(at: Place) -> None:
         rule.args == (*own.args[:-1], ir.Binary("+", n, ir.Const(1)))
         and are_distinct_variables(names)
         and all(
-            arg in names or is_ordered(type_) for arg, type_ in zip(own.args, at.types, strict=True)
+            arg in names or has_order_preserving_encoding(type_)
+            for arg, type_ in zip(own.args, at.types, strict=True)
         )
         and are_distinct_variables([arg for arg in row.args if arg != ir.Wild()])
         and {n, *names} <= {*row.args} - {ir.Wild()}

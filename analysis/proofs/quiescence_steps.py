@@ -105,7 +105,7 @@ class QuiescentMessages:
         question = self.question
         clauses = [*self.certain_rows(node, place, ("<=", "<+"), again, hops)]
         if place.kind == "periodic":
-            clauses.append(question.fact(place.collection, (1,)))
+            clauses.append(question.encode_fact(place.collection, (1,)))
         if not place.given:
             for sent in place.senders:
                 for sender in self.nodes:
@@ -121,7 +121,7 @@ class QuiescentMessages:
                         )
                     )
                     clauses += (
-                        clause.where(and_(both, equal(clause.row[0].term, node.here)))
+                        clause.with_condition(and_(both, equal(clause.row[0].term, node.here)))
                         for clause in messages
                     )
         return question.union(place.collection, clauses)
@@ -207,7 +207,7 @@ def spreads(table: Place) -> Premises:
     node = SymbolicNode(table.role)
     question = node.question
     other = SymbolicNode(table.role, node.question)
-    question.theory.assume(not_(equal(node.here, other.here)))
+    question.theory.assume_axiom(not_(equal(node.here, other.here)))
     got = [*QuiescentMessages([node, other], resent=False).certain_rows(other, table, ("<=", "<+"))]
     got.append(question.rows(table.collection, other.state(table)))
     own = node.state(table)
@@ -225,7 +225,7 @@ def spreads(table: Place) -> Premises:
     for i in table.cells:
         type_ = table.types[i]
         atom = [question.theory.constant(sort) for sort in question.values.atom_sorts(type_)]
-        lower = lacks([clause.where(has(clause.row[i], type_, atom)) for clause in got])
+        lower = lacks([clause.with_condition(has(clause.row[i], type_, atom)) for clause in got])
         yield question.unsatisfiability_goal(has(own.cells[i](*row), type_, atom), lower)
     places = (place for place in upstream(table) if place.role is table.role)
     yield from no_conflict_claims(
@@ -313,7 +313,7 @@ def drains(table: Place) -> Premises:
                 or_(*(clause.exists_match(clause.terms([0]), [term]) for clause in sent))
                 for term in (x, nodes[-1].here)
             )
-            question.theory.assume(
+            question.theory.assume_axiom(
                 forall([x], implies(and_(question.is_node(other.name, x), some), it))
             )
     gone = QuiescentMessages(nodes, resent=True).certain_rows(node, table, ("<-",), again=True)

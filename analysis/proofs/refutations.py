@@ -39,7 +39,7 @@ def is_refuted(place: Place, assumption: ir.Assume) -> bool:
                 rows = [*_rows_of_first_ticks(node, maker, arriving)]
                 if maker.role.normal.sizes.get(maker.role.name, 1) > 1:
                     other = SymbolicNode(maker.role, node.question)
-                    node.question.theory.assume(not_(equal(node.here, other.here)))
+                    node.question.theory.assume_axiom(not_(equal(node.here, other.here)))
                     rows += _rows_of_first_ticks(other, maker, [])
                 holds = and_(*_assumption_formulas(node, place, assumption, rows))
                 if (

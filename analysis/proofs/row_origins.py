@@ -28,8 +28,8 @@ from bloomish.analysis.logic.values import (
     SymbolicValue,
     UnsupportedRule,
     carrier,
-    is_chain,
-    is_ordered,
+    has_order_preserving_encoding,
+    is_totally_ordered_lattice,
     lattice_arguments,
 )
 from bloomish.analysis.proofs import search_heuristics
@@ -70,11 +70,11 @@ class ObligationEncoder(RuleEncoder):
 
     def row(self, place: Place) -> list[Term]:
         """Return unknown constants for the plain columns of a place."""
-        return [self.theory.constant(sort) for sort in self.sorts(place.collection)]
+        return [self.theory.constant(sort) for sort in self.column_sorts(place.collection)]
 
     def variables(self, place: Place) -> list[Term]:
         """Return new variables for the plain columns of a place."""
-        return self.theory.variables(self.sorts(place.collection))
+        return self.theory.variables(self.column_sorts(place.collection))
 
     def fact_clauses(self, place: Place) -> list[Clause]:
         """Return a clause for each fact of a place, or one for all nodes of a roster."""
@@ -85,7 +85,7 @@ class ObligationEncoder(RuleEncoder):
             len(place.facts) <= search_heuristics.FACTS,
             f"{place} has more than {search_heuristics.FACTS} facts",
         )
-        return [self.fact(place.collection, row) for row in place.facts]
+        return [self.encode_fact(place.collection, row) for row in place.facts]
 
     def inclusion_goals(
         self, place: Place, low: SymbolicRelation, high: SymbolicRelation
@@ -116,18 +116,18 @@ class ObligationEncoder(RuleEncoder):
         moment = EvaluationContext(
             role.checker, lambda atom: read(role.places[atom.collection]), here, tick
         )
-        rows = self.clause(rule, moment)
+        rows = self.encode_rule(rule, moment)
         if not rows.variables or not mentions(rule, ir.Aggregate):
             return rows
         texts = (term.text for value in rows.row for term in (value.term, value.bottom))
         shown = {*re.findall(r"\w+", " ".join(texts))}
         group = [variable for variable in rows.variables if variable.text in shown]
-        has = self.theory.function((term.sort for term in group), "Bool")(*group)
+        has = self.theory.declare_function((term.sort for term in group), "Bool")(*group)
         some = f.exists(
             [variable for variable in rows.variables if variable not in group], rows.condition
         )
-        self.theory.assume(forall(rows.variables, implies(rows.condition, has)))
-        self.theory.assume(forall(group, implies(has, some), [has]))
+        self.theory.assume_axiom(forall(rows.variables, implies(rows.condition, has)))
+        self.theory.assume_axiom(forall(group, implies(has, some), [has]))
         return Clause(group, has, rows.row)
 
     def received_clause(self, channel: Place, sent: Clause) -> Clause:
@@ -136,7 +136,7 @@ class ObligationEncoder(RuleEncoder):
         A set in a column of `Any` arrives as an unknown value.
         """
         row = [
-            self.values.unknown("received", [value], type_, value.bottom != f.FALSE)
+            self.values.unknown_result("received", [value], type_, value.bottom != f.FALSE)
             if has_any(type_) and channel.may_flatten_sets
             else value
             for value, type_ in zip(sent.row, channel.types, strict=True)
@@ -164,7 +164,7 @@ class ObligationEncoder(RuleEncoder):
 
     def arbitrary_node(self, role: NormalRole) -> Term:
         """Return the address of an arbitrary node of a role."""
-        self.theory.assume(self.is_node(role.name, here := self.theory.constant()))
+        self.theory.assume_axiom(self.is_node(role.name, here := self.theory.constant()))
         return here
 
     def _total_of_constants(self, role: NormalRole, rule: ir.Rule) -> Clause:
@@ -182,23 +182,23 @@ class ObligationEncoder(RuleEncoder):
         """
         ranges, goals, lists = search_heuristics.candidate_count_bounds(self.normal, rule, place)
         w, type_, *_ = counted.row[0]
-        zero = f.number(0)
+        zero = f.numeral(0)
 
         def bound(inside: Term, limit: Clause) -> None:
             """Assume that `size` is at most `limit` if `inside` holds of all counted values."""
             outside = f.exists([w], and_(counted.condition, not_(inside)))
             bounded = or_(outside, equal(size, zero), f.compare("<=", size, limit.row[0].term))
             everywhere = forall(limit.variables, implies(limit.condition, bounded))
-            self.theory.assume(forall(counted.variables, everywhere, [size]))
+            self.theory.assume_axiom(forall(counted.variables, everywhere, [size]))
 
         def exactly(n: int) -> Clause:
             """Return the constant `n` in the form that `bound` takes as its limit."""
-            return Clause((), TRUE, [SymbolicValue(f.number(n), INT)])
+            return Clause((), TRUE, [SymbolicValue(f.numeral(n), INT)])
 
         for own, xs in lists:
             if carrier(own) == type_:
                 bound(
-                    or_(*(equal(w, self.values.constant(value, own).term) for value in xs)),
+                    or_(*(equal(w, self.values.encode_constant(value, own).term) for value in xs)),
                     exactly(len(xs)),
                 )
         if type_ == INT:
@@ -220,7 +220,7 @@ class ObligationEncoder(RuleEncoder):
         row = self.variables(place)
         wire, message = (barred.collection.wire, self.variables(barred)) if barred else ("", [])
         body = self._origin(place, node, row, (), (wire, message))
-        return self.theory.define([node, *row, *message], body)
+        return self.theory.define_function([node, *row, *message], body)
 
     def _origin(
         self,
@@ -274,12 +274,14 @@ class ObligationEncoder(RuleEncoder):
                     role = sent.role
                     sender = self.theory.new_variable()
                     clause = self.received_clause(place, possible(role, rule, sender))
-                    clause = clause.where(self.is_node(role.name, sender))
+                    clause = clause.with_condition(self.is_node(role.name, sender))
                     yield clause._replace(variables=[*clause.variables, sender])
 
         with suppress(UnsupportedRule):
             ways = (
-                clause.where(focus(clause.row)).exists_match(clause.terms(place.plain), row)
+                clause.with_condition(focus(clause.row)).exists_match(
+                    clause.terms(place.plain), row
+                )
                 for clause in clauses()
             )
             known.append(f.lazy_or(ways))
@@ -308,7 +310,9 @@ class ObligationEncoder(RuleEncoder):
             own = [node] if is_addressed(below) and atom.args[0] == ir.Wild() else []
             is_copied = copies and atom.args == rule.args and are_distinct_variables(rule.args)
             is_same = (
-                is_copied and below.types == copies[-1].types and all(map(is_ordered, below.types))
+                is_copied
+                and below.types == copies[-1].types
+                and all(map(has_order_preserving_encoding, below.types))
             )
             origin = partial(
                 self._origin, path=path, barred=barred, copies=copies if is_same else ()
@@ -328,7 +332,7 @@ class ObligationEncoder(RuleEncoder):
                 mentions(source_rule, ir.Here) for source_rule in rules
             ):
                 return self._total(role, rule)  # exactly the rows that all nodes derive
-        return self.clause(rule, EvaluationContext(role.checker, read, node, None))
+        return self.encode_rule(rule, EvaluationContext(role.checker, read, node, None))
 
     def _assumed_constraints(self, place: Place, node: Term, row: Sequence[Term]) -> Iterator[Term]:
         """Yield the constraints on `row` that follow from an input's key, and from `assume`."""
@@ -384,8 +388,8 @@ class ObligationEncoder(RuleEncoder):
         row = self.variables(reply)
         needed = not_(self.origin(reply, sent)(here, *row, *message.variables))
         if role := _broadcast_receiver_role(self.normal.sender_places(sent.id)):
-            message = message.where(self.is_node(role, message.variables[0]))
-        return message.where(f.exists(row, and_(replies.has(*row), needed)))
+            message = message.with_condition(self.is_node(role, message.variables[0]))
+        return message.with_condition(f.exists(row, and_(replies.has(*row), needed)))
 
     def arbitrary_relation(self, place: Place, here: Term, keyed: bool = True) -> SymbolicRelation:
         """Return arbitrary rows that the origin allows.
@@ -399,7 +403,7 @@ class ObligationEncoder(RuleEncoder):
         # many steps.
         own = {0: here} if is_addressed(place) else {}
         key = [i for i in plain if (i in place.key or not keyed) and i not in own]
-        sorts = dict(zip(plain, self.sorts(place.collection), strict=True))
+        sorts = dict(zip(plain, self.column_sorts(place.collection), strict=True))
         ks = theory.variables(sorts[i] for i in key)
         xs = self.variables(place)
         name = next(self.ticks)
@@ -426,20 +430,20 @@ class ObligationEncoder(RuleEncoder):
             )
 
         row = [ks[key.index(i)] if i in key else at(i, ks) for i in plain]
-        has = theory.function((term.sort for term in ks), "Bool")
-        theory.assume(forall(ks, implies(has(*ks), self.origin(place)(here, *row))))
+        has = theory.declare_function((term.sort for term in ks), "Bool")
+        theory.assume_axiom(forall(ks, implies(has(*ks), self.origin(place)(here, *row))))
         for i in place.cells:
             if not lattice_arguments(carrier(place.types[i]), "SetUnion"):
                 continue
             x = theory.variables(values.atom_sorts(type_ := place.types[i]))
             inside = and_(has(*ks), values.has_atom(cell(i, *row), type_, x))
             focus = lambda row: values.has_atom(row[i], type_, x)  # noqa: B023, E731
-            theory.assume(
+            theory.assume_axiom(
                 forall(ks + x, implies(inside, self._origin(place, here, row, focus=focus)))
             )
         args = [*key_of(xs).values()]
         rest = (equal(term, at(i, args)) for i, term in zip(plain, xs, strict=True) if i not in key)
-        has_row = theory.define(xs, and_(has(*args), *rest))
+        has_row = theory.define_function(xs, and_(has(*args), *rest))
         return SymbolicRelation(has_row, {i: partial(cell, i) for i in place.cells})
 
 
@@ -498,8 +502,10 @@ def _may_be_none(place: Place, column: int) -> bool:
             for part in walk(rule.args[i]):
                 if isinstance(part, ir.Var) and part in sources:
                     below, j = sources[part]
-                    found += [(below, j)] if is_chain(below.types[j]) else []
-                    if not is_chain(below.types[j]) and not is_ordered(below.types[j]):
+                    found += [(below, j)] if is_totally_ordered_lattice(below.types[j]) else []
+                    if not is_totally_ordered_lattice(
+                        below.types[j]
+                    ) and not has_order_preserving_encoding(below.types[j]):
                         return True
                 elif part == ir.Const(None) or isinstance(
                     part, (ir.Var, ir.Method, ir.Call, ir.Field)

@@ -18,7 +18,7 @@ from bloomish.analysis.logic.formulas import (
     not_,
     or_,
 )
-from bloomish.analysis.logic.values import is_chain
+from bloomish.analysis.logic.values import is_totally_ordered_lattice
 from bloomish.analysis.proofs.command_sequences import is_ordered, keeps_cursor_lanes_apart
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
 from bloomish.analysis.proofs.key_conflict_steps import (
@@ -185,7 +185,7 @@ def pace(place: Place, within: bool, waits: bool) -> Premises:
         direct = SymbolicTick(node, state, command)
         late = idle.next_tick(command)
         if busy is not None:
-            question.theory.assume(
+            question.theory.assume_axiom(
                 not_(question.rows(busy.collection, idle.content(busy)).exists_match())
             )
             yield question.unsatisfiability_goal(
@@ -252,7 +252,7 @@ def rises(place: Place, number: int, reads: tuple[Place, ...], joins: bool) -> P
             )
             group = (named[column.name] for column in complete.collection.columns)
             sealed = and_(later(rows).has(*xs), node.state(complete).has(*group))
-            ended = later(rows)._replace(has=question.theory.define(xs, sealed))
+            ended = later(rows)._replace(has=question.theory.define_function(xs, sealed))
             _assume_below(question, rows, ended, node.state(rows))
             yield guard
     moments = (node.view_state(base, reads) for base in (node.state, later))
@@ -285,7 +285,7 @@ def refresh(place: Place) -> Premises:
             stays = new.exists_match(
                 new.terms(read.key), old.terms(read.key)
             )  # overwriting keeps a key
-            question.theory.assume(forall(old.variables, implies(old.condition, stays)))
+            question.theory.assume_axiom(forall(old.variables, implies(old.condition, stays)))
         else:
             yield Fact.KEEPS(read)
             _assume_below(question, read, node.state(read), later(read))
@@ -308,18 +308,18 @@ def _assume_below(
     theory = question.theory
     values = question.values
     xs = question.variables(place)
-    theory.assume(forall(xs, implies(low.has(*xs), high.has(*xs))))
+    theory.assume_axiom(forall(xs, implies(low.has(*xs), high.has(*xs))))
     for i in place.cells:
         type_ = place.types[i]
         atom = free = theory.variables(values.atom_sorts(type_))
         # In a totally ordered lattice, it is enough to compare with the value in `low` itself.
-        if is_chain(type_) and atom:
+        if is_totally_ordered_lattice(type_) and atom:
             atom = [low.cells[i](*xs).term]
             free = []
         mine, theirs = (
             values.has_atom(relation.cells[i](*xs), type_, atom) for relation in (low, high)
         )
-        theory.assume(forall(xs + free, implies(and_(low.has(*xs), mine), theirs)))
+        theory.assume_axiom(forall(xs + free, implies(and_(low.has(*xs), mine), theirs)))
 
 
 def _key_conflict_formula(
@@ -327,7 +327,7 @@ def _key_conflict_formula(
 ) -> Term:
     """Return the formula that two different rows have the same key."""
     make = question.theory.new_variable if bound else question.theory.constant
-    first = [make(sort) for sort in question.sorts(place.collection)]
+    first = [make(sort) for sort in question.column_sorts(place.collection)]
     second = [
         term if i in place.key else make(term.sort)
         for i, term in zip(place.plain, first, strict=True)

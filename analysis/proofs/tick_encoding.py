@@ -240,13 +240,20 @@ class SymbolicTick:
         if place.table:
             old = question.rows(collection, self.content(place))
             for gone in self._derived_clauses(place, "<-"):
-                same = and_(*(question.values.same(gone.row[i], old.row[i]) for i in place.cells))
-                deleted = gone.where(same).exists_match(
+                same = and_(
+                    *(
+                        question.values.identity_formula(gone.row[i], old.row[i])
+                        for i in place.cells
+                    )
+                )
+                deleted = gone.with_condition(same).exists_match(
                     gone.terms(place.plain), old.terms(place.plain)
                 )
-                old = old.where(not_(deleted))
+                old = old.with_condition(not_(deleted))
             for new in replacing:
-                old = old.where(not_(new.exists_match(new.terms(place.key), old.terms(place.key))))
+                old = old.with_condition(
+                    not_(new.exists_match(new.terms(place.key), old.terms(place.key)))
+                )
             clauses.append(old)
         return question.union(collection, clauses)
 

@@ -24,7 +24,7 @@ from bloomish.analysis.logic.formulas import (
     Term,
     all_equal,
     and_,
-    apply,
+    apply_symbol,
     compare,
     equal,
     exists,
@@ -32,13 +32,13 @@ from bloomish.analysis.logic.formulas import (
     if_,
     let,
     not_,
-    number,
+    numeral,
     or_,
 )
 from bloomish.analysis.logic.values import SymbolicValue
 from bloomish.checks.type_relations import DECIMAL, INT
 
-ZERO = number(0, "Int")
+ZERO = numeral(0, "Int")
 Rows = Sequence[Sequence[Term]]
 
 
@@ -71,16 +71,16 @@ class AggregateEncoder:
         from the first state.  Call this for the first state before any other state.
         """
         if (summand := _aggregate_summand(rule, moment)) is None:
-            return self.encoder.clause(rule, moment)
+            return self.encoder.encode_rule(rule, moment)
         theory = self.encoder.theory
         place, value = summand
         args = (*rule.args[:place], value, *rule.args[place + 1 :])
-        matches = self.encoder.clause(replace(rule, args=args), moment)
+        matches = self.encoder.encode_rule(replace(rule, args=args), moment)
         row = [*matches.row]
         group = [cell.term for cell in (*row[:place], *row[place + 1 :])]
         gs = theory.variables(term.sort for term in group)
         amount = row[place]
-        total = theory.function((term.sort for term in gs), amount.term.sort)
+        total = theory.declare_function((term.sort for term in gs), amount.term.sort)
         zero = _zero_term(amount)
         adds = if_(and_(matches.condition, all_equal(group, gs)), amount.term, zero)
         # A row of a counter is the same match in all states, whatever its count is.
@@ -90,13 +90,13 @@ class AggregateEncoder:
             for variable in matches.variables
             if variable in self._counts
         ]
-        weight = theory.define([*gs, *ms], let(counts, adds))
-        there = theory.function((term.sort for term in gs), "Bool")
+        weight = theory.define_function([*gs, *ms], let(counts, adds))
+        there = theory.declare_function((term.sort for term in gs), "Bool")
 
         def add_law(holds: Term, *functions: Function) -> None:
             # With these triggers, no law makes the solver instantiate another group.
             for function in functions:
-                theory.assume(forall(gs, holds, [function(*gs)]))
+                theory.assume_axiom(forall(gs, holds, [function(*gs)]))
 
         some = equal(there(*gs), matches.exists_match(group, gs))
         add_law(and_(some, or_(there(*gs), equal(total(*gs), zero))), total, there)
@@ -147,17 +147,19 @@ def _changed_rows_axiom(new: _Total, first: _Total, gs: Sequence[Term], changed:
     total = first.value(*gs)
     for place, row in enumerate(changed):
         is_repeated = or_(*(all_equal(row, other) for other in changed[:place]))
-        more = apply("-", new.weight(*gs, *row), first.weight(*gs, *row), sort=total.sort)
-        total = apply("+", total, if_(is_repeated, number(0, total.sort), more), sort=total.sort)
+        more = apply_symbol("-", new.weight(*gs, *row), first.weight(*gs, *row), sort=total.sort)
+        total = apply_symbol(
+            "+", total, if_(is_repeated, numeral(0, total.sort), more), sort=total.sort
+        )
     return equal(new.value(*gs), total)
 
 
 def _zero_term(amount: SymbolicValue) -> Term:
-    return number(0, amount.term.sort)
+    return numeral(0, amount.term.sort)
 
 
 def _equal_sums_formula(a: Term, b: Term, c: Term, d: Term) -> Term:
-    return equal(apply("+", a, b, sort=a.sort), apply("+", c, d, sort=a.sort))
+    return equal(apply_symbol("+", a, b, sort=a.sort), apply_symbol("+", c, d, sort=a.sort))
 
 
 def _aggregate_summand(rule: ir.Rule, moment: EvaluationContext) -> tuple[int, ir.Expr] | None:

@@ -14,7 +14,7 @@ from bloomish.analysis.logic.formulas import (
     Function,
     Term,
     and_,
-    apply,
+    apply_symbol,
     equal,
     exists,
     forall,
@@ -79,15 +79,18 @@ class SymbolicWrites:
             return clause
         there = machine.encode_table(self.name, self.state).relation
         plain = [clause.row[place].term for place in plain_column_indices(self.collection)]
-        cells = (machine.values.same(clause.row[i], there.cells[i](*plain)) for i in there.cells)
-        return clause.where(and_(there.has(*plain), *cells))
+        cells = (
+            machine.values.identity_formula(clause.row[i], there.cells[i](*plain))
+            for i in there.cells
+        )
+        return clause.with_condition(and_(there.has(*plain), *cells))
 
     def _key_terms(self, clause: Clause) -> list[Term]:
         return [value.term for value in clause.row[: self.size]]
 
     def _written_key_predicate(self, clauses: Iterable[Clause]) -> Function:
         key = self.machine.fresh_key(self.name)
-        return self.machine.theory.define(
+        return self.machine.theory.define_function(
             key, or_(*(clause.exists_match(self._key_terms(clause), key) for clause in clauses))
         )
 
@@ -133,9 +136,11 @@ class SymbolicWrites:
         rows = self.machine.encoder.rows(self.collection, table.relation)
         key = self._key_terms(rows)
         sorts = [term.sort for term in key]
-        columns = {place: theory.function(sorts, rows.row[place].term.sort) for place in self.rest}
+        columns = {
+            place: theory.declare_function(sorts, rows.row[place].term.sort) for place in self.rest
+        }
         chosen = table.relation.has(*key, *(column(*key) for column in columns.values()))
-        theory.assume(forall(rows.variables, implies(rows.condition, chosen)))
+        theory.assume_axiom(forall(rows.variables, implies(rows.condition, chosen)))
         return columns
 
     def _table_after_column_sets(self, before: SymbolicTable) -> SymbolicTable:
@@ -147,12 +152,14 @@ class SymbolicWrites:
         theory = self.machine.theory
         key = self.machine.fresh_key(self.name)
         columns = {**self._column_functions(before)}
-        sorts = self.machine.encoder.sorts(self.collection)
+        sorts = self.machine.encoder.column_sorts(self.collection)
         for place in self.setting:
-            new = theory.function(sorts[: self.size], sorts[place])(*key)
+            new = theory.declare_function(sorts[: self.size], sorts[place])(*key)
             is_set = self.sets_column_formula(place, key)
-            theory.assume(forall(key, implies(is_set, self.sets_column_formula(place, key, new))))
-            columns[place] = theory.define(key, if_(is_set, new, columns[place](*key)))
+            theory.assume_axiom(
+                forall(key, implies(is_set, self.sets_column_formula(place, key, new)))
+            )
+            columns[place] = theory.define_function(key, if_(is_set, new, columns[place](*key)))
         return self.machine.table_from_columns(before.has, columns)
 
     def _after_by_key(self, before: SymbolicTable) -> SymbolicTable:
@@ -171,8 +178,8 @@ class SymbolicWrites:
             for place in set_column_indices(change.rule) or self.rest:
                 cells[place] = if_(writes, row[place], cells[place])
             has = or_(has, writes) if change.kind == "put" else has
-        columns = {place: theory.define(key, cell) for place, cell in cells.items()}
-        return self.machine.table_from_columns(theory.define(key, has), columns)
+        columns = {place: theory.define_function(key, cell) for place, cell in cells.items()}
+        return self.machine.table_from_columns(theory.define_function(key, has), columns)
 
     @cached_property
     def added_amount(self) -> Function:
@@ -183,12 +190,14 @@ class SymbolicWrites:
         for clause in self.write_clauses("add"):
             # If a rule adds the same amount in two states, both states share one function.
             name = "amount", clause.condition, *(value.term for value in clause.row)
-            amount = theory.function((term.sort for term in key), "Int", name)
+            amount = theory.declare_function((term.sort for term in key), "Int", name)
             if theory.is_first_use(name):
                 agrees = equal(amount(*self._key_terms(clause)), clause.row[-1].term)
-                theory.assume(forall(clause.variables, implies(clause.condition, agrees)))
+                theory.assume_axiom(forall(clause.variables, implies(clause.condition, agrees)))
             terms.append(if_(self._written_key_predicate([clause])(*key), amount(*key), ZERO))
-        return theory.define(key, apply("+", *terms, sort="Int") if terms[1:] else ZERO)
+        return theory.define_function(
+            key, apply_symbol("+", *terms, sort="Int") if terms[1:] else ZERO
+        )
 
     def conflict_formulas(self) -> Iterator[Term]:
         """Yield a formula for each possible conflict: between two writes, or with a stored row."""
@@ -215,7 +224,7 @@ class SymbolicWrites:
             gone = self._written_key_predicate(
                 self._write_clause(change) for change in self.changes if change.rule.op != "<+"
             )
-            stays = old.where(not_(gone(*self._key_terms(old))))
+            stays = old.with_condition(not_(gone(*self._key_terms(old))))
             yield from (
                 machine.rows_differ_formula(self._write_clause(change), stays, self.size, plain)
                 for change in inserts
@@ -244,17 +253,23 @@ class SymbolicWrites:
             if self.write_predicates.keys() == {"set"}:
                 return before
         stays = and_(before.has(*key), not_(self.writes_key_formula(["drop"], key)))
-        has = theory.define(key, or_(stays, self.writes_key_formula(["put", "merge", "add"], key)))
+        has = theory.define_function(
+            key, or_(stays, self.writes_key_formula(["put", "merge", "add"], key))
+        )
         if self.name in machine.written.counters:
             assert before.count is not None
             old = if_(before.has(*key), before.count(*key), ZERO)
-            count = theory.define(key, apply("+", old, self.added_amount(*key), sort="Int"))
+            count = theory.define_function(
+                key, apply_symbol("+", old, self.added_amount(*key), sort="Int")
+            )
             relation = SymbolicRelation(
                 lambda *row: and_(has(*row[:-1]), equal(row[-1], count(*row[:-1])))
             )
             return SymbolicTable(relation, has, count, changed=self._changed_rows())
         rows = machine.encoder.rows(self.collection, before.relation)
-        kept = rows.where(not_(self.writes_key_formula(["put", "drop"], self._key_terms(rows))))
+        kept = rows.with_condition(
+            not_(self.writes_key_formula(["put", "drop"], self._key_terms(rows)))
+        )
         clauses = [kept, *self.write_clauses("put"), *self.write_clauses("merge")]
         return SymbolicTable(
             machine.encoder.union(self.collection, clauses), has, changed=self._changed_rows()
@@ -293,7 +308,7 @@ class SymbolicWrites:
             elif kind == "set" and mine != theirs:
                 for place in self.setting:
                     value = machine.theory.new_variable(
-                        machine.encoder.sorts(self.collection)[place]
+                        machine.encoder.column_sorts(self.collection)[place]
                     )
                     both = (
                         writes.sets_column_formula(place, key, value) for writes in (self, other)

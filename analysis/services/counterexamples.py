@@ -16,8 +16,8 @@ from bloomish.analysis.logic.models import find_model, scalar_near
 from bloomish.analysis.logic.values import (
     SymbolicValue,
     carrier,
-    is_chain,
-    is_ordered,
+    has_order_preserving_encoding,
+    is_totally_ordered_lattice,
     lattice_arguments,
 )
 from bloomish.analysis.services.state_encoding import ServiceEncoder
@@ -141,13 +141,13 @@ class SmallModelReader:
         values = self.machine.values
         plain = carrier(type_)
         if isinstance(type_, ir.Plain) and type_.of:
-            if is_optional(type_) and is_ordered(type_.of):
+            if is_optional(type_) and has_order_preserving_encoding(type_.of):
                 return self._optional_reader(value, type_.of)
             return lambda: self._other(type_)
         if isinstance(type_, ir.Plain) and type_.choices:
-            choices = (values.constant(choice, type_).term for choice in type_.choices)
-            self.machine.theory.assume(or_(*(equal(value.term, term) for term in choices)))
-        if is_chain(type_):
+            choices = (values.encode_constant(choice, type_).term for choice in type_.choices)
+            self.machine.theory.assume_axiom(or_(*(equal(value.term, term) for term in choices)))
+        if is_totally_ordered_lattice(type_):
             bottom = self._term_reader(value.bottom)
             inner = self._value_reader(value, plain)
             return lambda: None if bottom() else inner()
@@ -164,7 +164,7 @@ class SmallModelReader:
         if isinstance(plain, ir.Plain):
             text = self._text_reader(value.term)
             return (lambda: text().encode()) if plain == BYTES else text
-        if isinstance(plain, ir.TupleOf) and is_ordered(plain):
+        if isinstance(plain, ir.TupleOf) and has_order_preserving_encoding(plain):
             items = [
                 self._value_reader(values.tuple_item(value, i), item_type)
                 for i, item_type in enumerate(plain.items)
@@ -178,7 +178,9 @@ class SmallModelReader:
         """Return the reader of a value that is None or has a type."""
         values = self.machine.values
         inner = values.cast_to_column(value, type_)
-        self.machine.theory.assume(equal(value.term, values.cast_to_column(inner, value.type).term))
+        self.machine.theory.assume_axiom(
+            equal(value.term, values.cast_to_column(inner, value.type).term)
+        )
         is_none = self._term_reader(inner.bottom)
         read = self._value_reader(inner, type_)
         return lambda: None if is_none() else read()
@@ -196,7 +198,7 @@ class SmallModelReader:
 
         keys = [theory.constant(values.sort_of_type(sort)) for _ in range(ROWS)]
         x = theory.new_variable(values.sort_of_type(sort))
-        theory.assume(forall([x], implies(has(x), or_(*(equal(x, key) for key in keys)))))
+        theory.assume_axiom(forall([x], implies(has(x), or_(*(equal(x, key) for key in keys)))))
         elements = [
             (
                 self._term_reader(has(key)),

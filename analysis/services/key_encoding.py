@@ -40,7 +40,7 @@ class KeyEncoder(IntegerEncoder):
         if known or relation.has not in self.tables:
             return super().rows(collection, relation, known)
         has, columns = self.tables[relation.has]
-        key = self.theory.variables(self.sorts(collection)[: min(columns)])
+        key = self.theory.variables(self.column_sorts(collection)[: min(columns)])
         terms = [*key, *(column(*key) for column in columns.values())]
         types = (carrier(column.type) for column in collection.columns)
         return Clause(key, has(*key), [*map(SymbolicValue, terms, types)])
@@ -59,7 +59,7 @@ def row_with_key(theory: Theory, clause: Clause, key: list[Term]) -> tuple[Term,
         (variable, theory.unknown((name, variable), key, variable.sort))
         for variable in clause.variables
     ]
-    has = theory.define(key, let(choices, and_(clause.condition, all_equal(own, key))))
+    has = theory.define_function(key, let(choices, and_(clause.condition, all_equal(own, key))))
     if choices and theory.is_first_use(name):
-        theory.assume(forall(clause.variables, implies(clause.condition, has(*own))))
+        theory.assume_axiom(forall(clause.variables, implies(clause.condition, has(*own))))
     return has(*key), [let(choices, term) for term in row]

@@ -150,7 +150,7 @@ class ServiceEncoder:
         args = [self.values.arbitrary_value(column.type, theory.constant) for column in columns]
         call = SymbolicInvocation(operation, theory.constant(), args, len(self.calls))
         for other in self.calls:
-            theory.assume(not_(equal(call.id, other.id)))
+            theory.assume_axiom(not_(equal(call.id, other.id)))
         self.calls.append(call)
         return call
 
@@ -174,7 +174,7 @@ class ServiceEncoder:
         size = self.written.key_size(table)
         if any(place < size for place in lattice_column_indices(collection)):
             raise UnsupportedRule("a key is a lattice")
-        return self.theory.variables(self.encoder.sorts(collection)[:size])
+        return self.theory.variables(self.encoder.column_sorts(collection)[:size])
 
     def grown_table(self, name: str) -> SymbolicTable:
         """Return an arbitrary table that has grown from the first state.
@@ -189,7 +189,7 @@ class ServiceEncoder:
             there = old.has(*key)
             higher = compare(">=", new.count(*key), if_(there, old.count(*key), ZERO))
             kept = and_(implies(there, new.has(*key)), implies(new.has(*key), higher))
-            self.theory.assume(forall(key, kept))
+            self.theory.assume_axiom(forall(key, kept))
             return new
         collection = self.written.collections[name]
         rows = self.encoder.rows(collection, old.relation)
@@ -202,7 +202,7 @@ class ServiceEncoder:
                 for value in (rows.row[place], cell(*rows.variables))
             )
             holds.append(forall(atom, implies(*has)))
-        self.theory.assume(forall(rows.variables, implies(rows.condition, and_(*holds))))
+        self.theory.assume_axiom(forall(rows.variables, implies(rows.condition, and_(*holds))))
         return new
 
     def _arbitrary_table(self, name: str, version: str = "first") -> SymbolicTable:
@@ -210,7 +210,7 @@ class ServiceEncoder:
         collection = self.written.collections[name]
         sorts = [term.sort for term in self.fresh_key(name)]
         size = len(sorts)
-        has = theory.function(sorts, "Bool")
+        has = theory.declare_function(sorts, "Bool")
 
         def cell(place: int, key: Sequence[Term]) -> SymbolicValue:
             return self._unknown_value((name, version, place), collection.columns[place].type, key)
@@ -229,13 +229,15 @@ class ServiceEncoder:
             found = (
                 and_(is_, all_equal(xs, [value.term for value in row[:size]])) for is_, row in slots
             )
-            has = theory.define(xs, or_(*found)) if slots else lambda *key: FALSE
+            has = theory.define_function(xs, or_(*found)) if slots else lambda *key: FALSE
         for (table, place), prefixes in self.footprints.minted.items():
             if table == name and not version.startswith("stale"):
                 for new in self._new_keys(sorted(prefixes), collection.columns[place].type):
                     key = self.fresh_key(name)
                     others = key[:place] + key[place + 1 :]
-                    theory.assume(forall(others, not_(has(*key[:place], new, *key[place + 1 :]))))
+                    theory.assume_axiom(
+                        forall(others, not_(has(*key[:place], new, *key[place + 1 :])))
+                    )
 
         def has_row(*plain: Term) -> Term:
             stored = [
@@ -293,7 +295,7 @@ class ServiceEncoder:
                 key = ir.Binary("+", ir.Const(text), key)
             keys.append(scope.column_value(key, type_).term)
         for term, other in combinations(keys if any(prefixes) else (), 2):
-            self.theory.assume(not_(equal(term, other)))
+            self.theory.assume_axiom(not_(equal(term, other)))
         return keys
 
     def _unknown_value(self, name: Hashable, type_: ir.Type, args: Sequence[Term]) -> SymbolicValue:
@@ -365,7 +367,7 @@ class ServiceEncoder:
             return self._arbitrary_relation(collection, key)
         clauses = [self.encode_rule(rule, state) for rule in self.footprints.rules[name]]
         return self.encoder.union(
-            collection, [*clauses, *(self.encoder.fact(collection, row) for row in facts)]
+            collection, [*clauses, *(self.encoder.encode_fact(collection, row) for row in facts)]
         )
 
     def _arbitrary_relation(self, collection: ir.Collection, key: Hashable) -> SymbolicRelation:
@@ -373,7 +375,7 @@ class ServiceEncoder:
             type_ = collection.columns[place].type
             return lambda *plain: self._unknown_value((key, place), type_, plain)
 
-        has = self.theory.function(self.encoder.sorts(collection), "Bool", key)
+        has = self.theory.declare_function(self.encoder.column_sorts(collection), "Bool", key)
         return SymbolicRelation(
             has, {place: reader(place) for place in lattice_column_indices(collection)}
         )
@@ -420,7 +422,7 @@ class ServiceEncoder:
             return FALSE
         here, there = (and_(*match.holds.values()) for match in (mine, theirs))
         values = (
-            self.values.same(value, theirs.scope.bound[variable])
+            self.values.identity_formula(value, theirs.scope.bound[variable])
             for variable, value in mine.scope.bound.items()
         )
         alike = and_(equal(here, there), implies(here, and_(*values)))
@@ -470,7 +472,9 @@ class ServiceEncoder:
         The key is the first `size` columns.
         """
         keys = ([value.term for value in clause.row[:size]] for clause in (first, second))
-        unlike = or_(*(not_(self.values.same(first.row[i], second.row[i])) for i in places))
+        unlike = or_(
+            *(not_(self.values.identity_formula(first.row[i], second.row[i])) for i in places)
+        )
         both = and_(first.condition, second.condition, all_equal(*keys), unlike)
         return exists([*first.variables, *second.variables], both)
 
@@ -542,9 +546,10 @@ class ServiceEncoder:
         self, collection: ir.Collection, relation: SymbolicRelation, other: SymbolicRelation
     ) -> Term:
         """Return the formula that two relations have the same rows."""
-        xs = self.theory.variables(self.encoder.sorts(collection))
+        xs = self.theory.variables(self.encoder.column_sorts(collection))
         cells = (
-            self.values.same(relation.cells[i](*xs), other.cells[i](*xs)) for i in relation.cells
+            self.values.identity_formula(relation.cells[i](*xs), other.cells[i](*xs))
+            for i in relation.cells
         )
         there = relation.has(*xs)
         return forall(xs, and_(equal(there, other.has(*xs)), implies(there, and_(*cells))))

@@ -36,7 +36,7 @@ from bloomish.analysis.induction.transitions import (
     step_kinds,
 )
 from bloomish.analysis.logic.formulas import FALSE, Term
-from bloomish.analysis.logic.induction_solver import refute
+from bloomish.analysis.logic.induction_solver import check_satisfiability
 from bloomish.checks.passes import check
 from bloomish.checks.recoverable_tables import regained_tables
 from bloomish.ir.text import rule_text
@@ -186,7 +186,7 @@ class Proofs:
             if digest in self._proved:
                 yield "unsat"
                 return
-            answer = refute(theory.script(formulas), steps, seed)
+            answer = check_satisfiability(theory.script(formulas), steps, seed)
             if answer == "unsat":
                 self._proved.add(digest)
             yield REFUTED if answer == "sat" and not is_focused else answer

@@ -6,7 +6,7 @@ from itertools import pairwise
 
 from bloomish.analysis.induction.quantifiers import universal_formula
 from bloomish.analysis.induction.values import encode_constant, flatten_terms
-from bloomish.analysis.logic.formulas import Term, all_equal, equal, number, or_
+from bloomish.analysis.logic.formulas import Term, all_equal, equal, numeral, or_
 from bloomish.ir.order import order_key
 
 
@@ -73,7 +73,7 @@ class Pins:
             ),
         )
         yield from (opaque.membership_formula(term, one) for one in keys)
-        yield equal(opaque.size(term), number(len(value), "Int"))
+        yield equal(opaque.size(term), numeral(len(value), "Int"))
 
 
 def _shape(value):

@@ -33,10 +33,10 @@ from bloomish.analysis.logic.formulas import (
     equal,
     implies,
     not_,
-    number,
+    numeral,
     or_,
 )
-from bloomish.analysis.logic.induction_solver import refute
+from bloomish.analysis.logic.induction_solver import check_satisfiability
 from bloomish.runtime.evaluate.evaluator import RowRefused
 from bloomish.runtime.simulation.claims.observing_evaluator import ObservingEvaluator
 from bloomish.runtime.simulation.claims.prover_replay import replay_candidate
@@ -75,7 +75,7 @@ def pinned(
     roster = universal_formula(
         [node], equal(theory.role_predicate("node")(node), or_(*(equal(node, n) for n in nodes)))
     )
-    size = equal(transition.relations.sizes.role_size("node"), number(len(NODES), "Int"))
+    size = equal(transition.relations.sizes.role_size("node"), numeral(len(NODES), "Int"))
     given = [*transition.given, roster, size, equal(transition.here, nodes[0])]
     for relations, rows in (
         (transition.before, candidate.state),
@@ -119,7 +119,7 @@ def is_excluded(system: ClusterModel, candidate: CounterexampleCandidate, after)
     transition = Transition(system, candidate.step)
     given, result = pinned(transition, candidate, after)
     question = transition.theory.goal_with_axioms(result, given, focused=False)
-    return refute(transition.theory.script(question), STEPS // 6, 0) == "unsat"
+    return check_satisfiability(transition.theory.script(question), STEPS // 6, 0) == "unsat"
 
 
 def compare(seed: int, folder: Path) -> None:
@@ -136,7 +136,7 @@ def compare(seed: int, folder: Path) -> None:
     transition = Transition(system, candidate.step, bounds)
     given, result = pinned(transition, candidate, after)
     search = CounterexampleSearch(transition, given)
-    with search.solver.scope():
+    with search.solver.temporary_scope():
         assert search.add(result, 10 * STEPS)
     if exact:
         assert not search.add(not_(result), 10 * STEPS)

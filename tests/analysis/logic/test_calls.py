@@ -22,11 +22,15 @@ from bloomish.analysis.logic.formulas import (
     equal,
     forall,
     not_,
-    number,
+    numeral,
     or_,
 )
 from bloomish.analysis.logic.solver import solve
-from bloomish.analysis.logic.values import SymbolicValue, UnsupportedRule, is_ordered
+from bloomish.analysis.logic.values import (
+    SymbolicValue,
+    UnsupportedRule,
+    has_order_preserving_encoding,
+)
 from bloomish.analysis.services import aggregate_axioms, call_encoding, state_encoding
 from bloomish.analysis.services.footprints import Footprints
 from bloomish.checks.rule_types import RuleChecker
@@ -71,10 +75,12 @@ def _is_covered(outcome):
 def exactly(machine, name, relation, rows):
     """Return that a relation has these rows and no others."""
     encoder, collection = machine.encoder, machine.written.collections[name]
-    facts = [encoder.fact(collection, row) for row in rows]
-    xs = machine.theory.variables(encoder.sorts(collection))
+    facts = [encoder.encode_fact(collection, row) for row in rows]
+    xs = machine.theory.variables(encoder.column_sorts(collection))
     cells = (
-        machine.values.same(cell(*fact.terms(plain_column_indices(collection))), fact.row[i])
+        machine.values.identity_formula(
+            cell(*fact.terms(plain_column_indices(collection))), fact.row[i]
+        )
         for fact in facts
         for i, cell in relation.cells.items()
     )
@@ -88,31 +94,35 @@ def listed(machine, whole, items):
     values, type_ = machine.values, whole.type.of
     item = SymbolicValue(machine.theory.new_variable(values.sort_of_type(type_)), type_)
     place = SymbolicValue(machine.theory.new_variable("Int"), INT)
-    known = [values.constant(one, type_) for one in items]
-    places = [values.constant(one, INT) for one in range(len(items))]
+    known = [values.encode_constant(one, type_) for one in items]
+    places = [values.encode_constant(one, INT) for one in range(len(items))]
     for name, x, real in (("has item", item, known), ("has place", place, places)):
         is_there = or_(*(equal(x.term, one.term) for one in real))
-        yield forall([x.term], equal(values.unknown(name, [whole, x], BOOL).term, is_there))
+        yield forall([x.term], equal(values.unknown_result(name, [whole, x], BOOL).term, is_there))
     for at, one in zip(places, known, strict=True):
-        yield equal(values.unknown("item at", [whole, at], type_).term, one.term)
+        yield equal(values.unknown_result("item at", [whole, at], type_).term, one.term)
 
 
 def lists_of(machine, made):
     """Yield what the lists among the arguments of some calls hold."""
     for call, _ in made:
-        row = machine.encoder.fact(machine.written.collections[call.operation], call.args).row
+        row = machine.encoder.encode_fact(
+            machine.written.collections[call.operation], call.args
+        ).row
         for whole, items in zip(row, call.args, strict=True):
-            if getattr(whole.type, "name", "") == "List" and is_ordered(whole.type.of):
+            if getattr(whole.type, "name", "") == "List" and has_order_preserving_encoding(
+                whole.type.of
+            ):
                 yield from listed(machine, whole, items)
 
 
 def called(machine, any_call, call):
     """Yield that an unknown call is a real one."""
     values, written = machine.values, machine.written
-    row = machine.encoder.fact(written.collections[call.operation], call.args).row
-    yield from map(values.same, any_call.args, row)
-    yield equal(any_call.id, values.constant(call.id, Plain("str")).term)
-    now = values.constant(call.time, Plain("float")).term
+    row = machine.encoder.encode_fact(written.collections[call.operation], call.args).row
+    yield from map(values.identity_formula, any_call.args, row)
+    yield equal(any_call.id, values.encode_constant(call.id, Plain("str")).term)
+    now = values.encode_constant(call.time, Plain("float")).term
     yield equal(machine.encoder.clock(Now(), any_call.tick), now)
 
 
@@ -292,7 +302,7 @@ FEATURES = {
     ),
     "computed stamp": (
         "table(k=int, t=float); v=int; left(k, now() + 30) <+ f(k, _)",
-        (RuleEncoder, "clock", lambda *args: number(0, "Real")),
+        (RuleEncoder, "clock", lambda *args: numeral(0, "Real")),
     ),
     "caller": (
         "table(who=Key(str), v=int); v=int; left(caller(), v) <+- f(_, v)",
@@ -322,7 +332,7 @@ FEATURES = {
         (
             aggregate_axioms,
             "_equal_sums_formula",
-            lambda fourth, *others: compare("<=", fourth, number(1, "Int")),
+            lambda fourth, *others: compare("<=", fourth, numeral(1, "Int")),
         ),
     ),
     "optional value": (

@@ -51,10 +51,10 @@ def real_ticks(program, externals, rng):
 
 def exactly(question, place, relation, rows):
     """Return that a relation has these rows and no others."""
-    facts = [question.fact(place.collection, row) for row in rows]
+    facts = [question.encode_fact(place.collection, row) for row in rows]
     real, xs = question.union(place.collection, facts), question.variables(place)
     cells = (
-        question.values.same(relation.cells[i](*key), real.cells[i](*key))
+        question.values.identity_formula(relation.cells[i](*key), real.cells[i](*key))
         for key in (fact.terms(place.plain) for fact in facts)
         for i in place.cells
     )
@@ -75,7 +75,7 @@ def answers(program, externals, seed):
     for claim in (_ticks, _state) if real and not program.assumptions else ():
         question = ObligationEncoder(normal)
         node = SymbolicNode(role, question, question.theory.encode_string(HERE))
-        question.theory.assume(question.is_node(role.name, node.here))
+        question.theory.assume_axiom(question.is_node(role.name, node.here))
         with suppress(UnsupportedRule):
             yield solve(question.theory, and_(*claim(node, places, real)), STEPS, "narrow").result
 
@@ -85,7 +85,9 @@ def _ticks(node, places, real):
     for batch, contents in real:
 
         def arrivals(place, batch=batch):
-            facts = [question.fact(place.collection, row) for at, row in batch if at == place.name]
+            facts = [
+                question.encode_fact(place.collection, row) for at, row in batch if at == place.name
+            ]
             rows = facts if place.cells else [facts]  # rows that arrive are not merged
             return [question.union(place.collection, [x] if place.cells else x) for x in rows]
 

@@ -31,7 +31,7 @@ from bloomish import (
 )
 from bloomish.analysis.logic import solver
 from bloomish.analysis.logic.clauses import EvaluationContext, plain_column_indices
-from bloomish.analysis.logic.formulas import TRUE, Theory, and_, compare, equal, number
+from bloomish.analysis.logic.formulas import TRUE, Theory, and_, compare, equal, numeral
 from bloomish.analysis.logic.formulas import not_ as no
 from bloomish.analysis.logic.integer_encoding import IntegerEncoder
 from bloomish.analysis.logic.models import find_model
@@ -103,8 +103,10 @@ def translated():
 
     def relation(name):
         rows = [row for facts in PROGRAM.facts if facts.collection == name for row in facts.rows]
-        clauses = [encoder.fact(COLLECTIONS[name], row) for row in rows]
-        clauses += [encoder.clause(rule, moment) for rule in PROGRAM.rules if rule.head == name]
+        clauses = [encoder.encode_fact(COLLECTIONS[name], row) for row in rows]
+        clauses += [
+            encoder.encode_rule(rule, moment) for rule in PROGRAM.rules if rule.head == name
+        ]
         return encoder.union(COLLECTIONS[name], clauses)
 
     here = encoder.theory.constant()
@@ -126,8 +128,10 @@ def test_a_view_has_exactly_the_rows_that_the_evaluator_derives(name):
     assert node.contents(name)
     encoder, _moment, relation = translated()
     collection = COLLECTIONS[name]
-    expected = encoder.union(collection, [encoder.fact(collection, r) for r in node.contents(name)])
-    row = [encoder.theory.constant(sort) for sort in encoder.sorts(collection)]
+    expected = encoder.union(
+        collection, [encoder.encode_fact(collection, r) for r in node.contents(name)]
+    )
+    row = [encoder.theory.constant(sort) for sort in encoder.column_sorts(collection)]
     assert len(row) == len(plain_column_indices(collection))
     mine, theirs = relation(name).has(*row), expected.has(*row)
     assert solve(encoder.theory, no(equal(mine, theirs)), LIMIT).result == "unsat"
@@ -137,7 +141,7 @@ def test_a_view_has_exactly_the_rows_that_the_evaluator_derives(name):
 def test_a_count_is_at_least_one():
     encoder, _moment, relation = translated()
     key, n = encoder.theory.constant(), encoder.theory.constant("Int")
-    goal = and_(relation("counted").has(key, n), compare("<", n, number(1, "Int")))
+    goal = and_(relation("counted").has(key, n), compare("<", n, numeral(1, "Int")))
     assert solve(encoder.theory, goal, LIMIT).result == "unsat"
 
 
@@ -163,11 +167,11 @@ def test_a_rule_fails_unless_a_literal_excludes_the_match(name, may_fail, may_su
 
 def test_a_model_has_values():
     theory = Theory()
-    x, f = theory.constant(), theory.function(["Real"], "Int")
+    x, f = theory.constant(), theory.declare_function(["Real"], "Int")
     between = and_(
         compare("<", theory.encode_string("a"), x), compare("<", x, theory.encode_string("b"))
     )
-    found = find_model(theory, and_(between, equal(f(x), number(-4, "Int"))), LIMIT)
+    found = find_model(theory, and_(between, equal(f(x), numeral(-4, "Int"))), LIMIT)
     value, image, truth = found.values([x, f(x), between])
     assert (0 < value < 1, image, truth) == (True, -4, True)
     assert Fraction(-4) in found.sorted_numerals()
