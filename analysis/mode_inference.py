@@ -68,7 +68,7 @@ def infer_modes(
     modes = ReadTrackingModes({id: initial_mode(known, id) for id in system.nodes})
     evaluation = ModeSolver(known, modes)
     first_case: dict[int, RuleContext] = {}
-    logs = known.lineage.logs
+    logs = known.lineage.decided_logs
     position = {id: number for number, id in enumerate(system.nodes)}
     for component in system.strong_components:
         # Findings depend on the order of evaluation, and a set has no stable order.
@@ -218,7 +218,7 @@ def initial_mode(known: StaticProperties, id: str) -> Mode:
     """Return the mode of a collection before any rule: it follows from its kind and its facts."""
     system = known.system
     node = system.nodes[id]
-    if id in known.lineage.logs:
+    if id in known.lineage.decided_logs:
         return known.lineage.log_mode(id, node.persisted)
     if node.kind in ("input", "channel") or id in system.given:
         return GROW if node.persisted else EVENT

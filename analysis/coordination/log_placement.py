@@ -183,7 +183,7 @@ def _dataflow_graph(inference: Inference, role: str, goals: tuple[RuleNode, ...]
             graph.add_edge((node, "in"), (node, "out"), capacity=price)
         else:
             graph.add_edge((node, "in"), (node, "out"))
-        if node in inference.known.lineage.logs:
+        if node in inference.known.lineage.decided_logs:
             continue  # a decided log is in order already
         if system.nodes[node].kind in ("channel", "input", "periodic"):
             graph.add_edge(SOURCE, (node, "in"))

@@ -19,7 +19,7 @@ from bloomish.analysis.modes import (
     Mode,
     mode_label,
 )
-from bloomish.analysis.properties.lattice_variables import implicit_cells
+from bloomish.analysis.properties.lattice_variables import aggregate_lattices_by_column
 from bloomish.ir.walk import variables_of
 
 CHOICES = ("argmax", "argmin", "choose", "index")
@@ -50,7 +50,7 @@ def t4_threshold(case: RuleContext) -> None:
         if use.atom.at is not None and not case.reads_constant(use):
             _judge_numbered_tick_read(case, use, mode)
             continue
-        if implicit_cells(case.system, use.node) is not None:
+        if aggregate_lattices_by_column(case.system, use.node) is not None:
             _test_aggregates_of_a_view(case, use, mode)
             continue
         revealing = [

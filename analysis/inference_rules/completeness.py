@@ -163,7 +163,7 @@ def _mode_once_complete(case: RuleContext, guards: list[BodyAtom], use: BodyAtom
         lambda unit, other: case.known.reveals_lattice_value(unit, other, modes),
         case.known.lineage.clock_expressions,
     )
-    support = walk.support_of(case.unit, (use,))
+    support = walk.supporting_collections(case.unit, (use,))
     if support.obstacles or modes[use.node] is NONDET:
         return None
     mode = CONST

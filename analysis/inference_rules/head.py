@@ -367,7 +367,7 @@ def t14_ordered(case: RuleContext) -> None:
     (ACM Computing Surveys, 1990).
     """
     lineage = case.known.lineage
-    if not lineage.logs:
+    if not lineage.decided_logs:
         return
     reason = lineage.why_log_determined(case.unit, case.modes)
     if not reason:

@@ -33,7 +33,7 @@ from bloomish.analysis.properties.functional_dependencies import (
 from bloomish.analysis.properties.lattice_variables import (
     LatticeUsage,
     LatticeVariable,
-    implicit_cells,
+    aggregate_lattices_by_column,
 )
 from bloomish.analysis.properties.lineage import Lineage
 from bloomish.analysis.properties.seal_contracts import SealContracts
@@ -117,7 +117,8 @@ class StaticProperties:
             sources = tuple(
                 use.node
                 for use in unit.uses
-                if nodes[use.node].lattices or implicit_cells(self.system, use.node) is not None
+                if nodes[use.node].lattices
+                or aggregate_lattices_by_column(self.system, use.node) is not None
             )
             relevant = bool(sources or unit.aggregates or nodes[unit.head].lattices)
             self._with_cells[unit.id] = sources if relevant else None
@@ -289,7 +290,7 @@ class RuleContext:
         return (
             self.typing is not None
             and use.index not in self.typing.opaque
-            and implicit_cells(self.system, use.node) is not None
+            and aggregate_lattices_by_column(self.system, use.node) is not None
             and all(not cell.blame for cell in self.cells_of(use))
         )
 

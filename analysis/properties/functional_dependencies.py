@@ -152,7 +152,7 @@ class FunctionalDependencies:
             level = DependencyScope.NODE
         matching = _VariableEqualities(level)
         for i in start:
-            matching.equate(*pairs[i])
+            matching.equate_terms(*pairs[i])
         grown = True
         while grown:
             before = len(matching.equal)
@@ -173,7 +173,7 @@ class FunctionalDependencies:
         ):
             columns.append(0)  # all messages that a node reads carry its own address
         for i in self.determined_columns(use.node, columns, matching.level):
-            matching.equate(*pairs[i])
+            matching.equate_terms(*pairs[i])
 
     # ------------------------------------------------------------ in a rule
 
@@ -192,7 +192,7 @@ class FunctionalDependencies:
         if level is DependencyScope.RUN and self._come_from_same_node(unit, unit, start):
             level = DependencyScope.NODE
         group = [i for i, arg in enumerate(args) if not isinstance(arg, ir.Aggregate)]
-        known = self.variable_closure(unit, variables_at(args, start), level, settled)
+        known = self.variable_closure(unit, variables_determined_by(args, start), level, settled)
         determined = {i for i in group if i in start or self._is_known(args[i], known, level)}
         ranked = any(aggregate.name == "index" for _, aggregate in unit.aggregates)
         if (
@@ -330,7 +330,7 @@ class _VariableEqualities:
         self.level = level
         self.equal: set[tuple[str, str]] = set()
 
-    def equate(self, arg: ir.HeadArg, other: ir.HeadArg) -> None:
+    def equate_terms(self, arg: ir.HeadArg, other: ir.HeadArg) -> None:
         """Record that two terms are equal. For tuples, record that their items are equal."""
         for item, rival in _item_pairs(arg, other):
             if isinstance(item, ir.Var) and isinstance(rival, ir.Var):
@@ -370,7 +370,7 @@ def _equality_sides(test: ir.Expr) -> Iterator[tuple[ir.Expr, ir.Expr]]:
         yield test.right, test.left
 
 
-def variables_at(args: tuple[ir.HeadArg, ...], columns: frozenset[int]) -> set[str]:
+def variables_determined_by(args: tuple[ir.HeadArg, ...], columns: frozenset[int]) -> set[str]:
     """Return the variables whose values follow from these `columns` of a rule's head."""
     return {name for i in columns for name in _variables_determined_by(args[i])}
 

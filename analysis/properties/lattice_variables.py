@@ -59,7 +59,7 @@ class LatticeUsage:
             for i, column in enumerate(system.nodes[use.node].columns):
                 if isinstance(column.type, ir.Lattice) and i not in fixed(use.node):
                     growing[index, i] = column.type
-            for i, lattice in (implicit_cells(system, use.node) or {}).items():
+            for i, lattice in (aggregate_lattices_by_column(system, use.node) or {}).items():
                 if lattice is not None:
                     growing[index, i] = lattice
                 elif not isinstance(use.atom.args[i], ir.Wild):
@@ -99,7 +99,9 @@ class LatticeUsage:
         return self._found.is_monotone_aggregate(aggregate, column, ACCEPTED)
 
 
-def implicit_cells(system: AnalysisGraph, node: str) -> dict[int, ir.Lattice | None] | None:
+def aggregate_lattices_by_column(
+    system: AnalysisGraph, node: str
+) -> dict[int, ir.Lattice | None] | None:
     """Return the lattices in which the aggregates of a view rise, by column.
 
     `total(k, count(x)) <= seen(k, x)` has one row per `k`, whose number only rises. A threshold on

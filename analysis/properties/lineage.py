@@ -70,7 +70,7 @@ class Lineage:
         """Return whether an atom uses a timer only as a trigger, and ignores its firing number."""
         return bool(self.source_timer(use.node)) and not self.reads_timer_count(use)
 
-    def timers(self, unit: RuleNode) -> frozenset[str]:
+    def timers_read_by(self, unit: RuleNode) -> frozenset[str]:
         """Return the timers that a rule reads.
 
         The rule matches only in a tick in which they all fire.
@@ -174,7 +174,7 @@ class Lineage:
         nodes = self.system.nodes
         facts = self.system.facts
         given = {id for id, node in nodes.items() if node.kind in SOURCES}
-        given |= {id for id in self.logs if not nodes[id].persisted}
+        given |= {id for id in self.decided_logs if not nodes[id].persisted}
         return self._views_requiring_rows_of(
             given, lambda unit: unit.head not in facts, self.reads_one_slot
         )
@@ -206,7 +206,7 @@ class Lineage:
     # ----------------------------------------------------------------- logs
 
     @cached_property
-    def logs(self) -> frozenset[str]:
+    def decided_logs(self) -> frozenset[str]:
         """Collections that a guard declares to be a decided log."""
         declared = set()
         for role in self.system.roles.values():
@@ -216,7 +216,7 @@ class Lineage:
         return frozenset(declared)
 
     @cached_property
-    def cursors(self) -> frozenset[str]:
+    def slot_cursors(self) -> frozenset[str]:
         """Registers that advance by one slot per tick: `at(n + 1) <+- at(n) & log(n, ...)`."""
         registers = set()
         for id, node in self.system.nodes.items():
@@ -230,7 +230,7 @@ class Lineage:
             return False
         own = [use for use in unit.positives if use.node == unit.head]
         others = [use for use in unit.positives if use.node != unit.head]
-        if len(own) != 1 or not any(use.node in self.logs for use in others):
+        if len(own) != 1 or not any(use.node in self.decided_logs for use in others):
             return False
         steps = [arg for arg in unit.rule.args if isinstance(arg, ir.Binary) and arg.op == "+"]
         slots = {arg.name for arg in own[0].atom.args if isinstance(arg, ir.Var)}
@@ -245,7 +245,7 @@ class Lineage:
         Otherwise the cursor misses a slot that arrives early.
         """
         steps = [step for step in self.system.producers[cursor.node] if step.op != "<-"]
-        logs = [use for use in unit.positives if use.node in self.logs]
+        logs = [use for use in unit.positives if use.node in self.decided_logs]
         return bool(logs) and all(
             self.system.nodes[log.node].persisted
             and all(
@@ -258,7 +258,7 @@ class Lineage:
     def reads_one_slot(self, unit: RuleNode) -> bool:
         """Return whether the rule reads the log at a cursor, and so one slot per tick."""
         return any(
-            use.node in self.cursors and self._reads_only_at_cursor(unit, use)
+            use.node in self.slot_cursors and self._reads_only_at_cursor(unit, use)
             for use in unit.positives
         )
 
@@ -310,15 +310,17 @@ class Lineage:
         """Return why the result of a rule depends only on the log, or "" if it does not."""
         if self.clock_expressions(unit):
             return ""
-        if unit.head in self.cursors and self._advances_cursor(unit):
+        if unit.head in self.slot_cursors and self._advances_cursor(unit):
             rest = [
-                use for use in unit.positives if use.node not in self.logs and use.node != unit.head
+                use
+                for use in unit.positives
+                if use.node not in self.decided_logs and use.node != unit.head
             ]
             return "advances to the next slot" if self._all_const(rest, modes) else ""
         if self.reads_one_slot(unit):
-            aside = [use for use in unit.uses if use.node not in self.logs]
+            aside = [use for use in unit.uses if use.node not in self.decided_logs]
             fine = all(modes[use.node] in (CONST, SEQ) for use in aside)
-            logs = {use.node for use in unit.negatives} & self.logs
+            logs = {use.node for use in unit.negatives} & self.decided_logs
             return "reads one slot of the log per tick" if fine and not logs else ""
         used = [modes[use.node] for use in unit.uses]
         if set(used) <= {SEQ, CONST} and (SEQ in used or self.depends_on_a_log(unit, modes)):
@@ -347,8 +349,10 @@ class Lineage:
                     log = system.collection_id(name, log_name)
                     if not system.nodes[log].persisted:
                         found[log] = frozenset(((name, re.sub(r"_\d+$", "", guard.scope)),))
-        for id in self.cursors:
-            logs = {use.node for unit in system.producers[id] for use in unit.uses} & self.logs
+        for id in self.slot_cursors:
+            logs = {
+                use.node for unit in system.producers[id] for use in unit.uses
+            } & self.decided_logs
             starts = (row for facts in system.facts.get(id, ()) for row in facts.rows)
             found[id] = frozenset(((frozenset(logs), tuple(starts)),))
         sources = {id for id, followed in found.items() if followed}

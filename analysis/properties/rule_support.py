@@ -61,7 +61,7 @@ class SupportFinder:
         self.reveals = reveals
         self.clocks = clocks
 
-    def support_of(
+    def supporting_collections(
         self, unit: RuleNode, uses: tuple[BodyAtom, ...], strict: bool = False
     ) -> Support:
         """Return the collections that the atoms `uses` of a rule depend on.

@@ -80,7 +80,7 @@ class SealContracts:
         )
 
     @cached_property
-    def interface(self) -> Mapping[str, tuple[str, ...]]:
+    def offered_collections(self) -> Mapping[str, tuple[str, ...]]:
         """The collections that a module offers, each with the inputs that it depends on."""
         if not self.scopes:
             return {}
@@ -112,7 +112,7 @@ class SealContracts:
 
     def promised_mode(self, unit: RuleNode, modes: Mapping[str, Mode]) -> Mode | None:
         """Return the mode that a module promises for the rows that a rule derives, or None."""
-        entries = self.interface.get(unit.head)
+        entries = self.offered_collections.get(unit.head)
         if entries is None or self.owning_module(unit) is None:
             return None
         if any(modes[entry] not in CERTAIN for entry in entries):

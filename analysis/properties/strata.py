@@ -30,7 +30,7 @@ def stratum_numbers(system: AnalysisGraph) -> dict[str, int]:
     return numbers
 
 
-def temporal_clusters(system: AnalysisGraph) -> list[frozenset[str]]:
+def non_monotone_temporal_cycles(system: AnalysisGraph) -> list[frozenset[str]]:
     """Return the cycles that contain both a non-monotone rule and a step to a later tick.
 
     Non-monotone means a negation, aggregate, deletion or overwrite. If messages reach such a cycle,

@@ -111,7 +111,7 @@ class ViewUnfolder:
         tests: list[ir.Literal] = []
         for formal, actual in zip(args, use.atom.args, strict=True):
             assert not isinstance(formal, ir.Aggregate)
-            equal = terms.unify(actual, formal)
+            equal = terms.unify_expressions(actual, formal)
             if equal is False:
                 return None
             if equal is None:
@@ -203,7 +203,7 @@ class Substitution:
         """Return an expression with all known variables replaced."""
         return transform.transform_expr(expr, self.substitute_part)
 
-    def unify(self, first: ir.Expr, second: ir.Expr) -> bool | None:
+    def unify_expressions(self, first: ir.Expr, second: ir.Expr) -> bool | None:
         """Make two expressions equal; None if only a test at run time can tell."""
         a, b = self.apply(first), self.apply(second)
         if a == b or isinstance(a, ir.Wild) or isinstance(b, ir.Wild):
@@ -217,6 +217,6 @@ class Substitution:
         if isinstance(a, ir.TupleExpr) and isinstance(b, ir.TupleExpr):
             if len(a.items) != len(b.items):
                 return False
-            parts = [self.unify(x, y) for x, y in zip(a.items, b.items, strict=True)]
+            parts = [self.unify_expressions(x, y) for x, y in zip(a.items, b.items, strict=True)]
             return False if False in parts else None if None in parts else True
         return None

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.mode_inference import Inference
-from bloomish.analysis.properties.strata import stratum_numbers, temporal_clusters
+from bloomish.analysis.properties.strata import non_monotone_temporal_cycles, stratum_numbers
 from bloomish.analysis.result import Report
 from bloomish.ir.text import type_text
 
@@ -109,7 +109,7 @@ def _stratum_rows(catalog: Catalog) -> Iterator[Row]:
 
 
 def _temporal_cluster_rows(catalog: Catalog) -> Iterator[Row]:
-    for number, members in enumerate(temporal_clusters(catalog.system)):
+    for number, members in enumerate(non_monotone_temporal_cycles(catalog.system)):
         for member in sorted(members):
             yield number, member
 

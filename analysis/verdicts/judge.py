@@ -114,7 +114,7 @@ class VerdictJudge:
         self.deliveries = MessageLossAnalysis(self.inference)
         self.protocols = ProtocolJudge(self.inference, evidence)
         self.points: dict[tuple[OrderFinding, bool], Point] = {}
-        self.after_logs = self.system.downstream_collections(inference.known.lineage.logs)
+        self.after_logs = self.system.downstream_collections(inference.known.lineage.decided_logs)
         self.split = self.system.downstream_collections(self._rules_for_some_nodes())
         """Collections that depend on log entries which only some of the replicas apply."""
         self._labels: dict[Blame, dict[str, str]] = {}
@@ -406,7 +406,7 @@ class VerdictJudge:
         remaining replicas. Replicas with equal logs may then differ.
         """
         system = self.system
-        for log in self.inference.known.lineage.logs:
+        for log in self.inference.known.lineage.decided_logs:
             reading = [reader for reader in system.readers[log] if system.sizes[reader.role] > 1]
             picking = [unit for unit in reading if any(map(_compares_with_here, unit.conditions))]
             everywhere = {_node_independent_tests(unit) for unit in reading if unit not in picking}

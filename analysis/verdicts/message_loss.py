@@ -53,7 +53,7 @@ class MessageLossAnalysis:
     def __init__(self, inference: Inference) -> None:
         self.system: AnalysisGraph = inference.system
         self._repetition = RetransmissionAnalysis(self.system)
-        self._logs = inference.known.lineage.logs
+        self._logs = inference.known.lineage.decided_logs
         self._outboxes = OutboxAnalysis(inference.known, self._reaches_several)
         self._known_sources: dict[str, dict[str, None]] = {}
         self._several: dict[tuple[int, int], bool] = {}

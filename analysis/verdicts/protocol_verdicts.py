@@ -59,7 +59,7 @@ class ProtocolJudge:
         racing = {
             conclusion.unit.head for conclusion in inference.conclusions if conclusion.findings
         }
-        logs = inference.known.lineage.logs
+        logs = inference.known.lineage.decided_logs
         reached = self.system.downstream_collections(doubtful, lambda unit: unit.head not in logs)
         self.heirs = {id for id in reached - racing if inference.modes[id] is NONDET}
         """The collections that are `Nondet` only because a protocol feeds them, and that have no
@@ -152,7 +152,7 @@ class ProtocolJudge:
         """Return two lists: the `sources` that feed `id`, and the collections left to prove."""
         nodes = self.system.nodes
         producers = self.system.producers
-        logs = {log for log in self.inference.known.lineage.logs if nodes[log].role}
+        logs = {log for log in self.inference.known.lineage.decided_logs if nodes[log].role}
         behind = self.system.upstream_collections([id], lambda node_id: node_id not in logs)
         inner = {*sources, *self.promises, *((self.heirs | self._queued) - {id})}
         units = (

@@ -52,7 +52,7 @@ def multi_tick_rules(after: Inference, role: str) -> list[RuleNode]:
     """Return the rules by which a command may still change a role's state in later ticks."""
     system = after.system
     units = {unit.id: unit for unit in effect_rules(after, role)}
-    logs = (log for log in after.known.lineage.logs if system.nodes[log].role == role)
+    logs = (log for log in after.known.lineage.decided_logs if system.nodes[log].role == role)
     reached = system.downstream_collections(logs, lambda unit: unit.id in units and unit.op != "<~")
     return [
         unit

@@ -48,7 +48,7 @@ def never_quiescent_message(rule: str) -> str:
 def _refusal_reason(
     point: Point, inference: Inference, goals: Sequence[RuleNode], uncut: str, left: str
 ) -> str:
-    logs = inference.known.lineage.logs
+    logs = inference.known.lineage.decided_logs
     if uncut and is_protocol_owned(inference.system, point.role, uncut):
         return f"it depends on {uncut}, and that belongs to a protocol with an order of its own"
     if uncut:

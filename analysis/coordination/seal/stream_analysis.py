@@ -200,7 +200,7 @@ class StreamAnalysis:
         If the atom is an event that triggers the rule, such as a request, add it to `asking`
         instead.
         """
-        ground = self.walk.support_of(question.unit, (use,))
+        ground = self.walk.supporting_collections(question.unit, (use,))
         strict = [leaf for leaf in ground.leaves if leaf.strict]
         if use.node in self.contracts.by_complete:
             return
@@ -371,7 +371,7 @@ class StreamAnalysis:
         uses = tuple(
             use for use in unit.uses if not use.atom.negated or retried(use.node, unit.head) is None
         )
-        ground = self.walk.support_of(unit, uses, strict=True)
+        ground = self.walk.supporting_collections(unit, uses, strict=True)
         if ground.obstacles:
             raise Unsealable(f"{where}: {ground.obstacles[0]}")
         needed: dict[str, dict[str, None]] = {"inputs": {}, "channels": {}, "sealed": {}}

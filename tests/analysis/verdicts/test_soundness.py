@@ -83,7 +83,7 @@ def _is_known_to_fail(inference: Inference, done: Run) -> bool:
     assert done.failed is not None
     if not done.failed.rows:
         return True  # a rule derives rows without end, in whatever order the messages come
-    system, logs = inference.system, inference.known.lineage.logs
+    system, logs = inference.system, inference.known.lineage.decided_logs
     where = {name for name, _ in done.failed.rows}
     if any(inference.modes[name] is SEQ for name in where):
         return True
