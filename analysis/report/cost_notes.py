@@ -5,7 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bloomish.analysis.cost_note import CostNote
-from bloomish.analysis.report.text_formatting import is_line_of, screen_height, wrap_after_label
+from bloomish.analysis.report.text_formatting import (
+    count_screen_lines,
+    is_line_of,
+    wrap_after_label,
+)
 from bloomish.ir.errors import location_text, pluralize
 
 COST = "cost"
@@ -24,7 +28,7 @@ def note_lines(note: CostNote) -> list[str]:
     ]
 
 
-def short_lines(notes: Sequence[CostNote], room: int) -> list[str]:
+def fit_notes_into_lines(notes: Sequence[CostNote], room: int) -> list[str]:
     """Return the likely notes that fit into `room` lines, and count the others."""
     likely = [note for note in notes if note.is_likely][:MOST]
     if not likely:
@@ -34,7 +38,7 @@ def short_lines(notes: Sequence[CostNote], room: int) -> list[str]:
         if left := len(notes) - count:
             more = f"and {pluralize(left, 'more note')}" if count else pluralize(left, "note")
             lines.append(f"{more} on cost: see --why {COST}")
-        if screen_height(lines) <= room:
+        if count_screen_lines(lines) <= room:
             return lines
     return []
 

@@ -66,7 +66,7 @@ class Picture:
     """How many operations of each class the services have."""
 
 
-def picture_of(target: object, replicas: int = 1) -> Picture:
+def draw_target(target: object, replicas: int = 1) -> Picture:
     """Return the picture of a target of any kind."""
     return build_picture(*analyse(target, replicas, explain=True))
 

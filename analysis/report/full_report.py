@@ -25,14 +25,14 @@ from bloomish.analysis.report.causes import (
 from bloomish.analysis.report.text_formatting import (
     WIDTH,
     fix_text,
-    gate,
-    invariance_line,
+    invariant_confluence_line,
     is_line_of,
     labelled_lines,
     labelled_list_lines,
-    note_line,
     path_text,
+    row_loss_note_line,
     runs,
+    scope_text,
     search_limit_lines,
     warning_lines,
 )
@@ -66,7 +66,7 @@ def full_report_lines(report: Report) -> Iterator[str]:
     yield from _cause_lines(report, found, explained)
     yield from [""] * bool(found)
     for invariance in report.invariants:
-        yield invariance_line(invariance)
+        yield invariant_confluence_line(invariance)
         if not invariance.confluent:
             yield from labelled_lines("why", invariance.why)
             yield from _fix_lines(invariance.fixes)
@@ -196,7 +196,7 @@ def _point_lines(
     for path in dict.fromkeys(map(path_text, paths)):
         yield from labelled_lines("path", path)
     if point.rule:
-        yield from labelled_lines("scope", gate(point))
+        yield from labelled_lines("scope", scope_text(point))
     if lines := tuple(_fix_lines(point.fixes)):
         first = told.setdefault(lines, point.id)
         yield from lines if first == point.id else labelled_lines("fix", f"as for {first}")
@@ -214,7 +214,7 @@ def _collapse_protocol_hops(path: tuple[Hop, ...]) -> tuple[Hop, ...]:
 
 
 def _note_lines(note: Point) -> Iterator[str]:
-    yield note_line(note)
+    yield row_loss_note_line(note)
     yield from labelled_lines("why", note.why)
     yield from _fix_lines(note.fixes)
 

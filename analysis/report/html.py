@@ -16,7 +16,7 @@ from typing import Any
 from bloomish.analysis.modes import mode_label
 from bloomish.analysis.report.colours import MODE_COLOURS, MODE_MEANING, MODE_NAMES, RED
 from bloomish.analysis.report.dataflow_diagram import Picture
-from bloomish.analysis.report.text_formatting import fix_text, gate, verdict_word_text
+from bloomish.analysis.report.text_formatting import fix_text, scope_text, verdict_word_text
 from bloomish.analysis.result import Flag, Hop, Verdict
 from bloomish.ir.errors import location_text
 
@@ -131,7 +131,7 @@ def _page_data(picture: Picture) -> dict[str, Any]:
                 "rule": rules.get((point.role, point.rule), ""),
                 "kind": point.kind,
                 "why": point.reason,
-                "gate": gate(point) if point.rule else "",
+                "gate": scope_text(point) if point.rule else "",
                 "guards": list(point.guards),
                 "fixes": [
                     f"{fix.cost}: {fix_text(fix) if point.rule else fix.text}"

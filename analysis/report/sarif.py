@@ -18,12 +18,12 @@ from bloomish.analysis.cost_note import CostNote
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.report.causes import harm_title
 from bloomish.analysis.report.full_report import render_verdict
-from bloomish.analysis.report.sarif_log import make_sarif_log, uri
+from bloomish.analysis.report.sarif_log import file_uri, make_sarif_log
 from bloomish.analysis.report.text_formatting import (
     fix_text,
-    gate,
     path_text,
     runs,
+    scope_text,
     verdict_word_text,
 )
 from bloomish.analysis.result import Harm, Point, Report, Verdict
@@ -125,7 +125,7 @@ def _point_result(report: Report, point: Point, index: int) -> dict[str, Any]:
             lines += (f"Harm: {harm_title(harm)}.", *runs(harm.counterexample))
     lines += runs(point.counterexample)
     if point.kind != PointKind.SENT_ONCE.value and point.reason == point.why:
-        lines.append(f"Order matters {gate(point)}.")
+        lines.append(f"Order matters {scope_text(point)}.")
     if reached:
         lines.append(f"It affects {', '.join(reached)}.")
     lines.append(f"Path: {path_text(point.entry)}.")
@@ -233,7 +233,7 @@ def location(span: ir.Span, name: str) -> dict[str, Any]:
             region["startColumn"] = span.column
         if span.text:
             region["snippet"] = {"text": span.text}
-    physical: dict[str, Any] = {"artifactLocation": {"uri": uri(span.file)}}
+    physical: dict[str, Any] = {"artifactLocation": {"uri": file_uri(span.file)}}
     if region:
         physical["region"] = region
     return {**logical, "physicalLocation": physical}

@@ -33,7 +33,7 @@ def make_sarif_log(
     }
 
 
-def uri(file: str) -> str:
+def file_uri(file: str) -> str:
     """Return a file's URI, relative to the current folder if possible, as review tools expect."""
     path = Path(file)
     if not path.is_absolute():

@@ -16,9 +16,9 @@ from bloomish.analysis.report.json import as_json
 from bloomish.analysis.report.sarif import location
 from bloomish.analysis.report.text_formatting import (
     WIDTH,
+    count_overflow_lines,
+    count_screen_lines,
     on_one_line,
-    overflow,
-    screen_height,
     warning_lines,
     wrap_after_label,
 )
@@ -74,7 +74,7 @@ def select_operations(service: Explained, name: str) -> list[OperationExplanatio
     ]
 
 
-def short_lines(service: Explained, room: int) -> list[str]:
+def short_report_lines(service: Explained, room: int) -> list[str]:
     """Return the result, the classes, and as many counterexamples as fit into `room` lines."""
     operations = service.operations
     top = [_result_line(service)]
@@ -88,8 +88,8 @@ def short_lines(service: Explained, room: int) -> list[str]:
     if len(notes) > NOTES:
         notes[NOTES:] = [f"and {pluralize(len(notes) - NOTES, 'more note')}: see --why all"]
     bottom = [*warning_lines(service.warnings), *notes]
-    room += overflow(service.warnings)
-    if len(top) > (most := max(2, room - screen_height(bottom) - 1)):
+    room += count_overflow_lines(service.warnings)
+    if len(top) > (most := max(2, room - count_screen_lines(bottom) - 1)):
         top[most:] = [f"and {len(top) - most} more lines: see --why all"]
     blocks: dict[str, list[str]] = {}
     shown_first = sorted(operations, key=lambda explanation: explanation.witness is None)
@@ -104,7 +104,7 @@ def short_lines(service: Explained, room: int) -> list[str]:
                         explanation, _ordering_cause_span(explanation), details
                     )
                 }
-                if screen_height([*top, *bottom, *chain(*larger.values())]) < room:
+                if count_screen_lines([*top, *bottom, *chain(*larger.values())]) < room:
                     blocks = larger
     body = [
         line for explanation in operations for line in blocks.get(explanation.operation.name, ())

@@ -22,14 +22,14 @@ from bloomish.analysis.report.causes import (
 )
 from bloomish.analysis.report.text_formatting import (
     WIDTH,
+    count_overflow_lines,
+    count_screen_lines,
     fix_text,
-    gate,
-    invariance_line,
+    invariant_confluence_line,
     labelled_lines,
-    note_line,
-    overflow,
+    row_loss_note_line,
     runs,
-    screen_height,
+    scope_text,
     search_limit_lines,
     source_line,
     warning_lines,
@@ -58,7 +58,7 @@ REPEATS = (
 
 def short_report_lines(report: Report, room: int) -> list[str]:
     """Return at most `room` lines about a report without services, and all its warnings."""
-    room += overflow(report.warnings)
+    room += count_overflow_lines(report.warnings)
     found = without_duplicate_causes(ranked_causes(report))
     top = [summary_line(report)]
     if not report.verdicts:
@@ -66,9 +66,17 @@ def short_report_lines(report: Report, room: int) -> list[str]:
     bottom = [*_remark_lines(report)]
     rows = [*verdict_table.verdict_lines(report, every=False, explained=False)]
     is_mixed = any(verdict.word != FLAGGED for verdict in report.verdicts)
-    most = (ROWS if is_mixed else ROWS // 2 + 1) if found else room - screen_height([*top, *bottom])
-    top += rows if screen_height(rows) <= most else verdict_table.lines_by_verdict(report)
-    body = _fit_causes(report, found, room - screen_height([*top, *bottom]) - 1) if found else []
+    most = (
+        (ROWS if is_mixed else ROWS // 2 + 1)
+        if found
+        else room - count_screen_lines([*top, *bottom])
+    )
+    top += rows if count_screen_lines(rows) <= most else verdict_table.lines_by_verdict(report)
+    body = (
+        _fit_causes_on_screen(report, found, room - count_screen_lines([*top, *bottom]) - 1)
+        if found
+        else []
+    )
     return [*top, *body, *[""] * bool(body), *bottom]
 
 
@@ -82,14 +90,14 @@ def _remark_lines(report: Report) -> Iterator[str]:
     )
     invariants = sorted(others, key=lambda invariant: invariant.confluent)
     for invariance in invariants[:REMARKS]:
-        yield invariance_line(invariance)
+        yield invariant_confluence_line(invariance)
         yield from () if invariance.confluent else labelled_lines("why", invariance.why)
     if report.searched is not None and not all(invariant.confluent for invariant in invariants):
         yield from labelled_lines(
             "search", "runs of a few requests broke none; `sim` tries longer ones"
         )
     notes = report.notes if len(report.notes) <= REMARKS else report.notes[:1]
-    yield from map(note_line, notes)
+    yield from map(row_loss_note_line, notes)
     left = (
         (len(invariants) - REMARKS, "invariants"),
         (len(report.notes) - len(notes), "such notes"),
@@ -99,7 +107,7 @@ def _remark_lines(report: Report) -> Iterator[str]:
     yield from search_limit_lines(report)
 
 
-def _fit_causes(report: Report, found: Sequence[ReportedCause], room: int) -> list[str]:
+def _fit_causes_on_screen(report: Report, found: Sequence[ReportedCause], room: int) -> list[str]:
     """Return the lines for the causes.  They grow in their order, while there is room."""
     sizes = [
         [
@@ -112,7 +120,7 @@ def _fit_causes(report: Report, found: Sequence[ReportedCause], room: int) -> li
     chosen = [sizes[0][2], *(size[0] for size in sizes[1:])]
 
     def used() -> int:
-        return screen_height(_join_blocks(chosen))
+        return count_screen_lines(_join_blocks(chosen))
 
     # Causes of which no line fits are counted.  The first few still show their evidence.
     for place in range(1, min(3, len(found))):
@@ -201,7 +209,7 @@ def _best_fix_text(report: Report, cause: ReportedCause) -> str:
         if cause.evidence and cause.evidence.reading.cause != "order":
             return TIMEOUTS if cause.evidence.reading.cause == "timeout" else REPEATS
         # Only the plan knows which mechanism is the cheapest for the whole program.
-        per = f" {gate(cause.point)}" if cause.point.gate else ""
+        per = f" {scope_text(cause.point)}" if cause.point.gate else ""
         text = f"add coordination{per}, of the kind that `coordinate` picks"
         return "; ".join((text, *races_left_after_ordering(report, cause.point, cause.evidence)))
     others = (rival.id for rival in report.rivals(cause.point) if rival.kind != cause.point.kind)

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from bloomish.analysis.report import cost_notes, full_report, service_report, short_report
 from bloomish.analysis.report.full_report import render_verdict as render_verdict
 from bloomish.analysis.report.next_step_hints import CommandHints
-from bloomish.analysis.report.text_formatting import screen_height
+from bloomish.analysis.report.text_formatting import count_screen_lines
 from bloomish.analysis.result import Report
 from bloomish.ir.errors import BloomishError
 
@@ -28,7 +28,7 @@ def render(report: Report, commands: CommandHints | None = None) -> str:
     # The notes on cost get the room that is left, and at least one line.
     room = short_report.SCREEN - 2 - any(note.is_likely for note in report.costs)
     for explained in report.services:
-        lines += ("", *service_report.short_lines(explained, room))
+        lines += ("", *service_report.short_report_lines(explained, room))
     if others.verdicts or not report.services:
         lines += (
             "",
@@ -36,8 +36,8 @@ def render(report: Report, commands: CommandHints | None = None) -> str:
                 others, max(room - len(lines), short_report.SCREEN // 2)
             ),
         )
-    lines += cost_notes.short_lines(
-        report.costs, max(1, short_report.SCREEN - 2 - screen_height(lines[1:]))
+    lines += cost_notes.fit_notes_into_lines(
+        report.costs, max(1, short_report.SCREEN - 2 - count_screen_lines(lines[1:]))
     )
     return _join_lines((*lines[1:], *commands.closing_lines(report)))
 

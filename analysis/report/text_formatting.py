@@ -19,7 +19,7 @@ _GLUE = "\x00"
 CHANGES = "this changes the program"
 
 
-def screen_height(lines: Iterable[str]) -> int:
+def count_screen_lines(lines: Iterable[str]) -> int:
     """Count the lines that a screen of WIDTH columns needs."""
     parts = (part for line in lines for part in line.split("\n"))
     return sum(max(1, -(-len(part) // WIDTH)) for part in parts)
@@ -51,12 +51,12 @@ def warning_lines(warnings: Iterable[str]) -> Iterator[str]:
             yield warning.how_to_ignore
 
 
-def overflow(warnings: Sequence[str]) -> int:
+def count_overflow_lines(warnings: Sequence[str]) -> int:
     """Count the lines by which many warnings may make a short report longer than its screen.
 
     The report has all warnings, and they must not crowd out its verdicts.
     """
-    return screen_height(warning_lines(warnings[2:]))
+    return count_screen_lines(warning_lines(warnings[2:]))
 
 
 def verdict_word_text(verdict: Verdict) -> str:
@@ -106,7 +106,7 @@ def search_limit_lines(report: Report) -> Iterator[str]:
         yield "not proved: no runs were tried, so there may or may not be a race"
 
 
-def gate(point: Point) -> str:
+def scope_text(point: Point) -> str:
     """Return the columns within which order matters."""
     return f"per ({', '.join(point.gate)})" if point.gate else "the whole collection"
 
@@ -153,14 +153,14 @@ def fix_text(fix: Fix) -> str:
     return text if fix.confirmed else f"{text} (not tried)"
 
 
-def invariance_line(invariance: Invariance) -> str:
+def invariant_confluence_line(invariance: Invariance) -> str:
     """Return whether an invariant survives merging."""
     place = location_text(invariance.span)
     state = "survives merging" if invariance.confluent else "may be violated by merging"
     return f"invariant {invariance.collection}  {state}" + (f"  ({place})" if place else "")
 
 
-def note_line(note: Point) -> str:
+def row_loss_note_line(note: Point) -> str:
     """Return a rule that may lose a row, although no verdict depends on that."""
     channel = note.entry[-1].collection
     place = location_text(note.span) or note.rule

@@ -6,7 +6,7 @@ import json
 from dataclasses import asdict
 from typing import Any
 
-from bloomish.analysis.report.sarif_log import make_sarif_log, uri
+from bloomish.analysis.report.sarif_log import file_uri, make_sarif_log
 from bloomish.analysis.sql.clause_blame import DEPENDS, TAKES_BACK
 from bloomish.analysis.sql.text_report import verdict_text
 from bloomish.analysis.sql.verdicts import SqlReport, SqlVerdict
@@ -77,7 +77,7 @@ def _sarif_result(verdict: SqlVerdict, clause: BlamedClause) -> dict[str, Any]:
         "startLine": max(clause.span.line, 1),
         "startColumn": max(clause.span.column, 1),
     }
-    place = {"artifactLocation": {"uri": uri(clause.span.file)}, "region": region}
+    place = {"artifactLocation": {"uri": file_uri(clause.span.file)}, "region": region}
     return {
         "ruleId": _sarif_rule_id(clause.kind),
         "ruleIndex": list(KINDS).index(clause.kind),

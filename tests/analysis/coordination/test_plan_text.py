@@ -13,7 +13,7 @@ from bloomish.analysis.coordination.row_counts import count_rows_per_operation
 from bloomish.analysis.coordination.rule_locations import RuleLocations
 from bloomish.analysis.load import CannotBeCoordinated, load_target
 from bloomish.analysis.report.plan_report import as_data, render
-from bloomish.analysis.report.text_formatting import screen_height
+from bloomish.analysis.report.text_formatting import count_screen_lines
 from bloomish.cli.main import run
 from bloomish.targets.spec import TargetSpec
 from tests.analysis.coordination.case_files import Case
@@ -84,7 +84,7 @@ def saga(tmp_path_factory):
 @pytest.mark.slow
 def test_a_saga_has_one_entry_for_each_role_on_one_screen(saga):
     text = render(saga)
-    assert screen_height(text.splitlines()) <= 24
+    assert count_screen_lines(text.splitlines()) <= 24
     entries = re.split(r"(?m)^\d\. ", text)[1:]
     assert len(entries) == 3
     for role in ("Desk", "Bank", "Depot"):

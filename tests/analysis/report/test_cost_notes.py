@@ -6,7 +6,7 @@ import time
 import pytest
 
 from bloomish import Program, check, compile, function, input, output, variables
-from bloomish.analysis.report.text_formatting import screen_height
+from bloomish.analysis.report.text_formatting import count_screen_lines
 from bloomish.analysis.target_loading import load_for_analysis
 from bloomish.cli.main import run
 from bloomish.runtime.evaluate.cost.cost_warnings import cost_notes, notes_on_program
@@ -214,7 +214,7 @@ def test_the_short_report_has_only_likely_notes_and_fits_the_screen(said):
         assert "closed may match" in " ".join(said(rare, "check", "--why", name)[1].split())
     assert "no note on cost" in said(CHEAP["total"], "check", "--why", "cost")[1]
     text = said("\n    ".join(SEARCH.replace("7", str(n)) for n in range(2, 40)), "check")[1]
-    assert screen_height(text.splitlines()) <= 40 and "notes on cost: see --why cost" in text
+    assert count_screen_lines(text.splitlines()) <= 40 and "notes on cost: see --why cost" in text
 
 
 def test_show_prints_the_plan_of_one_line_with_its_note(said):

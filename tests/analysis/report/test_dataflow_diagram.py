@@ -13,7 +13,7 @@ import pytest
 from benchmarks.analysis import modules
 from bloomish import Program, _, coordinate, input, output, table, variables
 from bloomish.analysis.report import dot, html
-from bloomish.analysis.report.dataflow_diagram import READABLE, Picture, picture_of
+from bloomish.analysis.report.dataflow_diagram import READABLE, Picture, draw_target
 from bloomish.cli.main import run
 from tests.programs.micro import growing, racing, unsettled
 
@@ -22,7 +22,7 @@ x, y = variables("x y")
 
 
 def test_boxes_are_grouped_by_the_class_that_has_them() -> None:
-    picture = picture_of("bloomish.programs.multipaxos")
+    picture = draw_target("bloomish.programs.multipaxos")
     groups = {box.id: (box.lane, box.group) for box in picture.boxes}
     assert groups["replica.roll"] == ("replica", "Epochs")
     assert groups["replica.detector.suspect"] == ("replica", "FailureDetector")
@@ -33,14 +33,14 @@ def test_boxes_are_grouped_by_the_class_that_has_them() -> None:
 @pytest.mark.slow
 def test_an_inserted_protocol_is_one_box() -> None:
     coordinated = coordinate("bloomish.programs.user_names")
-    picture = picture_of(coordinated.deployed.deployment)
+    picture = draw_target(coordinated.deployed.deployment)
     protocols = {box.id: (box.lane, box.title) for box in picture.boxes if box.shape == "protocol"}
     assert sorted(protocols.values()) == [
         (role, f"inserted {name}")
         for role in ("client", "registry")
         for name in ("deduplication", "log")
     ]
-    written = picture_of("bloomish.programs.user_names")
+    written = draw_target("bloomish.programs.user_names")
     assert {box.id for box in picture.boxes} - {*protocols} <= {box.id for box in written.boxes}
     assert {line.source for line in picture.lines} >= {*protocols}
     verdicts = [verdict.collection for verdict in picture.report.verdicts]
@@ -52,7 +52,7 @@ def test_an_empty_program_has_an_empty_picture() -> None:
     class Nothing(Program):
         pass
 
-    page = html.render(picture_of(Nothing))
+    page = html.render(draw_target(Nothing))
     assert "<svg" in page
 
 
@@ -88,7 +88,7 @@ class Structure(HTMLParser):
 
 def test_the_page_needs_nothing_else() -> None:
     reader = Structure()
-    page = html.render(picture_of(KVS))
+    page = html.render(draw_target(KVS))
     reader.feed(page)
     assert not reader.stack
     assert not reader.sources
@@ -106,7 +106,7 @@ def test_program_text_cannot_leave_its_element() -> None:
         kept("</script><script>alert(1)</script>") <= given(_)
         shown(x) <= kept(x) & (x != "<!--")
 
-    page = html.render(picture_of(Tags))
+    page = html.render(draw_target(Tags))
     assert "<script>alert" not in page
     assert "<!--" not in page
     reader = Structure()
@@ -141,7 +141,7 @@ def test_hovering_shows_the_blame_path_and_clicking_the_source(
 ) -> None:
     from selenium.webdriver import ActionChains
 
-    opened(browser, picture_of(KVS), tmp_path)
+    opened(browser, draw_target(KVS), tmp_path)
     assert "needs coordination" in browser.find_element("css selector", "aside").text
     assert "flagged" in box(browser, "rule server store_1").get_attribute("class")
     ActionChains(browser).move_to_element(box(browser, "client.answer")).perform()
@@ -172,7 +172,7 @@ return boxes.filter((a, i) => boxes.some((b, j) => i < j
 def test_the_picture_opens_readable_and_no_box_lies_on_another(
     browser: Any, tmp_path: Path, target: Any
 ) -> None:
-    opened(browser, picture_of(target), tmp_path)
+    opened(browser, draw_target(target), tmp_path)
     assert browser.execute_script(OVERLAPS) == []
     text = browser.find_element("css selector", ".box text")
     assert text.rect["height"] >= 9
@@ -193,14 +193,14 @@ OUT_OF_VIEW = """
 def test_the_picture_opens_with_the_whole_path_to_blame(
     browser: Any, tmp_path: Path, cart: str
 ) -> None:
-    opened(browser, picture_of(f"bloomish.programs.cart:{cart}"), tmp_path)
+    opened(browser, draw_target(f"bloomish.programs.cart:{cart}"), tmp_path)
     assert browser.execute_script(OUT_OF_VIEW) == []
     assert browser.find_element("css selector", ".box.collection text").rect["height"] >= 9
 
 
 @pytest.mark.campaign
 def test_a_large_program_is_opened_part_by_part(browser: Any, tmp_path: Path) -> None:
-    opened(browser, picture_of("bloomish.programs.multipaxos"), tmp_path)
+    opened(browser, draw_target("bloomish.programs.multipaxos"), tmp_path)
     assert len(browser.find_elements("css selector", ".box")) < 40
     browser.find_element("id", "fit").click()
     box(browser, "replica/Versions").click()
@@ -212,7 +212,7 @@ def test_a_large_program_is_opened_part_by_part(browser: Any, tmp_path: Path) ->
 
 @pytest.mark.slow
 def test_a_program_of_300_rules_can_be_searched(browser: Any, tmp_path: Path) -> None:
-    opened(browser, picture_of(modules(300)), tmp_path)
+    opened(browser, draw_target(modules(300)), tmp_path)
     frame = browser.find_element("id", "sheet").rect
     find = browser.find_element("id", "find")
     find.send_keys("lonely17")

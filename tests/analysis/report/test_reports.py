@@ -14,9 +14,9 @@ import sarif_om
 from bloomish import check
 from bloomish.analysis.report import dot, sarif, text
 from bloomish.analysis.report import json as json_report
-from bloomish.analysis.report.dataflow_diagram import picture_of
+from bloomish.analysis.report.dataflow_diagram import draw_target
 from bloomish.analysis.report.next_step_hints import CommandHints
-from bloomish.analysis.report.text_formatting import screen_height
+from bloomish.analysis.report.text_formatting import count_screen_lines
 from bloomish.cli import check_reports
 from bloomish.cli.main import run
 from bloomish.runtime.simulation.explore.verdict_testing import quick_check
@@ -113,7 +113,7 @@ def test_a_large_program_has_a_short_report(tmp_path: Path) -> None:
     file.write_text("\n".join(lines) + "\n")
     report = quick_check(str(file), 1, explain=True)[0]
     said = text.render(replace(report, derivations=()))
-    assert screen_height(said.splitlines()) <= 40 and " more causes: see --why all" in said
+    assert count_screen_lines(said.splitlines()) <= 40 and " more causes: see --why all" in said
     assert said.startswith("60 verdicts, 30 need coordination: ")
     explained = text.render(report)
     assert all(f"\n{name} " in explained for name in names)
@@ -286,7 +286,7 @@ def test_sarif_names_kind_gate_and_fixes() -> None:
 
 
 def test_dot_has_every_box_and_marks_the_points_of_order() -> None:
-    said = dot.render(picture_of(KVS))
+    said = dot.render(draw_target(KVS))
     assert said.startswith('digraph "cluster" {') and said.rstrip().endswith("}")
     assert '"rule server store_1" [label="store_1 <+-"' in said
     (line,) = [

@@ -31,7 +31,7 @@ from bloomish import (
 )
 from bloomish.analysis.report import json as json_report
 from bloomish.analysis.report import sarif
-from bloomish.analysis.report.text_formatting import screen_height
+from bloomish.analysis.report.text_formatting import count_screen_lines
 from bloomish.runtime.simulation.explore import anomaly_search
 from bloomish.runtime.simulation.explore.schedule_replay import replay_schedules
 
@@ -107,7 +107,7 @@ def test_a_torn_transfer_comes_first_with_the_line_that_joins_its_parts(bank):
     )
     assert re.search(r'assume\("together", Wire.\w+it, Wire.\w+it\)', found.fix.text)
     assert "transfer takes effect only in part" in str(bank).splitlines()[3]
-    assert screen_height(str(bank).splitlines()) <= 40
+    assert count_screen_lines(str(bank).splitlines()) <= 40
 
 
 class Loans(Program):
