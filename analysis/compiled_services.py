@@ -64,9 +64,9 @@ def _programs_by_role(service: Compiled, role: str) -> dict[str, Compiled]:
     """
     if service.program.service is None or not is_source(service.program):
         return {role: service}
-    from bloomish.analysis.services.plan import plan_of
+    from bloomish.analysis.services.plan import plan_service
 
-    plan = plan_of(service)
+    plan = plan_service(service)
 
     def compile_programs() -> dict[str, ir.Program]:
         # These imports build the rules of the protocol, which takes longer than compiling.

@@ -63,7 +63,7 @@ def assert_coordination_free(target: Any, collection: str | None = None) -> None
 def _check_report(target: Any, replicas: int) -> Report:
     """Return the report, in which a service has the classes of its operations as verdicts."""
     from bloomish.analysis.checking import check, load_for_analysis
-    from bloomish.analysis.services.plan import plan_of
+    from bloomish.analysis.services.plan import plan_service
     from bloomish.ir.externals import Externals
     from bloomish.ir.service import is_source
     from bloomish.notation.elaborate import Compiled
@@ -73,7 +73,7 @@ def _check_report(target: Any, replicas: int) -> Report:
     verdicts = list(report.verdicts)
     for role, (program, externals) in zip(report.replicas, source.programs, strict=False):
         if is_source(program):
-            plan = plan_of(Compiled(program, externals or Externals()))
+            plan = plan_service(Compiled(program, externals or Externals()))
             verdicts = [verdict for verdict in verdicts if verdict.role != role]
             verdicts += (
                 Verdict(name, role, "input", decision.word, "", program.span, decision.reason)

@@ -37,7 +37,7 @@ class Decision(NamedTuple):
     reason: str
 
 
-def lock_file(program: ir.Program) -> Path | None:
+def lock_file_path(program: ir.Program) -> Path | None:
     """Return where the plan of a service is kept; None if the service is written in no file."""
     source = Path(program.span.file)
     return source.with_suffix(".plan.json") if source.suffix == ".py" and source.is_file() else None
@@ -79,7 +79,7 @@ def read_locked_decisions(service: Compiled) -> tuple[dict[str, Decision], str] 
     Raise BloomishError if the file is damaged or outdated.
     """
     program = service.program
-    file = lock_file(service.program)
+    file = lock_file_path(service.program)
     if file is None or (entry := _read_entries(file).get(program.name)) is None:
         return None
     if entry.get("digest") != service_digest(service):
@@ -125,7 +125,7 @@ def save_lock_file(
     Return the file, and its earlier contents.
     """
     name = service.program.name
-    file = lock_file(service.program)
+    file = lock_file_path(service.program)
     if file is None:
         raise BloomishError(f"{name} is written in no Python file, so its plan has no place")
     try:

@@ -16,8 +16,8 @@ from bloomish.analysis.result_cache import cached_json
 from bloomish.analysis.services.escrow_bounds import escrow_counters
 from bloomish.analysis.services.lock_file import (
     Decision,
-    lock_file,
     lock_file_entry,
+    lock_file_path,
     lock_file_text,
     read_locked_decisions,
     service_digest,
@@ -63,11 +63,11 @@ class ServicePlan:
 
 
 def free_operations(service: Compiled) -> frozenset[str]:
-    """Return the operations that a replica may answer at once; see `plan_of`."""
-    return plan_of(service).free
+    """Return the operations that a replica may answer at once; see `plan_service`."""
+    return plan_service(service).free
 
 
-def plan_of(service: Compiled, prover: Prover | None = None) -> ServicePlan:
+def plan_service(service: Compiled, prover: Prover | None = None) -> ServicePlan:
     """Return the plan of a service.  Raise BloomishError if its lock file is outdated."""
     if not _is_partitioned(service) and (found := read_locked_decisions(service)) is not None:
         return ServicePlan(*found)
@@ -104,8 +104,8 @@ def lock_files_of_services(programs: Iterable[Compiled]) -> dict[Path, str]:
     """Return the lock files of the services among some programs, including unsaved ones."""
     entries: dict[Path, dict[str, Any]] = {}
     for service in programs:
-        if is_source(service.program) and (file := lock_file(service.program)):
-            entry = lock_file_entry(service, plan_of(service).decisions)
+        if is_source(service.program) and (file := lock_file_path(service.program)):
+            entry = lock_file_entry(service, plan_service(service).decisions)
             entries.setdefault(file, {})[service.program.name] = entry
     return {file: lock_file_text(services) for file, services in entries.items()}
 

@@ -11,7 +11,7 @@ import click
 from bloomish.analysis.function_fingerprints import fingerprint_functions
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.result_cache import cached_json
-from bloomish.analysis.services.lock_file import lock_file
+from bloomish.analysis.services.lock_file import lock_file_path
 from bloomish.analysis.target_loading import Checkable, load_for_analysis
 from bloomish.cli.check_options import CheckOptions
 from bloomish.cli.options import TARGET, IntegerType, coordination_options
@@ -259,7 +259,9 @@ def report_and_status(program: Checkable, asked: CheckOptions) -> tuple[str, int
     ):
         return find_out()
     files = (
-        lock_file(compiled_program) for compiled_program in programs if is_source(compiled_program)
+        lock_file_path(compiled_program)
+        for compiled_program in programs
+        if is_source(compiled_program)
     )
     locks = [file.read_bytes() for file in files if file and file.is_file()]
     known_warnings = (*source.warnings, *source.all_diagnostics)

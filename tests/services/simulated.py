@@ -2,7 +2,7 @@
 
 from bloomish import Cluster, compile
 from bloomish.analysis.services.compiler.service import compile_service
-from bloomish.analysis.services.plan import plan_of
+from bloomish.analysis.services.plan import plan_service
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, run_seed
 from bloomish.runtime.simulation.world.simulated_cluster import (
@@ -20,7 +20,7 @@ def cluster_of(service, free=None, escrow=frozenset()):
     """Return three replicas.  By default the prover says what is free."""
     source = compile(service)
     if free is None:
-        plan = plan_of(source)
+        plan = plan_service(source)
         free, escrow = plan.free, plan.escrow
     compiled = compile_service(source, free, "replica", escrow)
     members = tuple(ClusterMember(node, compiled.program, compiled.externals) for node in NODES)

@@ -20,7 +20,7 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.services.plan import plan_of
+from bloomish.analysis.services.plan import plan_service
 from bloomish.cli.main import run as main
 from bloomish.runtime.client.service.call_encoding import REPEATED
 from bloomish.runtime.simulation.random.seeded_run import run_seed
@@ -46,7 +46,7 @@ def key_at(node):
 
 
 def test_a_call_that_keys_a_row_by_its_secret_is_free():
-    assert "invite" in plan_of(compile(invitations.Invitations)).free
+    assert "invite" in plan_service(compile(invitations.Invitations)).free
 
 
 def test_a_service_that_reads_no_secret_declares_none():

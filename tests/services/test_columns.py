@@ -32,7 +32,7 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.services.lock_file import service_digest
-from bloomish.analysis.services.plan import plan_of
+from bloomish.analysis.services.plan import plan_service
 from bloomish.ir.json import from_json, to_json
 from bloomish.ir.service import Written
 from bloomish.ir.text import rule_text
@@ -164,7 +164,7 @@ def test_what_a_call_does(call, result):
     ],
 )
 def test_the_prover_reasons_by_column(service, free):
-    assert sorted(plan_of(compile(service)).free) == free.split()
+    assert sorted(plan_service(compile(service)).free) == free.split()
 
 
 def started(service, free):
@@ -216,7 +216,7 @@ def test_pending_writes_apply_in_their_order():
 
 
 def test_replicas_that_are_cut_off_set_different_columns_of_one_row():
-    run = started(Issues, plan_of(compile(Issues)).free)
+    run = started(Issues, plan_service(compile(Issues)).free)
     key = run.ask("a", "report", "slow").id
     run.go(1.0)
     cut(run, "oneway a,b>a,b,c", 1.0)

@@ -15,7 +15,7 @@ from bloomish.analysis.services.compiler import (
     view_materialization,
     write_rules,
 )
-from bloomish.analysis.services.plan import plan_of
+from bloomish.analysis.services.plan import plan_service
 from bloomish.checks.partitioning import Partitioning
 from bloomish.ir.early_termination import ordered_atom_indices
 from bloomish.runtime.simulation.services.call_generator import CallGenerator
@@ -43,7 +43,7 @@ def bursts_of(machine, seed):
 def agrees_with_one_machine(seed, kind):
     """Judge a service with the classes that the prover gives it, and calls that race."""
     text, cls = generated(seed, kind)
-    machine, plan = machine_of(cls), plan_of(compile(cls))
+    machine, plan = machine_of(cls), plan_service(compile(cls))
     bursts, pairs = list(bursts_of(machine, seed)), CallPairTester(machine)
     for state, calls in bursts if not machine.violated_invariants(machine.first) else ():
         writing = [one for one in calls if machine.operations[one.operation].kind != "query"]

@@ -7,7 +7,7 @@ import pytest
 
 from bloomish import Cluster, Failed, Refused, compile, simulate
 from bloomish.analysis.services import lock_file
-from bloomish.analysis.services.plan import plan_of
+from bloomish.analysis.services.plan import plan_service
 from bloomish.cli.main import run as main
 from bloomish.targets.load import load
 from tests.services.programs import corners
@@ -89,8 +89,10 @@ def test_a_call_can_delete_or_correct_a_row_on_which_an_invariant_fails(run):
 
 
 def test_no_class_rests_on_a_call_that_cannot_succeed():
-    assert plan_of(compile(corners.Marking)).decisions["transfer"].reason.startswith("not proved")
-    hopeless = plan_of(compile(corners.Hopeless)).decisions["see"]
+    assert (
+        plan_service(compile(corners.Marking)).decisions["transfer"].reason.startswith("not proved")
+    )
+    hopeless = plan_service(compile(corners.Hopeless)).decisions["see"]
     assert hopeless.word == "ordered" and "can succeed" in hopeless.reason
 
 
@@ -98,9 +100,9 @@ def test_no_class_rests_on_a_call_that_cannot_succeed():
 def test_a_lock_file_does_not_keep_a_class_that_was_wrong(tmp_path, caplog, name, is_kept):
     (source := tmp_path / "locked_corners.py").write_text(Path(corners.__file__).read_text())
     (service,) = load(f"{source}:{name}").programs
-    file, _ = lock_file.save_lock_file(service, plan_of(service).decisions)
-    assert plan_of(service).file
+    file, _ = lock_file.save_lock_file(service, plan_service(service).decisions)
+    assert plan_service(service).file
     written = json.loads(file.read_text())
     del written["services"][name]["prover"]  # as in release 0.5.0
     file.write_text(json.dumps(written))
-    assert bool(plan_of(service).file) == is_kept != ("is ignored" in caplog.text)
+    assert bool(plan_service(service).file) == is_kept != ("is ignored" in caplog.text)

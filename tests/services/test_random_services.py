@@ -9,7 +9,7 @@ import pytest
 
 from bloomish import compile
 from bloomish.analysis.logic.solver import solve
-from bloomish.analysis.services.plan import plan_of
+from bloomish.analysis.services.plan import plan_service
 from bloomish.analysis.services.prover import QUICK, PairQuestion, Prover
 from bloomish.ir.service import Written
 from bloomish.runtime.simulation.random.seeded_run import run_seed
@@ -39,7 +39,7 @@ def judged_runs(number, runs, kind=""):
 
 
 def frees_by_brute_force(number, states, kind=""):
-    plan, machine = plan_of(compile(cls := service(number, kind))), machine_of(cls)
+    plan, machine = plan_service(compile(cls := service(number, kind))), machine_of(cls)
     assert not refutations(machine, sorted(plan.free), states), source(number, kind)
     assert not refutations(machine.without_escrow_bounds(), sorted(plan.escrow), states), source(
         number, kind

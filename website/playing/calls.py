@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple, TypedDict
 
 from bloomish.analysis.load import load_target
-from bloomish.analysis.services.plan import plan_of
+from bloomish.analysis.services.plan import plan_service
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import value_text
 from bloomish.runtime.client.service.answers import Ok, Refused
@@ -60,7 +60,7 @@ def played_service(target: str, text: str) -> ServiceRun:
     if not services:
         raise BloomishError("there is no service\n  help: derive a class from `Service`")
     calls = _played(text, cluster_of_target(load_target(TargetSpec(target))))
-    return ServiceRun(classes={**plan_of(services[0]).decisions}, calls=calls)
+    return ServiceRun(classes={**plan_service(services[0]).decisions}, calls=calls)
 
 
 def _played(text: str, cluster: SimulatedCluster) -> list[Answered]:

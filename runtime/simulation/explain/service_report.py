@@ -18,7 +18,7 @@ from bloomish.analysis.services.counterexamples import ConflictExample
 from bloomish.analysis.services.escrow_bounds import escrow_counters
 from bloomish.analysis.services.operation_fixes import COST, OperationFixes
 from bloomish.analysis.services.partitioned_plan import explain_operations
-from bloomish.analysis.services.plan import BREAKS, ServicePlan, classify_operation, plan_of
+from bloomish.analysis.services.plan import BREAKS, ServicePlan, classify_operation, plan_service
 from bloomish.analysis.services.prover import PairQuestion, Prover
 from bloomish.analysis.services.report_data import ConflictWitness, Explained, OperationExplanation
 from bloomish.analysis.services.solver_budget import OutOfSteps, SolverBudget
@@ -84,7 +84,7 @@ class ServiceExplainer:
 
     @cached_property
     def plan(self) -> ServicePlan:
-        return plan_of(self._service, self.prover)
+        return plan_service(self._service, self.prover)
 
     def explain_classes(self) -> Explained:
         """Return the classes with their counterexamples, and the costs, but no fixes."""

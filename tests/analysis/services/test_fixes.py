@@ -19,7 +19,7 @@ from bloomish import (
 )
 from bloomish.analysis.progress import reporting_progress_to
 from bloomish.analysis.services.operation_fixes import OperationFixes
-from bloomish.analysis.services.plan import plan_of
+from bloomish.analysis.services.plan import plan_service
 from bloomish.cli.check_options import CheckOptions
 from bloomish.cli.check_reports import render_check_report
 from bloomish.runtime.simulation.explain import service_report
@@ -106,7 +106,7 @@ def test_a_deadline_as_a_datetime_orders_nothing_and_has_an_index(is_over):
         leases(i) <- end(i)
     # fmt: on
 
-    assert plan_of(compile(Leases)).free == {"take"}
+    assert plan_service(compile(Leases)).free == {"take"}
     assert not notes_of(Leases)
 
 
@@ -122,7 +122,7 @@ def test_ids_with_two_prefixes_are_free_unless_one_begins_with_the_other(other, 
         rows(other + i, k) <+ two(k) & two.id(i)
     # fmt: on
 
-    assert plan_of(compile(Two)).free == free
+    assert plan_service(compile(Two)).free == free
     machine = machine_of(Two)
     again = machine.run(
         machine.state({"rows": [(f"{other}id", 1)]}), machine.decode_call("two", (1,), "id", 0.0)

@@ -23,7 +23,7 @@ from bloomish import (
 )
 from bloomish.analysis.report.service_report import render_text
 from bloomish.analysis.services.compiler.service import compile_service
-from bloomish.analysis.services.plan import plan_of
+from bloomish.analysis.services.plan import plan_service
 from bloomish.cli.main import run as command
 from bloomish.cli.status import status
 from bloomish.runtime.simulation.explain.service_report import explain_service
@@ -103,7 +103,7 @@ def test_an_operation_that_answers_the_value_stays_ordered_and_orders_the_others
 @cache
 def cluster():
     source = compile(shop())
-    plan = plan_of(source)
+    plan = plan_service(source)
     made = compile_service(source, plan.free, "replica", plan.escrow)
     members = tuple(ClusterMember(node, made.program, made.externals) for node in NODES)
     return SimulatedCluster("Shop", members, {"replica": NODES})

@@ -3,7 +3,7 @@
 import pytest
 
 from bloomish import ProgramError, Refused, Service, compile, simulate, table
-from bloomish.analysis.services.plan import plan_of
+from bloomish.analysis.services.plan import plan_service
 from bloomish.programs.services.tracker import Tracker
 from bloomish.runtime.node.status.clocks import ClockJumpDetector
 from bloomish.runtime.simulation.random.seeded_run import run_seed
@@ -17,12 +17,12 @@ CUT = "partition club-2|club-0,club-1 3-60"
 @pytest.mark.slow
 def test_the_tracker_needs_no_log_for_half_of_its_operations():
     free = {"comment", "close_issue", "reopen", "add_label", "remove_label"}
-    plan = plan_of(compile(Tracker))
+    plan = plan_service(compile(Tracker))
     assert plan.free == free and len(plan.decisions) == 10
 
 
 def test_an_answer_that_depends_on_stale_rows_reads_them_fresh():
-    assert plan_of(compile(club.Club)).free == {"post", "like"}
+    assert plan_service(compile(club.Club)).free == {"post", "like"}
 
 
 def expelled_behind_a_cut(run):
