@@ -16,7 +16,7 @@ MOST_REASONS = 3
 WIDEST_NAME = 70
 
 
-def sql_text(report: SqlReport, explain: bool = False) -> str:
+def render_sql_report(report: SqlReport, explain: bool = False) -> str:
     """Return a line for each view or statement, with the clauses to blame for what it does.
 
     `explain` shows all clauses, and not only the worst ones.

@@ -288,10 +288,10 @@ def _check_sql(targets: tuple[str, ...], explain: bool, form: str, dialect: str)
     """Print verdicts on views and statements instead of on rules."""
     from bloomish.analysis.sql.input_files import read_sql_files
     from bloomish.analysis.sql.json_and_sarif import sql_json, sql_sarif
-    from bloomish.analysis.sql.text_report import sql_text
+    from bloomish.analysis.sql.text_report import render_sql_report
     from bloomish.analysis.sql.verdicts import check_sql_texts
 
     report = check_sql_texts(read_sql_files(targets), dialect)
     render = {"json": sql_json, "sarif": sql_sarif}.get(form)
-    click.echo(render(report) if render else sql_text(report, explain), nl=False)
+    click.echo(render(report) if render else render_sql_report(report, explain), nl=False)
     return report.status

@@ -6,7 +6,7 @@ from __future__ import annotations
 import pytest
 
 from bloomish.analysis.sql.combined_program import SqlProject
-from bloomish.analysis.sql.text_report import sql_text
+from bloomish.analysis.sql.text_report import render_sql_report
 from bloomish.analysis.sql.verdicts import check_sql
 from bloomish.ir.walk import walk
 from bloomish.readers.sql import read_sql
@@ -97,8 +97,8 @@ def test_beyond_a_limit(text: str, limit: str) -> None:
 
 def test_names_stay_text_in_the_report() -> None:
     report = check_sql('CREATE VIEW "a\x1b[2J\nb ²" AS SELECT "\x07" FROM t LIMIT 1')
-    assert sql_text(report).startswith("a\\u001b[2j\\nb ²  depends on chance\n")
-    assert "\x07" not in sql_text(report)
+    assert render_sql_report(report).startswith("a\\u001b[2j\\nb ²  depends on chance\n")
+    assert "\x07" not in render_sql_report(report)
 
 
 @pytest.mark.parametrize(
