@@ -32,11 +32,11 @@ def final_lookups(flow: StreamGraph) -> Iterator[Lookup]:
     """Yield each lookup that leads to a final output, in any role."""
     outputs = [name for name, collection in flow.declared.items() if collection.final]
     for output in outputs:
-        feeding = flow.upstream([output])
+        feeding = flow.upstream_collections([output])
         for unit in flow.rules:
-            if flow.head(unit) not in feeding:
+            if flow.head_collection(unit) not in feeding:
                 continue
-            reads = zip(atoms_of(unit.rule), flow.reads(unit), strict=True)
+            reads = zip(atoms_of(unit.rule), flow.body_collections(unit), strict=True)
             changing = {name: atom for atom, name in reads if name in flow.changing_collections}
             events = [name for name, atom in changing.items() if flow.is_event(unit.role, atom)]
             tables = [name for name in changing if name not in events]
@@ -51,7 +51,7 @@ def impatient_lookups(attempt: PlanAttempt, in_time: Collection[str]) -> Iterato
     The roles `in_time` take their rows in event-time order.
     """
     flow = StreamGraph(attempt.start.deployed.deployment)
-    stream = flow.downstream(column.of for column in watermarked_columns(flow))
+    stream = flow.downstream_collections(column.of for column in watermarked_columns(flow))
     words = {verdict.collection: verdict.word for verdict in attempt.result.whole.verdicts}
     for lookup in final_lookups(flow):
         word = words.get(flow.ids[lookup.output])

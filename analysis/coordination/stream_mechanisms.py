@@ -114,12 +114,12 @@ def with_windows(empty: PlanAttempt, search: Search) -> PlanAttempt:
     survey = analyse_windows(flow, watermarked_columns(flow))
     if not is_narrow and (earliest := with_earliest_rows(start.deployed, survey)):
         changed = StreamGraph(earliest.deployment)
-        if len(analyse_windows(changed, watermarked_columns(changed)).waits()) > len(
-            survey.waits()
+        if len(analyse_windows(changed, watermarked_columns(changed)).waiting_rules()) > len(
+            survey.waiting_rules()
         ):
             start = replace(start, deployed=earliest)
             flow = changed
-    stream = flow.downstream(column.of for column in watermarked_columns(flow))
+    stream = flow.downstream_collections(column.of for column in watermarked_columns(flow))
 
     def best_with(ordered: Sequence[str]) -> PlanAttempt:
         attempts = []
@@ -183,11 +183,15 @@ def _roles_needing_order(
     """Return the roles whose rules depend on order, if a flagged rule shows that this matters."""
 
     def matters(unit: RuleNode) -> bool:
-        if flow.declared[flow.head(unit)].upsert:
+        if flow.declared[flow.head_collection(unit)].upsert:
             return True
-        near = flow.downstream([flow.head(unit)]) | {*flow.reads(unit)}
+        near = flow.downstream_collections([flow.head_collection(unit)]) | {
+            *flow.body_collections(unit)
+        }
         rules = (
-            other for other in flow.rules if other.role == unit.role and flow.head(other) in near
+            other
+            for other in flow.rules
+            if other.role == unit.role and flow.head_collection(other) in near
         )
         return any((other.role, other.rule.name) in flagged for other in rules)
 
@@ -368,7 +372,9 @@ def _reclaiming_proposals(flow: StreamGraph, waiting: DeploymentWithWaits) -> It
     """Yield the changes after which the rows of closed windows could be deleted."""
     live = (maker for view in waiting.live_views for maker in flow.makers[view])
     yield from (Proposal("", unit.rule.name, LIVE) for unit in live)
-    endless = dict.fromkeys(rule for wait in waiting.waits for rule in wait.endless_reads)
+    endless = dict.fromkeys(
+        rule for wait in waiting.waits for rule in wait.reads_across_all_windows
+    )
     yield from (Proposal("", unit.rule.name, ENDLESS) for unit in endless)
 
 
@@ -452,10 +458,10 @@ def _wait_insertion(
 def _window_text(flow: StreamGraph, wait: WindowedRule) -> str:
     """Return a rule's window.  For a mere variable, add how it follows from a table."""
     text = f"{wait.stated.rule.name} by `{expr_text(wait.window)}`"
-    if not (isinstance(wait.window, ir.Var) and wait.paths):
+    if not (isinstance(wait.window, ir.Var) and wait.window_paths):
         return text
     (table, place), rise = min(
-        wait.paths, key=lambda path: (path.rise.is_endless, len(path.rise.choices))
+        wait.window_paths, key=lambda path: (path.rise.is_endless, len(path.rise.choices))
     )
     column = ir.Var(f"{table.name}.{flow.declared[table].columns[place].name}")
     return f"{text}, from `{expr_text(rise.apply_to(column, choice_names()).value)}`"

@@ -35,8 +35,8 @@ from bloomish.analysis.streams.wait_insertion import (
     TIMELY,
     WILD,
     DeploymentWithWaits,
-    atom,
     column_variables,
+    make_atom,
     wait_path,
     without_key,
 )
@@ -192,10 +192,13 @@ def _build_batch_form(bare: ir.Deployment, waiting: DeploymentWithWaits) -> ir.D
     flow = StreamGraph(bare)
     programs = dict(flow.programs)
     for wait in waiting.waits:
-        programs[wait.stated.role] = _with_results(programs[wait.stated.role], wait, flow)
+        programs[wait.stated.role] = _add_final_row_tables(programs[wait.stated.role], wait, flow)
     for queue in waiting.queues:
         programs[queue.role] = _with_ordered_results(programs[queue.role], queue, flow)
-    views = flow.downstream(waiting.reclaimed, lambda unit: flow.kind(flow.head(unit)) == "scratch")
+    views = flow.downstream_collections(
+        waiting.reclaimed,
+        lambda unit: flow.collection_kind(flow.head_collection(unit)) == "scratch",
+    )
     for role, name in sorted(views):
         stated = (*programs[role].assumptions, ir.Assume("reclaimed", name, ()))
         programs[role] = replace(programs[role], assumptions=stated)
@@ -203,11 +206,11 @@ def _build_batch_form(bare: ir.Deployment, waiting: DeploymentWithWaits) -> ir.D
     return replace(bare, roles=tuple(roles))
 
 
-def _with_results(program: ir.Program, wait: WindowedRule, flow: StreamGraph) -> ir.Program:
+def _add_final_row_tables(program: ir.Program, wait: WindowedRule, flow: StreamGraph) -> ir.Program:
     """Let the head of a waiting rule read its final rows, which a table keeps."""
     rule = wait.stated.rule
     path = wait_path(wait)
-    head = flow.declared[flow.head(wait.stated)]
+    head = flow.declared[flow.head_collection(wait.stated)]
     keys = [column.key for column in head.columns]
     if mentions(rule, ir.Aggregate) and not any(
         getattr(arg, "name", "") == "index" for arg in rule.args
@@ -219,7 +222,7 @@ def _with_results(program: ir.Program, wait: WindowedRule, flow: StreamGraph) ->
     )
     opened, final, kept = (f"{path}.{name}" for name in (OPEN, FINAL, "kept"))
     row = column_variables(head)
-    taken = (atom(final, *row),)
+    taken = (make_atom(final, *row),)
     added = (
         ir.Collection(opened, "scratch", columns, span=head.span),
         ir.Collection(final, "input", columns, span=head.span),
@@ -228,7 +231,7 @@ def _with_results(program: ir.Program, wait: WindowedRule, flow: StreamGraph) ->
     rules = (
         replace(rule, name=f"{opened}_1", head=opened, op="<="),
         replace(rule, name=f"{kept}_1", head=kept, op="<=", args=row, body=taken, origin=ORIGIN),
-        replace(rule, args=row, body=(atom(kept, *row),)),
+        replace(rule, args=row, body=(make_atom(kept, *row),)),
     )
     others = (other for other in program.rules if other.name != rule.name)
     return replace(
@@ -251,7 +254,7 @@ def _with_ordered_results(
     stated = list[ir.Assume]()
 
     def copy(head: str, op: ir.Operator, source: ir.Collection, *more: ir.Literal) -> None:
-        body = (atom(source.name, *column_variables(source)), *more)
+        body = (make_atom(source.name, *column_variables(source)), *more)
         rules.append(
             ir.Rule(
                 f"{head}_in_order", head, column_variables(source), op, body, ORIGIN, source.span
@@ -279,7 +282,7 @@ def _with_ordered_results(
     ]
     behind = [unit for unit in flow.rules if unit in queue.rules]
     replaced = {unit.rule.head for unit in behind if unit.rule.op in ("<-", "<+-")}
-    for name in dict.fromkeys(flow.head(unit) for unit in behind):
+    for name in dict.fromkeys(flow.head_collection(unit) for unit in behind):
         head = flow.local_declaration(queue.role, name)
         if head.kind == "scratch" or name in queue.timers:
             continue
@@ -292,7 +295,7 @@ def _with_ordered_results(
                 head.name,
                 "<=",
                 stored(kept, final, head.columns),
-                atom(gone.name, WILD, negated=True),
+                make_atom(gone.name, WILD, negated=True),
             )
         elif head.final:
             copy(head.name, "<=", stored(kept, final, head.columns))

@@ -30,7 +30,9 @@ def with_sequence_columns(queue: TimeOrderQueue, flow: StreamGraph) -> TimeOrder
     sequences = dict[CollectionName, SequenceColumn]()
     for change_log, source in _sequence_sources(flow):
         copies = _find_copies(flow, source)
-        carriers = flow.downstream([source.of], lambda unit: flow.kind(flow.head(unit)) != "table")
+        carriers = flow.downstream_collections(
+            [source.of], lambda unit: flow.collection_kind(flow.head_collection(unit)) != "table"
+        )
         for entry in queue.entries:
             places = [column.place for column in copies if column.of == entry]
             if entry in queue.timers or entry in sequences:
@@ -58,14 +60,14 @@ def _find_copies(flow: StreamGraph, source: ColumnRef) -> list[ColumnRef]:
     copies = [source]
     for column in copies:
         for reader in flow.readers[column.of]:
-            if flow.kind(flow.head(reader)) != "table":
+            if flow.collection_kind(flow.head_collection(reader)) != "table":
                 copies += sorted({*_copied_to(flow, reader, column)}.difference(copies))
     return copies
 
 
 def _copied_to(flow: StreamGraph, unit: RuleNode, column: ColumnRef) -> Iterator[ColumnRef]:
-    for atom, name in zip(atoms_of(unit.rule), flow.reads(unit), strict=True):
+    for atom, name in zip(atoms_of(unit.rule), flow.body_collections(unit), strict=True):
         if name == column.of and isinstance(variable := atom.args[column.place], ir.Var):
             for place, value in enumerate(unit.rule.args):
                 if value == variable:
-                    yield ColumnRef(flow.head(unit), place)
+                    yield ColumnRef(flow.head_collection(unit), place)

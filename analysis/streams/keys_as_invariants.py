@@ -17,10 +17,10 @@ from bloomish.analysis.streams.wait_insertion import (
     INT,
     DeploymentWithWaits,
     WaitInserter,
-    atom,
     column_variables,
-    comparison,
     has_lattice_column,
+    make_atom,
+    make_comparison,
     without_key,
 )
 from bloomish.analysis.streams.window_guards import GuardedWaitInserter
@@ -38,10 +38,10 @@ def with_checked_keys(
     if waiting.waits_for_quiescence:
         deployed = _without_upserts(deployed, waiting)
     flow = StreamGraph(deployed.deployment)
-    ordered = {flow.head(unit) for queue in waiting.queues for unit in queue.rules}
-    heads = sorted({flow.head(unit) for unit in waiting.feeding} - ordered)
-    keyed = [name for name in heads if _can_conflict(flow.declared[name])]
-    keyed = [name for name in keyed if not _is_grouped(flow, name)]
+    ordered = {flow.head_collection(unit) for queue in waiting.queues for unit in queue.rules}
+    heads = sorted({flow.head_collection(unit) for unit in waiting.feeding} - ordered)
+    keyed = [name for name in heads if _can_have_key_conflict(flow.declared[name])]
+    keyed = [name for name in keyed if not _is_aggregate_scratch(flow, name)]
     for role, program in flow.programs.items():
         collections = tuple(
             replace(collection, columns=without_key(collection.columns))
@@ -68,16 +68,16 @@ def _without_upserts(deployed: CompiledCluster, waiting: DeploymentWithWaits) ->
     for unit in flow.rules:
         if unit.rule.op != "<+-" or unit not in waiting.feeding:
             continue
-        read = [name for name in flow.reads(unit) if name in flow.changing_collections]
+        read = [name for name in flow.body_collections(unit) if name in flow.changing_collections]
         senders = [maker for name in read for maker in flow.makers[name]]
-        is_alone = len(read) == len(senders) == len(flow.makers[flow.head(unit)]) == 1
+        is_alone = len(read) == len(senders) == len(flow.makers[flow.head_collection(unit)]) == 1
         if is_alone and not read[0].role and senders[0] in waits:
             changed = {unit.rule.name: [replace(unit.rule, op="<=")]}
             deployed = replace_rules(deployed, unit.role, changed)
     return deployed
 
 
-def _can_conflict(collection: ir.Collection) -> bool:
+def _can_have_key_conflict(collection: ir.Collection) -> bool:
     """Return whether a collection has a key and other columns, but no lattice column."""
     columns = collection.columns
     return not has_lattice_column(columns) and 0 < sum(column.key for column in columns) < len(
@@ -85,13 +85,13 @@ def _can_conflict(collection: ir.Collection) -> bool:
     )
 
 
-def _is_grouped(flow: StreamGraph, name: CollectionName) -> bool:
+def _is_aggregate_scratch(flow: StreamGraph, name: CollectionName) -> bool:
     """Return whether a scratch has one row for each key, because one aggregate derives it."""
     rule, *others = (maker.rule for maker in flow.makers[name])
     columns = zip(flow.declared[name].columns, rule.args, strict=True)
     values = [arg for column, arg in columns if not column.key]
     has_one = all(isinstance(arg, ir.Aggregate) and arg.name != "index" for arg in values)
-    return flow.kind(name) == "scratch" and not others and has_one
+    return flow.collection_kind(name) == "scratch" and not others and has_one
 
 
 def _add_key_invariant(splice: WaitInserter, name: CollectionName) -> None:
@@ -110,9 +110,13 @@ def _add_key_invariant(splice: WaitInserter, name: CollectionName) -> None:
     )
     splice.scratch(name.role, counted, *columns, ir.Column("rows", INT))
     splice.declare(name.role, ir.Collection(broken, "invariant", columns))
-    splice.add_rule(name.role, counted, [*key, ir.Aggregate("count")], atom(name.name, *row))
+    splice.add_rule(name.role, counted, [*key, ir.Aggregate("count")], make_atom(name.name, *row))
     splice.add_rule(
-        name.role, broken, key, atom(counted, *key, rows), comparison(rows, ">", ir.Const(1))
+        name.role,
+        broken,
+        key,
+        make_atom(counted, *key, rows),
+        make_comparison(rows, ">", ir.Const(1)),
     )
     splice.add_facts_or_assumptions(
         name.role,

@@ -15,10 +15,10 @@ from bloomish.analysis.streams.stream_graph import CollectionName
 from bloomish.analysis.streams.wait_insertion import (
     WILD,
     WaitInserter,
-    atom,
-    cast,
     column_variables,
     has_lattice_column,
+    make_atom,
+    make_cast,
     wait_path,
     without_key,
 )
@@ -32,31 +32,33 @@ class LegacyWaitInserter(WaitInserter):
         role = wait.stated.role
         path = wait_path(wait)
         rule = wait.stated.rule
-        head = self.flow.declared[self.flow.head(wait.stated)]
+        head = self.flow.declared[self.flow.head_collection(wait.stated)]
         window = ir.Var("window")
         row = column_variables(head)
         columns = without_key(head.columns)
-        type_ = self.flow.type_of(wait.stated, wait.window)
+        type_ = self.flow.expression_type(wait.stated, wait.window)
         names = (f"window{'_' * length}" for length in count())
         column = ir.Column(
             next(name for name in names if all(name != other.name for other in columns)), type_
         )
-        self.embed(role, path, "Closing")
+        self.embed_module(role, path, "Closing")
         self.scratch(role, f"{path}.closed", column)
-        self.add_rule(role, f"{path}.closed", [cast(window, type_)], atom(f"{path}.due", window))
+        self.add_rule(
+            role, f"{path}.closed", [make_cast(window, type_)], make_atom(f"{path}.due", window)
+        )
         if _is_pure_join(rule, wait.window) and not has_lattice_column(columns):
             self.add_rule(role, f"{path}.windows", [wait.window], *rule.body)
-            closed = atom(f"{path}.closed", wait.window)
+            closed = make_atom(f"{path}.closed", wait.window)
             self.add_rule(role, f"{path}.result", rule.args, closed, *rule.body)
         else:
-            opened = atom(f"{path}.open", window, *row)
+            opened = make_atom(f"{path}.open", window, *row)
             self.scratch(
                 role, opened.collection, replace(column, key=has_lattice_column(columns)), *columns
             )
             self.add_rule(role, opened.collection, [wait.window, *rule.args], *rule.body)
-            any_row = atom(opened.collection, window, *[WILD] * len(row))
+            any_row = make_atom(opened.collection, window, *[WILD] * len(row))
             self.add_rule(role, f"{path}.windows", [window], any_row)
-            self.add_rule(role, f"{path}.result", row, atom(f"{path}.closed", window), opened)
+            self.add_rule(role, f"{path}.result", row, make_atom(f"{path}.closed", window), opened)
 
     def list_windows(self, wait: WindowedRule) -> None:
         """Do nothing, because `derive_results` fills `windows`."""

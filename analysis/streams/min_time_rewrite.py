@@ -21,10 +21,10 @@ from bloomish.analysis.coordination.program_editing import replace_rules
 from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.streams.stream_graph import StreamGraph
 from bloomish.analysis.streams.wait_insertion import (
-    atom,
     column_variables,
-    comparison,
     has_lattice_column,
+    make_atom,
+    make_comparison,
 )
 from bloomish.analysis.streams.window_analysis import WindowAnalysis
 from bloomish.analysis.streams.window_guards import GuardedWaitInserter
@@ -37,11 +37,11 @@ ORIGIN = "coordination: earliest time"
 def with_earliest_rows(deployed: CompiledCluster, survey: WindowAnalysis) -> CompiledCluster | None:
     """Rewrite each minimum over a time that keeps a rule from waiting.  Return None if none."""
     flow = survey.flow
-    hindered = {flow.head(unit) for unit, _ in survey.rules_unable_to_wait()}
+    hindered = {flow.head_collection(unit) for unit, _ in survey.rules_unable_to_wait()}
     splice = GuardedWaitInserter(deployed, flow)
-    before = flow.upstream(hindered) & survey.stream
+    before = flow.upstream_collections(hindered) & survey.stream
     for unit in flow.rules:
-        if flow.head(unit) not in before:
+        if flow.head_collection(unit) not in before:
             continue
         if (time := _deciding_minimum(flow, unit)) is not None and _lacks_a_window(
             survey, unit, time
@@ -58,7 +58,7 @@ def _deciding_minimum(flow: StreamGraph, unit: RuleNode) -> ir.Expr | None:
         if isinstance(arg, ir.Aggregate)
     }
     is_plain = not flow.reads_event(unit) and not has_lattice_column(
-        flow.declared[flow.head(unit)].columns
+        flow.declared[flow.head_collection(unit)].columns
     )
     return found.pop() if is_plain and len(found) == 1 else None
 
@@ -66,15 +66,15 @@ def _deciding_minimum(flow: StreamGraph, unit: RuleNode) -> ir.Expr | None:
 def _lacks_a_window(survey: WindowAnalysis, unit: RuleNode, time: ir.Expr) -> bool:
     """Return whether the minimum of a rule follows the time, and its groups do not."""
     groups = (arg for arg in unit.rule.args if not isinstance(arg, ir.Aggregate))
-    return survey.follows_time(unit, time) and not any(
-        survey.follows_time(unit, expr) for expr in groups
+    return survey.is_bounded_by_time(unit, time) and not any(
+        survey.is_bounded_by_time(unit, expr) for expr in groups
     )
 
 
 def _rewrite_minimum(splice: GuardedWaitInserter, unit: RuleNode, time: ir.Expr) -> None:
     role = unit.role
     rule = unit.rule
-    head = splice.flow.declared[splice.flow.head(unit)]
+    head = splice.flow.declared[splice.flow.head_collection(unit)]
     every, later, picked = (
         f"{flatten_name(rule.name)}_{suffix}" for suffix in ("all", "later", "picked")
     )
@@ -92,7 +92,7 @@ def _rewrite_minimum(splice: GuardedWaitInserter, unit: RuleNode, time: ir.Expr)
     }
     row = [variable if variable in groups or variable in chosen else own for variable in args]
     types = {variable: column.type for variable, column in zip(args, head.columns, strict=True)}
-    types[own] = splice.flow.type_of(unit, time)
+    types[own] = splice.flow.expression_type(unit, time)
 
     def view(
         name: str, columns: Sequence[ir.Var], values: Iterable[ir.HeadArg], *body: ir.Literal
@@ -103,15 +103,22 @@ def _rewrite_minimum(splice: GuardedWaitInserter, unit: RuleNode, time: ir.Expr)
         return ir.Rule(f"{name}_1", name, tuple(values), "<=", body, ORIGIN, span)
 
     keys = [*groups, own]
-    first = atom(every, *groups, own)
+    first = make_atom(every, *groups, own)
     rules = [
         view(every, keys, [*groups.values(), time], *rule.body),
-        view(later, keys, keys, first, atom(every, *groups, other), comparison(other, "<", own)),
+        view(
+            later,
+            keys,
+            keys,
+            first,
+            make_atom(every, *groups, other),
+            make_comparison(other, "<", own),
+        ),
     ]
     if chosen:
         values = [*groups.values(), time, *chosen.values()]
         rules.append(view(picked, [*keys, *chosen], values, *rule.body))
-        first = atom(picked, *keys, *chosen)
-    body = first, atom(later, *keys, negated=True)
+        first = make_atom(picked, *keys, *chosen)
+    body = first, make_atom(later, *keys, negated=True)
     rules.append(replace(rule, args=tuple(row), body=body, span=span))
     splice.deployed = replace_rules(splice.deployed, role, {rule.name: rules})

@@ -37,7 +37,7 @@ class MonotoneFunction:
     """Whether the function is only a lower bound, so that a row may matter to all later windows."""
 
     @property
-    def bounded(self) -> MonotoneFunction:
+    def first_windows_function(self) -> MonotoneFunction:
         """The function that gives only the first windows."""
         return MonotoneFunction(self.value, self.choices)
 
@@ -65,7 +65,7 @@ class MonotoneFunction:
         return MonotoneFunction(second.value, choices, self.is_endless or inner.is_endless)
 
     @property
-    def shift(self) -> int | None:
+    def added_constant(self) -> int | None:
         """The constant that the function adds, or None if it does anything else."""
         return None if self.choices else _constant_offset(self.value)
 

@@ -25,7 +25,7 @@ def order_dependent_rules(flow: StreamGraph, stream: Set[CollectionName]) -> lis
     """Return the rules that overwrite, delete or look up rows when a row of the stream arrives."""
 
     def depends_on_order(unit: RuleNode) -> bool:
-        pairs = zip(atoms_of(unit.rule), flow.reads(unit), strict=True)
+        pairs = zip(atoms_of(unit.rule), flow.body_collections(unit), strict=True)
         changing = [
             (name, flow.is_event(unit.role, atom))
             for atom, name in pairs
@@ -33,15 +33,19 @@ def order_dependent_rules(flow: StreamGraph, stream: Set[CollectionName]) -> lis
         ]
         is_prompted = any(is_event and name in stream for name, is_event in changing)
         looks_up = not all(is_event for _, is_event in changing)
-        replaces = unit.rule.op in ("<-", "<+-") or bool(flow.declared[flow.head(unit)].upsert)
+        replaces = unit.rule.op in ("<-", "<+-") or bool(
+            flow.declared[flow.head_collection(unit)].upsert
+        )
         return is_prompted and (looks_up or replaces)
 
     return [*filter(depends_on_order, flow.rules)]
 
 
-def queue_of(flow: StreamGraph, stream: Set[CollectionName], role: str) -> TimeOrderQueue:
+def find_time_order_queue(
+    flow: StreamGraph, stream: Set[CollectionName], role: str
+) -> TimeOrderQueue:
     """Return the queue of a role, without its times.  Raise Untimed if no queue would do."""
-    return _QueueRegion(flow, stream, role).queue()
+    return _QueueRegion(flow, stream, role).build_queue()
 
 
 class _QueueRegion:
@@ -54,63 +58,77 @@ class _QueueRegion:
         self._rules = [unit for unit in order_dependent_rules(flow, stream) if unit.role == role]
         self._names: dict[CollectionName, None] = {}
 
-    def queue(self) -> TimeOrderQueue:
+    def build_queue(self) -> TimeOrderQueue:
         flow = self._flow
         for unit in self._rules:
             self._check_tick_independence(unit)
-            written = [flow.head(unit)] if self._is_overwritten(flow.head(unit)) else []
-            for name in (*flow.reads(unit), *written):
+            written = (
+                [flow.head_collection(unit)]
+                if self._depends_on_write_order(flow.head_collection(unit))
+                else []
+            )
+            for name in (*flow.body_collections(unit), *written):
                 if name in flow.changing_collections and name not in self._names:
                     self._names[name] = None
                     self._rules += [
                         other for other in self._rules_tied_to(name) if other not in self._rules
                     ]
-            if flow.kind(flow.head(unit)) == "scratch" and flow.reads_event(unit):
+            if flow.collection_kind(flow.head_collection(unit)) == "scratch" and flow.reads_event(
+                unit
+            ):
                 self._rules += [
-                    reader for reader in flow.readers[flow.head(unit)] if reader not in self._rules
+                    reader
+                    for reader in flow.readers[flow.head_collection(unit)]
+                    if reader not in self._rules
                 ]
-        entries = [name for name in self._names if flow.kind(name) in SOURCES]
-        timers = [name for name in entries if self._is_timer(name)]
+        entries = [name for name in self._names if flow.collection_kind(name) in SOURCES]
+        timers = [name for name in entries if self._is_self_send_channel(name)]
         entries.sort(key=lambda name: (name not in timers, self._reads_a_table(name), name.name))
         rules = (
             unit
             for unit in self._rules
-            if flow.reads_event(unit) or flow.kind(flow.head(unit)) != "scratch"
+            if flow.reads_event(unit)
+            or flow.collection_kind(flow.head_collection(unit)) != "scratch"
         )
         return TimeOrderQueue(self._role, tuple(entries), frozenset(timers), frozenset(rules))
 
     def _rules_tied_to(self, name: CollectionName) -> Iterator[RuleNode]:
         """Yield the rules that come behind the queue together with a collection."""
         flow = self._flow
-        if flow.kind(name) in SOURCES:
+        if flow.collection_kind(name) in SOURCES:
             if name not in self._stream or has_lattice_column(flow.declared[name].columns):
                 raise CannotWait(f"{name.name} has no time with a watermark")
             yield from (reader for reader in flow.readers[name] if reader.role == self._role)
-            yield from flow.makers[name] if self._is_timer(name) else ()
-        elif flow.kind(name) == "output":
+            yield from flow.makers[name] if self._is_self_send_channel(name) else ()
+        elif flow.collection_kind(name) == "output":
             raise CannotWait(f"a rule reads the output {name.name}; derive both from one scratch")
         else:
             yield from flow.makers[name]
-        if self._is_overwritten(name):  # what is stored or sent of each state is the same, too
-            views = flow.downstream([name], lambda unit: flow.kind(flow.head(unit)) == "scratch")
+        if self._depends_on_write_order(
+            name
+        ):  # what is stored or sent of each state is the same, too
+            views = flow.downstream_collections(
+                [name], lambda unit: flow.collection_kind(flow.head_collection(unit)) == "scratch"
+            )
             readers = (reader for view in sorted(views) for reader in flow.readers[view])
             for reader in readers:
                 if flow.reads_event(reader):
                     continue
-                if flow.kind(flow.head(reader)) in ("table", "channel") and self._is_pure_join(
-                    reader
-                ):
+                if flow.collection_kind(flow.head_collection(reader)) in (
+                    "table",
+                    "channel",
+                ) and self._is_pure_join(reader):
                     yield reader
 
-    def _is_overwritten(self, name: CollectionName) -> bool:
+    def _depends_on_write_order(self, name: CollectionName) -> bool:
         """Return whether the order of the writes to a table decides which rows it has."""
         flow = self._flow
         columns = flow.declared[name].columns
         has_key = any(column.key for column in columns) and not has_lattice_column(columns)
         loses = any(maker.rule.op in ("<-", "<+-") for maker in flow.makers[name])
-        return flow.kind(name) == "table" and (loses or has_key)
+        return flow.collection_kind(name) == "table" and (loses or has_key)
 
-    def _is_timer(self, name: CollectionName) -> bool:
+    def _is_self_send_channel(self, name: CollectionName) -> bool:
         """Return whether a channel only carries rows that a node sends to itself, for each row."""
         flow = self._flow
         rules = (*flow.makers[name], *flow.readers[name])
@@ -124,15 +142,17 @@ class _QueueRegion:
     def _reads_a_table(self, entry: CollectionName) -> bool:
         """Return whether the rules for an entry read a table."""
         flow = self._flow
-        events = flow.downstream([entry], lambda unit: flow.kind(flow.head(unit)) == "scratch")
+        events = flow.downstream_collections(
+            [entry], lambda unit: flow.collection_kind(flow.head_collection(unit)) == "scratch"
+        )
         rules = (
             reader for name in events for reader in flow.readers[name] if reader.role == self._role
         )
         pairs = (
             (atom, name)
             for unit in rules
-            for atom, name in zip(atoms_of(unit.rule), flow.reads(unit), strict=True)
-            if name != flow.head(unit)  # a rule may look at the row that it replaces
+            for atom, name in zip(atoms_of(unit.rule), flow.body_collections(unit), strict=True)
+            if name != flow.head_collection(unit)  # a rule may look at the row that it replaces
         )
         return any(
             name in flow.changing_collections and not flow.is_event(self._role, atom)
@@ -144,12 +164,12 @@ class _QueueRegion:
         flow = self._flow
         rules = [last]
         for unit in rules:
-            for atom, name in zip(atoms_of(unit.rule), flow.reads(unit), strict=True):
+            for atom, name in zip(atoms_of(unit.rule), flow.body_collections(unit), strict=True):
                 if name in flow.changing_collections:
                     is_merged = has_lattice_column(flow.declared[name].columns)
                     if atom.negated or is_merged or mentions(unit.rule, ir.Aggregate):
                         return False
-                    makers = flow.makers[name] if flow.kind(name) == "scratch" else ()
+                    makers = flow.makers[name] if flow.collection_kind(name) == "scratch" else ()
                     rules += [maker for maker in makers if maker not in rules]
         return last.rule.op in ("<=", "<~")
 
@@ -157,16 +177,20 @@ class _QueueRegion:
         """Raise Untimed if the ticks between two deliveries could change what a rule does."""
         flow = self._flow
         rule = unit.rule
-        head = self._flow.head(unit)
+        head = self._flow.head_collection(unit)
         if is_volatile(rule):
             raise CannotWait(f"{rule.name} asks for the clock or for chance")
-        if flow.kind(head) not in ("table", "channel") and rule.op != "<=":
+        if flow.collection_kind(head) not in ("table", "channel") and rule.op != "<=":
             raise CannotWait(f"{rule.name} delays its rows by a tick; write `<=`")
         if flow.reads_event(unit):
             return
         if any(flow.is_event(unit.role, atom) for atom in atoms_of(rule)):
             raise CannotWait(f"{rule.name} acts in each tick without a row")
-        if flow.kind(head) == "scratch" or self._is_pure_join(unit) or self._sets_a_default(unit):
+        if (
+            flow.collection_kind(head) == "scratch"
+            or self._is_pure_join(unit)
+            or self._sets_a_default(unit)
+        ):
             return
         raise CannotWait(
             f"{rule.name} changes {rule.head} between two rows; let a row or a timer trigger it"
@@ -175,8 +199,8 @@ class _QueueRegion:
     def _sets_a_default(self, unit: RuleNode) -> bool:
         """Return whether a rule only adds constant rows in the first tick, for missing keys."""
         flow = self._flow
-        head = self._flow.head(unit)
-        pairs = zip(atoms_of(unit.rule), flow.reads(unit), strict=True)
+        head = self._flow.head_collection(unit)
+        pairs = zip(atoms_of(unit.rule), flow.body_collections(unit), strict=True)
         others = [
             name
             for atom, name in pairs

@@ -52,16 +52,22 @@ def with_quiescence_waits(deployed: CompiledCluster) -> DeploymentWithWaits:
         raise CannotWait("a protocol never becomes quiescent")
     region = _final_output_dependencies(flow)
     survey = WindowAnalysis(flow, set(), settled=region)
-    sinks = [unit for unit in flow.rules if flow.head(unit) in region and survey.is_sink(unit)]
+    sinks = [
+        unit
+        for unit in flow.rules
+        if flow.head_collection(unit) in region and survey.has_irrevocable_result(unit)
+    ]
     strata = _stratum_by_rule(flow, [unit for unit in sinks if _needs_all_rows(flow, unit)])
     if not strata:
         raise CannotWait("no rule needs all rows")
     feeding = (
-        flow.upstream(name for unit in strata for name in flow.reads(unit))
+        flow.upstream_collections(name for unit in strata for name in flow.body_collections(unit))
         & flow.changing_collections
     )
     rules = [
-        *dict.fromkeys([*(unit for unit in flow.rules if flow.head(unit) in feeding), *strata])
+        *dict.fromkeys(
+            [*(unit for unit in flow.rules if flow.head_collection(unit) in feeding), *strata]
+        )
     ]
     splice = GuardedWaitInserter(deployed, flow)
     barrier = Barrier(splice, survey)
@@ -120,8 +126,8 @@ def _merge_target_type(
 ) -> ir.Type | None:
     """Return the type of the table's column to which a rule only copies a channel's last value."""
     rule = reader.rule
-    head = flow.declared[flow.head(reader)]
-    value = atoms_of(rule)[flow.reads(reader).index(channel)].args[-1]
+    head = flow.declared[flow.head_collection(reader)]
+    value = atoms_of(rule)[flow.body_collections(reader).index(channel)].args[-1]
     is_copied = isinstance(value, ir.Var) and value in rule.args and [*walk(rule)].count(value) == 2
     is_merged = (
         head.kind == "table" and rule.op in ("<=", "<+") and not mentions(rule, ir.Aggregate)
@@ -132,13 +138,17 @@ def _merge_target_type(
 def _final_output_dependencies(flow: StreamGraph) -> set[CollectionName]:
     """Return the final outputs, and all changing collections that feed them."""
     return (
-        flow.upstream(name for name, collection in flow.declared.items() if collection.final)
+        flow.upstream_collections(
+            name for name, collection in flow.declared.items() if collection.final
+        )
         & flow.changing_collections
     )
 
 
 def _is_upstream_of(flow: StreamGraph, unit: RuleNode, other: RuleNode) -> bool:
-    return not flow.downstream([flow.head(unit)]).isdisjoint(flow.reads(other))
+    return not flow.downstream_collections([flow.head_collection(unit)]).isdisjoint(
+        flow.body_collections(other)
+    )
 
 
 def _without_delays_in_cycles(deployed: CompiledCluster) -> CompiledCluster:
@@ -150,7 +160,10 @@ def _without_delays_in_cycles(deployed: CompiledCluster) -> CompiledCluster:
     flow = StreamGraph(deployed.deployment)
     region = _final_output_dependencies(flow)
     for unit in flow.rules:
-        is_stored = flow.head(unit) in region and flow.kind(flow.head(unit)) == "table"
+        is_stored = (
+            flow.head_collection(unit) in region
+            and flow.collection_kind(flow.head_collection(unit)) == "table"
+        )
         if is_stored and unit.rule.op == "<+" and not flow.reads_event(unit):
             if _is_upstream_of(flow, unit, unit):
                 if _may_retract(flow, unit, lattices=False):
@@ -162,7 +175,9 @@ def _without_delays_in_cycles(deployed: CompiledCluster) -> CompiledCluster:
 
 def _needs_all_rows(flow: StreamGraph, sink: RuleNode) -> bool:
     """Return whether a sink must wait.  A rule in a cycle cannot, because it causes more rows."""
-    if flow.changing_collections.isdisjoint(flow.reads(sink)) or _is_upstream_of(flow, sink, sink):
+    if flow.changing_collections.isdisjoint(flow.body_collections(sink)) or _is_upstream_of(
+        flow, sink, sink
+    ):
         return False
     return sink.rule.op in ("<+", "<+-") or _may_retract(flow, sink, lattices=True)
 
@@ -171,14 +186,14 @@ def _may_retract(flow: StreamGraph, last: RuleNode, lattices: bool) -> bool:
     """Return whether a rule, or a view that it reads, may lose a row when more rows arrive."""
     rules = [last]
     for unit in rules:
-        for atom, name in zip(atoms_of(unit.rule), flow.reads(unit), strict=True):
+        for atom, name in zip(atoms_of(unit.rule), flow.body_collections(unit), strict=True):
             if name not in flow.changing_collections:
                 continue
             is_replaced = any(maker.rule.op in ("<-", "<+-") for maker in flow.makers[name])
             is_merged = lattices and has_lattice_column(flow.declared[name].columns)
             if atom.negated or is_replaced or is_merged or mentions(unit.rule, ir.Aggregate):
                 return True
-            if flow.kind(name) == "scratch":
+            if flow.collection_kind(name) == "scratch":
                 rules += [maker for maker in flow.makers[name] if maker not in rules]
     return False
 

@@ -28,9 +28,9 @@ from bloomish.analysis.streams.wait_insertion import (
     YES,
     DeploymentWithWaits,
     WaitInserter,
-    atom,
-    cast,
     finish_insertion,
+    make_atom,
+    make_cast,
     wait_path,
     wildcard_atom,
 )
@@ -77,8 +77,8 @@ def with_rounds(
     if any(program.guards for program in flow.programs.values()):
         return None
     cycle = sorted(name for name in flow.declared if not name.role and _is_in_cycle(flow, name))
-    stream = flow.downstream(cycle)
-    settled = flow.upstream(stream) - stream
+    stream = flow.downstream_collections(cycle)
+    settled = flow.upstream_collections(stream) - stream
     widest = WindowAnalysis(flow, stream, settled=settled, is_narrow=is_narrow)
     for seed in sorted(column for column in widest.timed if column.of in cycle):
         allowed = _round_columns_from(widest, seed)
@@ -91,7 +91,7 @@ def with_rounds(
 
 
 def _is_in_cycle(flow: StreamGraph, channel: CollectionName) -> bool:
-    return channel in flow.downstream(map(flow.head, flow.readers[channel]))
+    return channel in flow.downstream_collections(map(flow.head_collection, flow.readers[channel]))
 
 
 def _round_columns_from(survey: WindowAnalysis, seed: ColumnRef) -> set[ColumnRef]:
@@ -102,7 +102,7 @@ def _round_columns_from(survey: WindowAnalysis, seed: ColumnRef) -> set[ColumnRe
         for feeder in survey.time_sources(column):
             source = feeder.source
             sources = (
-                [path.column for path in source.paths]
+                [path.column for path in source.window_paths]
                 if isinstance(source, WindowedRule)
                 else [source]
             )
@@ -117,32 +117,34 @@ class _RoundInserter:
         self._splice = splice
         self._survey = survey
         self._flow = survey.flow
-        self._in_cycle = survey.flow.upstream(cycle) & survey.stream
+        self._in_cycle = survey.flow.upstream_collections(cycle) & survey.stream
 
     def insert(self) -> DeploymentWithWaits:
         """Return the deployment with its barrier.  Raise Untimed if its rounds cannot be closed."""
         flow = self._flow
         survey = self._survey
         splice = self._splice
-        counted = survey.waits()
-        after = [unit for unit, _ in survey.rules_unable_to_wait() if unit in survey.sinks]
-        if not counted or any(flow.head(unit) in self._in_cycle for unit in after):
+        counted = survey.waiting_rules()
+        after = [
+            unit for unit, _ in survey.rules_unable_to_wait() if unit in survey.irrevocable_rules
+        ]
+        if not counted or any(flow.head_collection(unit) in self._in_cycle for unit in after):
             raise CannotWait("a rule of the cycle has no round")
         read = (
             name
             for unit in (*(wait.stated for wait in counted), *after)
-            for name in flow.reads(unit)
+            for name in flow.body_collections(unit)
         )
-        feeding = flow.upstream(read) & flow.changing_collections
-        rules = [unit for unit in flow.rules if flow.head(unit) in feeding]
+        feeding = flow.upstream_collections(read) & flow.changing_collections
+        rules = [unit for unit in flow.rules if flow.head_collection(unit) in feeding]
         barrier = Barrier(splice, survey)
         for unit in (*rules, *after):
             barrier.check_rule(unit)
         before = [
             unit
             for unit in rules
-            if survey.is_sink(unit) and unit not in survey.sinks
-            if not flow.changing_collections.isdisjoint(flow.reads(unit))
+            if survey.has_irrevocable_result(unit) and unit not in survey.irrevocable_rules
+            if not flow.changing_collections.isdisjoint(flow.body_collections(unit))
         ]
         stamps = self._assign_stamps(counted)
         early = self._barrier_depths(before, feeding - survey.stream)
@@ -183,18 +185,18 @@ class _RoundInserter:
     ) -> Iterator[tuple[WindowedRule, WindowedRule, int]]:
         """Yield `(feeding rule, fed rule, increase of the round number)` for each dependence."""
         for wait in waits:
-            if self._flow.type_of(wait.stated, wait.window) != INT:
+            if self._flow.expression_type(wait.stated, wait.window) != INT:
                 raise CannotWait("a round is an int")
-            queue = [*wait.paths]
+            queue = [*wait.window_paths]
             for column, outer in queue:
                 for _, source, inner in self._survey.time_sources(column):
                     rise = outer.compose_after(inner)
                     if isinstance(source, ColumnRef):
                         queue.append(TimePath(source, rise))
-                    elif rise.shift is None:
+                    elif rise.added_constant is None:
                         raise CannotWait("a round does not rise by a constant")
                     elif isinstance(source, WindowedRule):
-                        yield source, wait, rise.shift
+                        yield source, wait, rise.added_constant
 
     def _barrier_depths(
         self, sinks: Sequence[RuleNode], region: set[CollectionName]
@@ -205,15 +207,19 @@ class _RoundInserter:
         """
         flow = self._flow
         sends = (unit for unit in flow.rules if unit.rule.op == "<~")
-        steps = [*sinks, *(unit for unit in sends if not region.isdisjoint(flow.reads(unit)))]
+        steps = [
+            *sinks,
+            *(unit for unit in sends if not region.isdisjoint(flow.body_collections(unit))),
+        ]
         graph = nx.DiGraph()
         graph.add_nodes_from(steps)
         for unit in steps:
-            fed = flow.downstream(
-                [flow.head(unit)], lambda step: not region or flow.head(step) in region
+            fed = flow.downstream_collections(
+                [flow.head_collection(unit)],
+                lambda step: not region or flow.head_collection(step) in region,
             )
             graph.add_edges_from(
-                (unit, step) for step in steps if not fed.isdisjoint(flow.reads(step))
+                (unit, step) for step in steps if not fed.isdisjoint(flow.body_collections(step))
             )
         if not nx.is_directed_acyclic_graph(graph):
             raise CannotWait("a rule without a round feeds itself")
@@ -240,20 +246,24 @@ class Barrier:
         flow = self._flow
         rule = unit.rule
         self._survey.check_arrival_independence(unit)
-        is_stored = flow.kind(flow.head(unit)) == "table" and flow.reads_event(unit)
-        may_stage = self._survey.is_sink(unit) or (is_stored and (rule.op == "<+" or may_replace))
+        is_stored = flow.collection_kind(
+            flow.head_collection(unit)
+        ) == "table" and flow.reads_event(unit)
+        may_stage = self._survey.has_irrevocable_result(unit) or (
+            is_stored and (rule.op == "<+" or may_replace)
+        )
         if is_volatile(rule) or rule.op == "<-" or (rule.op in ("<+", "<+-") and not may_stage):
             raise CannotWait(f"{rule.name} delays or deletes rows")
-        if rule.op == "<+-" and unit not in self._survey.sinks and not may_replace:
+        if rule.op == "<+-" and unit not in self._survey.irrevocable_rules and not may_replace:
             raise CannotWait(f"{rule.name} replaces rows")
-        for name in flow.reads(unit):
-            from_outside = flow.kind(name) == "channel" and not flow.makers[name]
-            if from_outside or flow.kind(name) in ("periodic", "output"):
+        for name in flow.body_collections(unit):
+            from_outside = flow.collection_kind(name) == "channel" and not flow.makers[name]
+            if from_outside or flow.collection_kind(name) in ("periodic", "output"):
                 raise CannotWait(f"{rule.name} reads {name}, which never ends")
         if (
             rule.op == "<~"
             and flow.reads_event(unit)
-            and not self._survey.stream.isdisjoint(flow.reads(unit))
+            and not self._survey.stream.isdisjoint(flow.body_collections(unit))
         ):
             raise CannotWait(f"{rule.name} passes rows on without storing them")
 
@@ -272,9 +282,9 @@ class Barrier:
         splice = self._splice
         waiting = (wait.stated for wait in stamps.offsets)
         roles = [*dict.fromkeys(unit.role for unit in (*rules, *waiting))]
-        inputs = sorted(name for name in feeding if self._flow.kind(name) == "input")
+        inputs = sorted(name for name in feeding if self._flow.collection_kind(name) == "input")
         for role in roles:
-            splice.embed(role, PATH, module)
+            splice.embed_module(role, PATH, module)
             splice.list_nodes(role, f"{PATH}.peers", roles)
             splice.add_facts_or_assumptions(
                 role, facts=(ir.Facts(f"{PATH}.always", tuple((level,) for level in always)),)
@@ -293,7 +303,7 @@ class Barrier:
         """Let a node begin when its inputs have ended.  Return the input that says so, if any."""
         splice = self._splice
         if not inputs:
-            splice.add_rule(role, f"{PATH}.may_begin", [YES], atom(f"{PATH}.peers", WILD))
+            splice.add_rule(role, f"{PATH}.may_begin", [YES], make_atom(f"{PATH}.peers", WILD))
             return None
         stated = self._flow.programs[role].assumptions
         end = next(
@@ -309,10 +319,10 @@ class Barrier:
             splice.declare(role, ir.Collection(end, "input", (ir.Column("yes", ir.Plain("bool")),)))
             splice.add_facts_or_assumptions(role, assumptions=(ir.Assume("ends", end, ()),))
         declared = self._flow.declared.get(CollectionName(role, end))
-        ended = atom(end, *[WILD] * (len(declared.columns) if declared else 1))
+        ended = make_atom(end, *[WILD] * (len(declared.columns) if declared else 1))
         path = f"{PATH}_input"
-        passed = atom(f"{path}.passed", WILD, WILD)
-        splice.embed(role, path, "Rising")
+        passed = make_atom(f"{path}.passed", WILD, WILD)
+        splice.embed_module(role, path, "Rising")
         splice.add_rule(role, f"{path}.given", [WHOLE], ended)
         splice.add_rule(role, f"{PATH}.may_begin", [YES], passed)
         for input in inputs:
@@ -337,15 +347,15 @@ class Barrier:
         splice.list_windows(wait)
         last = ir.Binary("//", ir.Binary("-", stamp, ir.Const(offset)), width)
         bound = ir.Binary("+", last, ir.Const(1))
-        splice.add_rule(role, f"{path}.given", [bound], atom(f"{PATH}.closing", stamp))
-        waiting = atom(f"{path}.windows", round_)
-        splice.add_rule(role, f"{PATH}.pending", [stamp_of(cast(round_, INT))], waiting)
+        splice.add_rule(role, f"{path}.given", [bound], make_atom(f"{PATH}.closing", stamp))
+        waiting = make_atom(f"{path}.windows", round_)
+        splice.add_rule(role, f"{PATH}.pending", [stamp_of(make_cast(round_, INT))], waiting)
         step = stamps.steps.get(wait)
         if isinstance(splice, GuardedWaitInserter):
             self._report_results(wait, step)
         elif step is not None:
             caused = stamp_of(round_, step)
-            splice.add_rule(role, f"{PATH}.pending", [caused], atom(f"{path}.closed", round_))
+            splice.add_rule(role, f"{PATH}.pending", [caused], make_atom(f"{path}.closed", round_))
 
     def _report_results(self, wait: WindowedRule, step: int | None) -> None:
         """Report the stamp that a rule's results may cause, and report nothing while it fails."""
@@ -353,12 +363,14 @@ class Barrier:
         role = wait.stated.role
         path = wait_path(wait)
         stamp = ir.Var("stamp")
-        result = wildcard_atom(f"{path}.result", self._flow.declared[self._flow.head(wait.stated)])
+        result = wildcard_atom(
+            f"{path}.result", self._flow.declared[self._flow.head_collection(wait.stated)]
+        )
         if step is not None:
             caused = ir.Binary("+", stamp, ir.Const(step))
             splice.add_rule(
-                role, f"{PATH}.pending", [caused], atom(f"{PATH}.closing", stamp), result
+                role, f"{PATH}.pending", [caused], make_atom(f"{PATH}.closing", stamp), result
             )
         # All rules of the node wait together, so that the report can still count their results.
-        splice.add_rule(role, f"{PATH}.failing", [YES], atom(f"{path}.never", WILD), result)
-        splice.add_rule(role, f"{path}.failing", [YES], atom(f"{PATH}.failing", WILD))
+        splice.add_rule(role, f"{PATH}.failing", [YES], make_atom(f"{path}.never", WILD), result)
+        splice.add_rule(role, f"{path}.failing", [YES], make_atom(f"{PATH}.failing", WILD))

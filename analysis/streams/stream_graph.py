@@ -33,7 +33,7 @@ class StreamGraph:
             replace(role, program=_without_ghost_rules(role.program)) for role in deployment.roles
         )
         self._graph = graph = DependencyGraph(replace(deployment, roles=tuple(roles)))
-        self._names = {id: _name_of(node) for id, node in graph.nodes.items()}
+        self._names = {id: _collection_name(node) for id, node in graph.nodes.items()}
         self.ids = {name: id for id, name in self._names.items()}
         """The name that each collection has in reports."""
         self.rules = graph.units
@@ -52,17 +52,17 @@ class StreamGraph:
             if self.name(role, collection.name) == name
         )
 
-    def head(self, unit: RuleNode) -> CollectionName:
+    def head_collection(self, unit: RuleNode) -> CollectionName:
         return self._names[unit.head]
 
-    def reads(self, unit: RuleNode) -> list[CollectionName]:
+    def body_collections(self, unit: RuleNode) -> list[CollectionName]:
         """Return the collection of each atom of a rule."""
         return [self.name(unit.role, atom.collection) for atom in atoms_of(unit.rule)]
 
-    def kind(self, name: CollectionName) -> ir.Kind:
+    def collection_kind(self, name: CollectionName) -> ir.Kind:
         return self.declared[name].kind
 
-    def type_of(self, unit: RuleNode, value: ir.Expr) -> ir.Type:
+    def expression_type(self, unit: RuleNode, value: ir.Expr) -> ir.Type:
         """Return the type of an expression in a rule."""
         checker = self._graph.type_checkers[unit.role]
         return checker.type_of(value, checker.rule(unit.rule))
@@ -75,14 +75,14 @@ class StreamGraph:
         """Return whether a rule reads an event."""
         return any(self.is_event(unit.role, atom) for atom in atoms_of(unit.rule))
 
-    def downstream(
+    def downstream_collections(
         self, names: Iterable[CollectionName], through: Callable[[RuleNode], bool] = lambda _: True
     ) -> set[CollectionName]:
         """Return `names`, and all collections that they feed by rules that `through` accepts."""
         found = self._graph.downstream_collections((self.ids[name] for name in names), through)
         return {self._names[id] for id in found}
 
-    def upstream(self, names: Iterable[CollectionName]) -> set[CollectionName]:
+    def upstream_collections(self, names: Iterable[CollectionName]) -> set[CollectionName]:
         """Return `names`, and all collections that feed them."""
         found = self._graph.upstream_collections(
             (self.ids[name] for name in names), lambda id: True
@@ -100,12 +100,14 @@ class StreamGraph:
         )
         sources = (name for name, collection in self.declared.items() if collection.kind in SOURCES)
         staged = (
-            self.head(unit) for unit in self.rules if unit.rule.op != "<=" or is_volatile(unit.rule)
+            self.head_collection(unit)
+            for unit in self.rules
+            if unit.rule.op != "<=" or is_volatile(unit.rule)
         )
-        return self.downstream([*sources, *staged, *timed])
+        return self.downstream_collections([*sources, *staged, *timed])
 
 
-def _name_of(node: CollectionNode) -> CollectionName:
+def _collection_name(node: CollectionNode) -> CollectionName:
     collection = node.collection
     return CollectionName(
         node.role, collection.name if node.role else collection.wire or collection.name

@@ -98,7 +98,7 @@ def _all_comparisons(rule: ir.Rule) -> Iterator[tuple[ir.Expr, ir.Expr, bool]]:
         if isinstance(literal, ir.Condition)
         for conjunct in conjuncts(literal.test)
     )
-    return (comparison for test in tests for comparison in _comparisons(test))
+    return (comparison for test in tests for comparison in _ordered_comparisons(test))
 
 
 def _directly_compared_pairs(
@@ -130,7 +130,7 @@ def _stated_upper_bounds(rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type]) -
     return most
 
 
-def _comparisons(test: ir.Expr) -> Iterator[tuple[ir.Expr, ir.Expr, bool]]:
+def _ordered_comparisons(test: ir.Expr) -> Iterator[tuple[ir.Expr, ir.Expr, bool]]:
     """Yield the lesser and the greater side of a test, and whether they cannot be equal."""
     if not isinstance(test, ir.Binary) or test.op not in ("<", "<=", ">", ">="):
         return

@@ -34,9 +34,9 @@ from bloomish.analysis.streams.wait_insertion import (
     TIMELY,
     WILD,
     WaitInserter,
-    atom,
     column_variables,
-    comparison,
+    make_atom,
+    make_comparison,
     without_key,
 )
 from bloomish.analysis.streams.window_analysis import (
@@ -53,7 +53,7 @@ LATER = f"{ORDER}.later_"
 SHOWN = f"{ORDER}.shown_"
 """The name prefix of the rows of a final output."""
 COMMAND = ir.Var("command")
-NEVER = atom(f"{ORDER}.never", WILD)
+NEVER = make_atom(f"{ORDER}.never", WILD)
 
 
 def with_time_columns(queue: TimeOrderQueue, survey: WindowAnalysis) -> TimeOrderQueue:
@@ -62,7 +62,7 @@ def with_time_columns(queue: TimeOrderQueue, survey: WindowAnalysis) -> TimeOrde
     times = dict[CollectionName, int]()
     for name in queue.entries:
         if timed := sorted(column for column in survey.timed if column.of == name):
-            times[name] = min(timed, key=lambda column: survey.scale(column).step).place
+            times[name] = min(timed, key=lambda column: survey.time_scale(column).step).place
         elif name not in queue.timers:
             raise CannotWait(
                 f"{name.name} has no time with a watermark: {survey.why_untimed(name)}"
@@ -70,7 +70,7 @@ def with_time_columns(queue: TimeOrderQueue, survey: WindowAnalysis) -> TimeOrde
     arriving = [ColumnRef(name, place) for name, place in times.items() if name not in queue.timers]
     columns = [flow.declared[column.of].columns[column.place] for column in arriving]
     units = {
-        (column.type, survey.scale(time_column).unit)
+        (column.type, survey.time_scale(time_column).unit)
         for column, time_column in zip(columns, arriving, strict=True)
     }
     if len(units) != 1:
@@ -115,7 +115,7 @@ def insert_queue(splice: WaitInserter, queue: TimeOrderQueue) -> None:
     role = queue.role
     flow = splice.flow
     keys = entry_key_columns(splice.flow, queue)
-    splice.embed(role, ORDER, "InTimeOrder")
+    splice.embed_module(role, ORDER, "InTimeOrder")
     reads = dict[str, str]()
     heads = dict[str, str]()
     for name in queue.entries:
@@ -127,22 +127,24 @@ def insert_queue(splice: WaitInserter, queue: TimeOrderQueue) -> None:
         if name in queue.timers:
             source = heads[declared.name] = LATER + flatten_name(declared.name)
             splice.scratch(role, source, *without_key(declared.columns))
-            splice.add_rule(role, declared.name, row, NEVER, atom(source, *row), op="<~")
+            splice.add_rule(role, declared.name, row, NEVER, make_atom(source, *row), op="<~")
         label = ir.Const(declared.name)
         rank = _tie_breaker(queue, name, row)
         command = ir.TupleExpr((row[queue.times[name]], rank, label, *row[first:]))
         key = row[keys[declared.name]] if keys else ir.Const(0)
-        splice.add_rule(role, f"{ORDER}.submit", [key, command], atom(source, *row))
+        splice.add_rule(role, f"{ORDER}.submit", [key, command], make_atom(source, *row))
         values = [
             ir.Field(COMMAND, position, column.type)
             for position, column in enumerate(declared.columns[first:], 3)
         ]
         splice.scratch(role, delivered, *without_key(declared.columns))
-        is_its_own = comparison(ir.Field(COMMAND, 2, STR), "==", label)
-        body = atom(f"{ORDER}.deliver", WILD, COMMAND), is_its_own
+        is_its_own = make_comparison(ir.Field(COMMAND, 2, STR), "==", label)
+        body = make_atom(f"{ORDER}.deliver", WILD, COMMAND), is_its_own
         splice.add_rule(role, delivered, values if name.role else [ir.Here(), *values], *body)
     finals = {
-        unit.rule.head: flow.declared[flow.head(unit)] for unit in flow.rules if unit in queue.rules
+        unit.rule.head: flow.declared[flow.head_collection(unit)]
+        for unit in flow.rules
+        if unit in queue.rules
     }
     finals = {name: collection for name, collection in finals.items() if collection.final}
     heads |= {name: SHOWN + flatten_name(name) for name in finals}
@@ -159,7 +161,7 @@ def insert_queue(splice: WaitInserter, queue: TimeOrderQueue) -> None:
         kept = ir.Collection(heads[output], "table", without_key(final.columns), durable=True)
         splice.declare(role, kept)
         splice.add_rule(
-            role, output, column_variables(final), atom(kept.name, *column_variables(final))
+            role, output, column_variables(final), make_atom(kept.name, *column_variables(final))
         )
 
 
@@ -198,16 +200,23 @@ def entry_key_columns(flow: StreamGraph, queue: TimeOrderQueue) -> Mapping[str, 
     """
     program = flow.programs[queue.role]
     role = queue.role
-    read: Set[CollectionName] = {name for unit in queue.rules for name in flow.reads(unit)}
+    read: Set[CollectionName] = {
+        name for unit in queue.rules for name in flow.body_collections(unit)
+    }
     while more := {
         name
         for view in read
-        if flow.kind(view) == "scratch"
+        if flow.collection_kind(view) == "scratch"
         for maker in flow.makers[view]
-        for name in flow.reads(maker)
+        for name in flow.body_collections(maker)
     }.difference(read):
         read |= more
-    views = (maker for name in read if flow.kind(name) == "scratch" for maker in flow.makers[name])
+    views = (
+        maker
+        for name in read
+        if flow.collection_kind(name) == "scratch"
+        for maker in flow.makers[name]
+    )
     names = {unit.rule.name for unit in (*queue.rules, *views)}
 
     def is_only_filled(collection: ir.Collection) -> bool:
@@ -216,7 +225,7 @@ def entry_key_columns(flow: StreamGraph, queue: TimeOrderQueue) -> Mapping[str, 
         has_key = any(column.key for column in collection.columns)
         return collection.kind == "table" and name not in read and only_adds and not has_key
 
-    def simplified(collection: ir.Collection) -> ir.Collection:
+    def simplify_collection(collection: ir.Collection) -> ir.Collection:
         if key := collection.upsert:  # its sink keeps a table with this key
             columns = (replace(column, key=column.name in key) for column in collection.columns)
             return replace(collection, kind="table", columns=tuple(columns))
@@ -229,7 +238,7 @@ def entry_key_columns(flow: StreamGraph, queue: TimeOrderQueue) -> Mapping[str, 
 
     behind = replace(
         program,
-        collections=tuple(map(simplified, program.collections)),
+        collections=tuple(map(simplify_collection, program.collections)),
         rules=tuple(rule for rule in program.rules if rule.name in names),
     )
     return key_columns(behind, [flow.local_declaration(role, name).name for name in queue.entries])

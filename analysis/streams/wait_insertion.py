@@ -102,21 +102,21 @@ def wait_path(wait: WindowedRule) -> str:
     return PREFIX + flatten_name(wait.stated.rule.name)
 
 
-def cast(value: ir.Expr, type_: ir.Type) -> ir.Expr:
+def make_cast(value: ir.Expr, type_: ir.Type) -> ir.Expr:
     """Return an expression that casts a value of type `Any` to `type_`."""
     return ir.Field(ir.TupleExpr((value,)), 0, type_)
 
 
-def atom(name: str, *args: ir.Expr, negated: bool = False) -> ir.Atom:
+def make_atom(name: str, *args: ir.Expr, negated: bool = False) -> ir.Atom:
     return ir.Atom(name, args, negated=negated)
 
 
-def comparison(left: ir.Expr, op: str, right: ir.Expr) -> ir.Condition:
+def make_comparison(left: ir.Expr, op: str, right: ir.Expr) -> ir.Condition:
     return ir.Condition(ir.Binary(op, left, right))  # type: ignore[arg-type]
 
 
 def wildcard_atom(name: str, like: ir.Collection) -> ir.Atom:
-    return atom(name, *[WILD] * len(like.columns))
+    return make_atom(name, *[WILD] * len(like.columns))
 
 
 def column_variables(collection: ir.Collection, stem: str = "cell") -> tuple[ir.Var, ...]:
@@ -170,7 +170,7 @@ class WaitInserter(ABC):
                 cure="rename the module",
             )
 
-    def embed(self, role: str, path: str, module: str) -> None:
+    def embed_module(self, role: str, path: str, module: str) -> None:
         """Embed a module of `protocols/streams.py`, unless the role has it at this path."""
         source = f"{MODULES}:{module}"
         self._reserve_path(role, path)
@@ -220,7 +220,7 @@ class WaitInserter(ABC):
         for listed in roles:
             name = f"{head}_{listed}"
             self.declare(role, ir.Collection(name, "roster", columns, role=listed))
-            self.add_rule(role, head, [node], atom(name, node))
+            self.add_rule(role, head, [node], make_atom(name, node))
 
     def make_durable(self, tables: Iterable[CollectionName]) -> None:
         for role, name in tables:
@@ -241,7 +241,7 @@ class WaitInserter(ABC):
             if source not in times:
                 times[source] = ir.Var(f"time_{len(times) + 1}")
                 body.append(replace(source, args=(*source.args[:-1], times[source])))
-            function = rise.apply_to(cast(times[source], type_), names)
+            function = rise.apply_to(make_cast(times[source], type_), names)
             body += (
                 self.constant_choice_literal(role, outermost_path(head), literal)
                 for literal in function.choices
@@ -282,14 +282,14 @@ class WaitInserter(ABC):
                     for variable, type_ in zip(own, types, strict=True)
                 ),
             )
-            self.add_rule(role, name, own, atom(declared.name, *row))
+            self.add_rule(role, name, own, make_atom(declared.name, *row))
             self.add_rule(
                 role,
                 name,
                 [ir.Const(NEUTRAL[type_]) for type_ in types],
                 replace(nothing, negated=True),
             )
-        return atom(name, *(literal.args[place] for place in used))
+        return make_atom(name, *(literal.args[place] for place in used))
 
     # -- inputs
 
@@ -304,18 +304,18 @@ class WaitInserter(ABC):
         row = column_variables(declared)
         timely = TIMELY + flatten_name(input.name)
         refused = f"{LATE}.{flatten_name(input.name)}"
-        given = atom(input.name, *column_variables(declared))
+        given = make_atom(input.name, *column_variables(declared))
         program = role_of(self.deployed, role).program
         own = (rule for rule in program.rules if not is_inserted(program, rule.head))
         changed = {rule.name: [with_renamed_reads(rule, {input.name: timely})] for rule in own}
         self.deployed = replace_rules(self.deployed, role, changed)
-        self.embed(role, LATE, "Late")
+        self.embed_module(role, LATE, "Late")
         self.scratch(role, timely, *without_key(declared.columns))
         self.declare(role, ir.Collection(refused, "output", without_key(declared.columns)))
         self.add_rule(role, refused, row, given, passed, *([late] if late else []))
-        self.add_rule(role, timely, row, given, atom(refused, *row, negated=True))
+        self.add_rule(role, timely, row, given, make_atom(refused, *row, negated=True))
         counted: list[ir.HeadArg] = [ir.Const(input.name), ir.Aggregate("count")]
-        self.add_rule(role, f"{LATE}.rows_in_tick", counted, atom(refused, *row))
+        self.add_rule(role, f"{LATE}.rows_in_tick", counted, make_atom(refused, *row))
 
     # -- waiting rules
 
@@ -327,16 +327,16 @@ class WaitInserter(ABC):
         role = wait.stated.role
         path = wait_path(wait)
         rule = wait.stated.rule
-        head = self.flow.declared[self.flow.head(wait.stated)]
+        head = self.flow.declared[self.flow.head_collection(wait.stated)]
         row = column_variables(head)
         columns = without_key(head.columns)
         self.scratch(role, f"{path}.result", *columns)
         self.derive_results(wait)
-        read = atom(f"{path}.result", *row)
+        read = make_atom(f"{path}.result", *row)
         if head.final:
             self.declare(role, ir.Collection(f"{path}.kept", "table", columns, durable=True))
             self.add_rule(role, f"{path}.kept", row, read)
-            read = atom(f"{path}.kept", *row)
+            read = make_atom(f"{path}.kept", *row)
         emitting = replace(rule, args=row, body=(read,), span=replace(rule.span, text=""))
         self.deployed = replace_rules(self.deployed, role, {rule.name: [emitting]})
 
@@ -354,10 +354,10 @@ class WaitInserter(ABC):
         row = column_variables(declared)
         names = choice_names()
         times = {path.column.place: row[path.column.place] for _, path in ways}
-        timed = atom(table.name, *(times.get(place, WILD) for place in range(len(row))))
+        timed = make_atom(table.name, *(times.get(place, WILD) for place in range(len(row))))
         lasts = [ir.Var(f"last_{number}") for number in range(1, len(ways) + 1)]
         columns = [
-            ir.Column(last.name, self.flow.type_of(wait.stated, wait.window))
+            ir.Column(last.name, self.flow.expression_type(wait.stated, wait.window))
             for last, (wait, _) in zip(lasts, ways, strict=True)
         ]
         rises = [path.rise.apply_to(row[path.column.place], names) for _, path in ways]
@@ -366,36 +366,36 @@ class WaitInserter(ABC):
         if all(path.rise == MonotoneFunction() for _, path in ways):
             values = [rise.value for rise in rises]
             self.add_rule(role, f"{path}.buckets", values, timed)
-            finds = [atom(f"{path}.over", *values)]
+            finds = [make_atom(f"{path}.over", *values)]
         else:
             own = [ir.Column(row[at].name, declared.columns[at].type) for at in times]
             self.scratch(role, f"{path}.times", *own)
             self.add_rule(role, f"{path}.times", [*times.values()], timed)
-            timed = atom(f"{path}.times", *times.values())
+            timed = make_atom(f"{path}.times", *times.values())
             self.scratch(role, f"{path}.last", *columns, *own)
             choices = [literal for rise in rises for literal in rise.choices]
             greatest = [
                 ir.Aggregate("max", rise.value) if choices else rise.value for rise in rises
             ]
             self.add_rule(role, f"{path}.last", [*greatest, *times.values()], timed, *choices)
-            bucket = atom(f"{path}.last", *lasts, *times.values())
+            bucket = make_atom(f"{path}.last", *lasts, *times.values())
             self.add_rule(
                 role,
                 f"{path}.buckets",
                 lasts,
-                atom(bucket.collection, *lasts, *[WILD] * len(times)),
+                make_atom(bucket.collection, *lasts, *[WILD] * len(times)),
             )
-            finds = [atom(f"{path}.over", *lasts), bucket]
+            finds = [make_atom(f"{path}.over", *lasts), bucket]
         emitted: list[ir.Literal] = []
         for last, column, (wait, _) in zip(lasts, columns, ways, strict=True):
             done = ir.Var(f"done_{last.name}")
             emitted += (
-                atom(f"{wait_path(wait)}.passed", WILD, done),
-                comparison(last, "<", cast(done, column.type)),
+                make_atom(f"{wait_path(wait)}.passed", WILD, done),
+                make_comparison(last, "<", make_cast(done, column.type)),
             )
-        self.add_rule(role, f"{path}.over", lasts, atom(f"{path}.buckets", *lasts), *emitted)
+        self.add_rule(role, f"{path}.over", lasts, make_atom(f"{path}.buckets", *lasts), *emitted)
         finds += self.constant_time_exemption(table, times)
-        self.add_rule(role, table.name, row, *finds, atom(table.name, *row), op="<-")
+        self.add_rule(role, table.name, row, *finds, make_atom(table.name, *row), op="<-")
 
     def constant_time_exemption(
         self, table: CollectionName, times: Mapping[int, ir.Var]
@@ -410,14 +410,14 @@ class WaitInserter(ABC):
         standing = [
             maker
             for maker in flow.makers[table]
-            if flow.changing_collections.isdisjoint(flow.reads(maker))
+            if flow.changing_collections.isdisjoint(flow.body_collections(maker))
         ]
         columns = flow.declared[table].columns
         for unit in standing:
             rule = unit.rule
             self.scratch(table.role, name, *(replace(columns[at], key=False) for at in times))
             self.add_rule(table.role, name, [rule.args[at] for at in times], *rule.body)
-        return [atom(name, *times.values(), negated=True)] if standing else []
+        return [make_atom(name, *times.values(), negated=True)] if standing else []
 
 
 def finish_insertion(
@@ -442,18 +442,20 @@ def finish_insertion(
         *(unit for queue in survey.queues.values() for unit in queue.rules),
     ]
     feeding = (
-        flow.upstream(name for unit in last for name in flow.reads(unit))
+        flow.upstream_collections(name for unit in last for name in flow.body_collections(unit))
         & flow.changing_collections
     )
-    heads = {flow.head(unit) for unit in last}
-    splice.make_durable(sorted(name for name in feeding | heads if flow.kind(name) == "table"))
-    leaving = {name.name for name in heads if flow.kind(name) == "channel"}
+    heads = {flow.head_collection(unit) for unit in last}
+    splice.make_durable(
+        sorted(name for name in feeding | heads if flow.collection_kind(name) == "table")
+    )
+    leaving = {name.name for name in heads if flow.collection_kind(name) == "channel"}
     deployed = with_channels(
         splice.deployed, leaving, lambda collection: replace(collection, durable=True)
     )
-    tables = sorted(name for name in survey.stream if flow.kind(name) == "table")
+    tables = sorted(name for name in survey.stream if flow.collection_kind(name) == "table")
     state = {
-        flow.head(unit)
+        flow.head_collection(unit)
         for queue in survey.queues.values()
         for unit in queue.rules
         if unit.rule.op in ("<-", "<+-")
@@ -463,9 +465,9 @@ def finish_insertion(
     finals = sorted(
         name for name in heads if flow.declared[name].final and not flow.declared[name].sink
     )
-    others = (unit for name in tables for unit in survey.other_readers(name, waits))
-    results = flow.downstream(heads) - feeding
-    read = (flow.head(unit) for unit in others if not flow.reads_event(unit))
+    others = (unit for name in tables for unit in survey.readers_outliving_windows(name, waits))
+    results = flow.downstream_collections(heads) - feeding
+    read = (flow.head_collection(unit) for unit in others if not flow.reads_event(unit))
     read = (name for name in read if name not in results and not flow.declared[name].final)
     return DeploymentWithWaits(
         with_fifo(deployed, {name.name for name in channels}),
@@ -474,5 +476,7 @@ def finish_insertion(
         [*reclaimed],
         [name for name in (*tables, *splice.kept_views, *finals) if name not in reclaimed],
         {maker for name in feeding for maker in flow.makers[name]},
-        live_views=[*dict.fromkeys(name for name in read if flow.kind(name) == "output")],
+        live_views=[
+            *dict.fromkeys(name for name in read if flow.collection_kind(name) == "output")
+        ],
     )

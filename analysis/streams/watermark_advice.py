@@ -37,7 +37,7 @@ def _compute_advice(roles: tuple[ir.Role, ...]) -> Mapping[tuple[str, str], str]
         return {}
     deployed = CompiledCluster(ir.Deployment("", roles), {role.name: Externals() for role in roles})
     flow = StreamGraph(deployed.deployment)
-    stream = flow.downstream(column.of for column in watermarked_columns(flow))
+    stream = flow.downstream_collections(column.of for column in watermarked_columns(flow))
     ordered = [*dict.fromkeys(unit.role for unit in order_dependent_rules(flow, stream))]
     waiting = with_watermarks(deployed, ordered=ordered)
     assert waiting is not None

@@ -15,18 +15,18 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.streams.monotone_time_functions import MonotoneFunction
-from bloomish.analysis.streams.order_dependent_rules import queue_of
+from bloomish.analysis.streams.order_dependent_rules import find_time_order_queue
 from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
 from bloomish.analysis.streams.time_order_queue import insert_queue, with_time_columns
 from bloomish.analysis.streams.wait_insertion import (
     WILD,
     DeploymentWithWaits,
     WaitInserter,
-    atom,
-    cast,
     column_variables,
-    comparison,
     finish_insertion,
+    make_atom,
+    make_cast,
+    make_comparison,
     wait_path,
 )
 from bloomish.analysis.streams.window_analysis import (
@@ -65,7 +65,7 @@ def analyse_windows(
     A later stage may need a rule's first window, and not its shortest.  Then `is_narrow` is set.
     """
     marked = set(marked)
-    stream = flow.downstream(column.of for column in marked)
+    stream = flow.downstream_collections(column.of for column in marked)
     survey = WindowAnalysis(flow, stream, marked, is_narrow=is_narrow)
     if not is_narrow and (hindered := {unit for unit, _ in survey.rules_unable_to_wait()}):
         narrow = WindowAnalysis(flow, stream, marked, is_narrow=True)
@@ -111,7 +111,7 @@ class _NoQueue(Exception):
 def _with_queues(flow: StreamGraph, roles: Sequence[str]) -> WindowAnalysis:
     """Return the analysis of a stream in which some roles have a queue.  May raise _NoQueue."""
     marked = {*watermarked_columns(flow)}
-    stream = flow.downstream(column.of for column in marked)
+    stream = flow.downstream_collections(column.of for column in marked)
 
     def of_role(role: str, find: Callable[[], TimeOrderQueue]) -> TimeOrderQueue:
         try:
@@ -119,7 +119,7 @@ def _with_queues(flow: StreamGraph, roles: Sequence[str]) -> WindowAnalysis:
         except CannotWait as fault:
             raise _NoQueue(role, str(fault)) from fault
 
-    queues = [of_role(role, partial(queue_of, flow, stream, role)) for role in roles]
+    queues = [of_role(role, partial(find_time_order_queue, flow, stream, role)) for role in roles]
     # The first analysis finds the time column of each entry.  The second knows these columns.
     first = WindowAnalysis(flow, stream, marked, queues=queues)
     timed = [of_role(queue.role, partial(with_time_columns, queue, first)) for queue in queues]
@@ -151,7 +151,7 @@ class _WatermarkInserter:
         """Return the deployment with its waits and queues."""
         splice = self._splice
         hindrances = dict(self._survey.rules_unable_to_wait())
-        waits = self._survey.waits()
+        waits = self._survey.waiting_rules()
         queues = [*self._survey.queues.values()]
         needs = self._bound_dependency_graph()
         circles = [part for part in nx.strongly_connected_components(needs) if len(part) > 1]
@@ -203,7 +203,7 @@ class _WatermarkInserter:
         else:
             found = [
                 TimeSource(role, source, path.rise.compose_after(rise))
-                for path in of.paths
+                for path in of.window_paths
                 for role, source, rise in self._survey.time_sources(path.column)
             ]
         return [*map(self._source_through_queue, found)]
@@ -218,7 +218,7 @@ class _WatermarkInserter:
     def _bound_dependency_graph(self) -> nx.DiGraph:
         """Return a graph with an edge from each bound to the bounds that it is computed from."""
         bounds: list[ColumnRef | WindowedRule | TimeOrderQueue] = [
-            *self._survey.waits(),
+            *self._survey.waiting_rules(),
             *self._survey.queues.values(),
         ]
         needs = nx.DiGraph()
@@ -232,7 +232,7 @@ class _WatermarkInserter:
     def _bound_type(self, of: ColumnRef | WindowedRule | TimeOrderQueue) -> ir.Type:
         of = _watermarked_entry_columns(of)[0] if isinstance(of, TimeOrderQueue) else of
         if isinstance(of, WindowedRule):
-            return self._flow.type_of(of.stated, of.window)
+            return self._flow.expression_type(of.stated, of.window)
         return self._flow.declared[of.of].columns[of.place].type
 
     def _bound_module_path(self, column: ColumnRef) -> str:
@@ -245,12 +245,12 @@ class _WatermarkInserter:
     def _bound_atom(self, of: ColumnRef | WindowedRule | TimeOrderQueue) -> ir.Atom:
         """Return the atom whose last column has the bound of a column, a window or a queue."""
         if isinstance(of, TimeOrderQueue):
-            return atom(f"{ORDER}.passed", WILD)
+            return make_atom(f"{ORDER}.passed", WILD)
         if isinstance(of, WindowedRule):
-            return atom(f"{wait_path(of)}.passed", WILD, WILD)
+            return make_atom(f"{wait_path(of)}.passed", WILD, WILD)
         if of in self._marked:
-            return atom(f"{self._bound_module_path(of)}.passed", WILD, WILD)
-        return atom(f"{self._bound_module_path(of)}.frontier", WILD)
+            return make_atom(f"{self._bound_module_path(of)}.passed", WILD, WILD)
+        return make_atom(f"{self._bound_module_path(of)}.frontier", WILD)
 
     def _derive_bound(self, role: str, head: str, feeders: Iterable[TimeSource]) -> None:
         bounds: Iterator[tuple[ir.Atom, ir.Type, MonotoneFunction]] = (
@@ -269,11 +269,11 @@ class _WatermarkInserter:
         if not splice.has_collection(role, f"{path}.passed"):
             width = len(self._flow.declared[watermark.of].columns)
             args = (time if place == watermark.place else WILD for place in range(width))
-            splice.embed(role, path, "Rising")
-            splice.add_rule(role, f"{path}.given", [time], atom(watermark.of.name, *args))
+            splice.embed_module(role, path, "Rising")
+            splice.add_rule(role, f"{path}.given", [time], make_atom(watermark.of.name, *args))
         own = column_variables(self._flow.declared[column.of])[column.place]
-        late = comparison(own, "<", cast(time, self._bound_type(column)))
-        splice.refuse_late(column.of, atom(f"{path}.passed", WILD, time), late)
+        late = make_comparison(own, "<", make_cast(time, self._bound_type(column)))
+        splice.refuse_late(column.of, make_atom(f"{path}.passed", WILD, time), late)
 
     def _same_tick_watermark_atom(
         self, column: ColumnRef, feeders: Sequence[TimeSource]
@@ -287,13 +287,16 @@ class _WatermarkInserter:
         role = feeders[0].role
         senders = (maker for maker in flow.makers[column.of] if maker.role == role)
         read = {
-            name for unit in senders for name in flow.reads(unit) if name in self._survey.stream
+            name
+            for unit in senders
+            for name in flow.body_collections(unit)
+            if name in self._survey.stream
         }
         sources = [feeder.source for feeder in feeders if isinstance(feeder.source, ColumnRef)]
         if len(sources) < len(feeders) or not read <= {marked.of for marked in self._marked}:
             return None
         paths = {self._bound_module_path(source) for source in sources}
-        return atom(f"{paths.pop()}.greatest", WILD) if len(paths) == 1 else None
+        return make_atom(f"{paths.pop()}.greatest", WILD) if len(paths) == 1 else None
 
     def _send_watermark(self, column: ColumnRef) -> None:
         """Send the bound of a channel from its producers to its consumers."""
@@ -303,7 +306,7 @@ class _WatermarkInserter:
         producers = [*dict.fromkeys(feeder.role for feeder in feeders)]
         consumers = [*dict.fromkeys(reader.role for reader in self._flow.readers[column.of])]
         for role in producers:
-            splice.embed(role, path, "Marking")
+            splice.embed_module(role, path, "Marking")
             splice.list_nodes(role, f"{path}.consumers", consumers)
             own = [feeder for feeder in feeders if feeder.role == role]
             if given := self._same_tick_watermark_atom(column, own):
@@ -312,5 +315,5 @@ class _WatermarkInserter:
             else:
                 self._derive_bound(role, f"{path}.least", own)
         for role in consumers:
-            splice.embed(role, path, "Frontier")
+            splice.embed_module(role, path, "Frontier")
             splice.list_nodes(role, f"{path}.producers", producers)

@@ -23,7 +23,7 @@ from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.streams.monotone_time_functions import MonotoneFunction, as_monotone_function
 from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
 from bloomish.analysis.streams.time_intervals import ordered_columns
-from bloomish.analysis.streams.window_latency import TimeScale, estimated_delay, scale_of
+from bloomish.analysis.streams.window_latency import TimeScale, estimated_delay, function_time_scale
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.checks.watermarks import is_time_type
 from bloomish.ir.text import expr_text
@@ -109,12 +109,12 @@ class WindowedRule:
     """None if the window is `WHOLE`."""
 
     @property
-    def paths(self) -> tuple[TimePath, ...]:
+    def window_paths(self) -> tuple[TimePath, ...]:
         """How the window follows from the tables that the rule reads."""
         return self.trace.paths if self.trace else ()
 
     @property
-    def endless_reads(self) -> list[RuleNode]:
+    def reads_across_all_windows(self) -> list[RuleNode]:
         """The rule of each atom on the way whose rows matter to all later windows."""
         return [*_endless_reads(self.trace)] if self.trace else []
 
@@ -192,7 +192,7 @@ class WindowAnalysis:
         self._is_narrow = is_narrow
         self._rise = cache(self._find_monotone_function)
         self._implied = cache(self._implied_time_order)
-        bases = [name for name in stream if flow.kind(name) in ("table", "channel")]
+        bases = [name for name in stream if flow.collection_kind(name) in ("table", "channel")]
         self.timed = set(marked) | {
             ColumnRef(name, place)
             for name in bases
@@ -211,14 +211,16 @@ class WindowAnalysis:
     # -- waiting rules
 
     @cached_property
-    def sinks(self) -> list[RuleNode]:
+    def irrevocable_rules(self) -> list[RuleNode]:
         """The rules that read a stream's stored rows, and whose results cannot be taken back."""
         rules = (unit for unit in self.flow.rules if unit not in self._ordered)
-        return [unit for unit in rules if self.is_sink(unit) and self._reads_stream(unit)]
+        return [
+            unit for unit in rules if self.has_irrevocable_result(unit) and self._reads_stream(unit)
+        ]
 
-    def is_sink(self, unit: RuleNode) -> bool:
+    def has_irrevocable_result(self, unit: RuleNode) -> bool:
         """Return whether a rule turns state into rows that cannot be taken back."""
-        head = self.flow.declared[self.flow.head(unit)]
+        head = self.flow.declared[self.flow.head_collection(unit)]
         lasts = head.kind in ("table", "channel") or head.final
         return lasts and unit.rule.op != "<-" and not self.flow.reads_event(unit)
 
@@ -235,7 +237,9 @@ class WindowAnalysis:
             candidates += (arg for atom in atoms_of(rule) if not atom.negated for arg in atom.args)
         self.check_arrival_independence(unit)
         for window in dict.fromkeys(candidates):
-            if not mentions(window, ir.Wild) and is_time_type(self.flow.type_of(unit, window)):
+            if not mentions(window, ir.Wild) and is_time_type(
+                self.flow.expression_type(unit, window)
+            ):
                 try:
                     found.append(WindowedRule(unit, window, self._derive_time(unit, window, ())))
                 except CannotWait as why:
@@ -254,8 +258,8 @@ class WindowAnalysis:
     def _dropped_time_advice(self, reader: RuleNode, seen: set[CollectionName]) -> str:
         """Return advice for the first view before a rule that has a time, and does not keep it."""
         flow = self.flow
-        for view in flow.reads(reader):
-            if view in seen or view not in self.stream or flow.kind(view) != "scratch":
+        for view in flow.body_collections(reader):
+            if view in seen or view not in self.stream or flow.collection_kind(view) != "scratch":
                 continue
             seen.add(view)
             for maker in flow.makers[view]:
@@ -268,9 +272,9 @@ class WindowAnalysis:
                 times = [
                     expr
                     for expr in read
-                    if isinstance(expr, ir.Var) and self.follows_time(maker, expr)
+                    if isinstance(expr, ir.Var) and self.is_bounded_by_time(maker, expr)
                 ]
-                if times and not any(self.follows_time(maker, value) for value in values):
+                if times and not any(self.is_bounded_by_time(maker, value) for value in values):
                     return (
                         f"{NO_TIME}{view.name}, so rows of any later time may change it. Give "
                         f"{view.name} a column for `{times[0].name}` of {maker.rule.name}, or for "
@@ -278,21 +282,21 @@ class WindowAnalysis:
                     )
         return ""
 
-    def follows_time(self, unit: RuleNode, value: ir.Expr) -> bool:
+    def is_bounded_by_time(self, unit: RuleNode, value: ir.Expr) -> bool:
         """Return whether a bound on the times to come is a bound on a value in a rule."""
         try:
-            return is_time_type(self.flow.type_of(unit, value)) and bool(
+            return is_time_type(self.flow.expression_type(unit, value)) and bool(
                 self._derive_time(unit, value, ()).paths
             )
         except CannotWait:
             return False
 
     def _wait_cost(self, wait: WindowedRule) -> tuple[int, float]:
-        return len(wait.endless_reads), estimated_delay(
-            [self._path_scale(path, ()) for path in wait.paths]
+        return len(wait.reads_across_all_windows), estimated_delay(
+            [self._path_scale(path, ()) for path in wait.window_paths]
         )
 
-    def scale(self, column: ColumnRef) -> TimeScale:
+    def time_scale(self, column: ColumnRef) -> TimeScale:
         """Return how a timed column follows the time of the inputs."""
         return self._path_scale(TimePath(column, MonotoneFunction()), ())
 
@@ -304,30 +308,34 @@ class WindowAnalysis:
         """Return how a value follows the time of the inputs."""
         column = path.column
         sources = list[TimeScale]()
-        if self.flow.kind(column.of) != "input" and column not in above:
+        if self.flow.collection_kind(column.of) != "input" and column not in above:
             with suppress(CannotWait):
                 sources = [
                     self._path_scale(TimePath(feeder.source, feeder.rise), (*above, column))
                     for feeder in self.time_sources(column, by_window=False)
                     if isinstance(feeder.source, ColumnRef)
                 ]
-        return scale_of(path.rise, max(sources, key=attrgetter("step"), default=TimeScale()))
+        return function_time_scale(
+            path.rise, max(sources, key=attrgetter("step"), default=TimeScale())
+        )
 
     def rules_unable_to_wait(self) -> Iterator[tuple[RuleNode, str]]:
         """Yield each rule that would need to wait and cannot, with the reason."""
         for unit in self.flow.rules:
             try:
-                if unit in self.sinks:
+                if unit in self.irrevocable_rules:
                     self.windowed_rule_for(unit)
                 elif self._reads_stream(unit) and mentions(unit.rule, ir.Aggregate):
                     self.check_arrival_independence(unit)
             except CannotWait as why:
                 yield unit, str(why)
 
-    def waits(self) -> list[WindowedRule]:
+    def waiting_rules(self) -> list[WindowedRule]:
         """Return the sinks that can wait."""
         hindered = {unit for unit, _ in self.rules_unable_to_wait()}
-        return [self.windowed_rule_for(unit) for unit in self.sinks if unit not in hindered]
+        return [
+            self.windowed_rule_for(unit) for unit in self.irrevocable_rules if unit not in hindered
+        ]
 
     # -- timed columns
 
@@ -345,7 +353,7 @@ class WindowAnalysis:
             raise CannotWait(f"{column.of} comes from outside the cluster, without a watermark")
         for maker in flow.makers[column.of]:
             rule = maker.rule
-            is_sink = maker in self.sinks
+            is_sink = maker in self.irrevocable_rules
             # A rule replaces only rows of its own window if that window is part of the key.
             stays_in_window = declared.columns[column.place].key and (
                 is_sink or maker in self._ordered
@@ -386,14 +394,14 @@ class WindowAnalysis:
         return lost
 
     def _reads_stream(self, unit: RuleNode) -> bool:
-        return not self.stream.isdisjoint(self.flow.reads(unit))
+        return not self.stream.isdisjoint(self.flow.body_collections(unit))
 
     def _head_value(self, unit: RuleNode, column: ColumnRef) -> ir.Expr:
         """Return the expression that a rule puts into a column, if it may be a time."""
         value = unit.rule.args[column.place]
         declared = self.flow.declared[column.of]
         own = declared.columns[column.place]
-        if isinstance(value, ir.Aggregate) or self.flow.type_of(unit, value) != own.type:
+        if isinstance(value, ir.Aggregate) or self.flow.expression_type(unit, value) != own.type:
             raise NoTime(f"{NO_TIME}{own.name} of {declared.name}")
         return value
 
@@ -424,9 +432,9 @@ class WindowAnalysis:
                 continue
             reads.append(TimedRead(position, atom, column, rise, makers))
             # The complete rows of a view are kept, so the rows below it need not be.
-            is_kept = rise.is_endless and self.flow.kind(column.of) == "scratch"
+            is_kept = rise.is_endless and self.flow.collection_kind(column.of) == "scratch"
             for base, inner in below:
-                outer = rise.bounded if is_kept and base not in above else rise
+                outer = rise.first_windows_function if is_kept and base not in above else rise
                 paths.append(TimePath(base, outer.compose_after(inner)))
         is_ordered = unit in self._ordered
         if is_ordered and not (reads or faults):
@@ -479,7 +487,7 @@ class WindowAnalysis:
         self, column: ColumnRef, above: tuple[ColumnRef, ...]
     ) -> tuple[tuple[TimeDerivation, ...], list[TimePath]]:
         """Return how the rules of a view compute a column, and how it follows from the bases."""
-        kind = self.flow.kind(column.of)
+        kind = self.flow.collection_kind(column.of)
         name = self.flow.declared[column.of].name
         if column in self.timed or column in above:
             return (), [TimePath(column, MonotoneFunction())]
@@ -507,7 +515,7 @@ class WindowAnalysis:
         def is_constant(atom: ir.Atom) -> bool:
             return self.flow.name(unit.role, atom.collection) not in self.flow.changing_collections
 
-        type_of = partial(self.flow.type_of, unit)
+        type_of = partial(self.flow.expression_type, unit)
         implied = () if self._is_narrow else self._implied(unit)
         rule = replace(unit.rule, body=(*unit.rule.body, *implied))
         return as_monotone_function(rule, value, time, is_constant, type_of, self._is_narrow)
@@ -516,14 +524,19 @@ class WindowAnalysis:
         """Return the order of two times that a rule reads from a view, if the view ensures it."""
         flow = self.flow
         found = []
-        for atom, name in zip(atoms_of(unit.rule), flow.reads(unit), strict=True):
+        for atom, name in zip(atoms_of(unit.rule), flow.body_collections(unit), strict=True):
             has_facts = any(
                 facts.collection == name.name for facts in flow.programs[unit.role].facts
             )
-            if atom.negated or has_facts or name not in self.stream or flow.kind(name) != "scratch":
+            if (
+                atom.negated
+                or has_facts
+                or name not in self.stream
+                or flow.collection_kind(name) != "scratch"
+            ):
                 continue
             orders = [
-                ordered_columns(maker.rule, partial(flow.type_of, maker))
+                ordered_columns(maker.rule, partial(flow.expression_type, maker))
                 for maker in flow.makers[name]
             ]
             for low, high in sorted(set.intersection(*orders)):
@@ -546,7 +559,7 @@ class WindowAnalysis:
             return
         if is_volatile(rule):
             raise CannotWait(f"{rule.name} asks for the clock or for chance")
-        pairs = zip(atoms_of(rule), flow.reads(unit), strict=True)
+        pairs = zip(atoms_of(rule), flow.body_collections(unit), strict=True)
         changing = [(atom, name) for atom, name in pairs if name in flow.changing_collections]
         for atom, name in changing:
             if name not in self.stream and name not in self._settled:
@@ -564,15 +577,17 @@ class WindowAnalysis:
 
     # -- reclaiming
 
-    def other_readers(self, table: CollectionName, waits: Iterable[WindowedRule]) -> list[RuleNode]:
+    def readers_outliving_windows(
+        self, table: CollectionName, waits: Iterable[WindowedRule]
+    ) -> list[RuleNode]:
         """Return the rules that need the rows of a table for longer than their windows are open."""
         flow = self.flow
-        windowed = {wait.stated for wait in waits if wait.paths}
+        windowed = {wait.stated for wait in waits if wait.window_paths}
 
         def is_view(unit: RuleNode) -> bool:
-            return flow.kind(flow.head(unit)) == "scratch"
+            return flow.collection_kind(flow.head_collection(unit)) == "scratch"
 
-        views = sorted(flow.downstream([table], is_view))
+        views = sorted(flow.downstream_collections([table], is_view))
         readers = dict.fromkeys(reader for name in views for reader in flow.readers[name])
         return [reader for reader in readers if not is_view(reader) and reader not in windowed]
 
@@ -582,13 +597,13 @@ class WindowAnalysis:
         """Map each table that only these `waits` need, for a while, to its paths to them."""
         found: dict[CollectionName, list[tuple[WindowedRule, TimePath]]] = {}
         for wait in waits:
-            for path in wait.paths:
+            for path in wait.window_paths:
                 found.setdefault(path.column.of, []).append((wait, path))
         return {
             name: ways
             for name, ways in found.items()
             if not any(path.rise.is_endless for _, path in ways)
-            if not self.other_readers(name, waits)
+            if not self.readers_outliving_windows(name, waits)
         }
 
 

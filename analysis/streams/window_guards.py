@@ -35,10 +35,10 @@ from bloomish.analysis.streams.wait_insertion import (
     WILD,
     YES,
     WaitInserter,
-    atom,
-    cast,
     column_variables,
-    comparison,
+    make_atom,
+    make_cast,
+    make_comparison,
     wait_path,
     wildcard_atom,
     without_key,
@@ -68,13 +68,15 @@ class GuardedWaitInserter(WaitInserter):
     """Inserts waits whose rules see only whole windows."""
 
     def derive_results(self, wait: WindowedRule) -> None:
-        self.embed(wait.stated.role, wait_path(wait), "Spans")
+        self.embed_module(wait.stated.role, wait_path(wait), "Spans")
         _WindowGuardBuilder(self, wait).insert()
 
     def list_windows(self, wait: WindowedRule) -> None:
         role = wait.stated.role
         name = f"{wait_path(wait)}.windows"
-        self.scratch(role, name, ir.Column("window", self.flow.type_of(wait.stated, wait.window)))
+        self.scratch(
+            role, name, ir.Column("window", self.flow.expression_type(wait.stated, wait.window))
+        )
         for window, body in _WindowGuardBuilder(self, wait).possible_windows(
             wait.trace, MonotoneFunction()
         ):
@@ -95,7 +97,7 @@ class GuardedWaitInserter(WaitInserter):
                 for body_atom in atoms_of(rule)
             }:
                 idle -= needed
-            never = atom(
+            never = make_atom(
                 f"{next(wait_path(wait) for wait in waits if wait.stated.role == role)}.never", WILD
             )
             rules = (rule for rule in program.rules if rule.head in idle)
@@ -115,7 +117,7 @@ class _WindowGuardBuilder:
         self._copies: dict[object, str] = {}
         self._kept: dict[str, MonotoneFunction] = {}
         self._numbers = count(1)
-        self._never = atom(f"{self._path}.never", WILD)
+        self._never = make_atom(f"{self._path}.never", WILD)
 
     def insert(self) -> None:
         """Derive the rule's `result`, and let the bound stand still while that is suspended."""
@@ -130,7 +132,7 @@ class _WindowGuardBuilder:
                 wait.stated,
                 self._closing_window_atom(wait.window, [], [], MonotoneFunction()),
             )
-        head = self._flow.declared[self._flow.head(wait.stated)]
+        head = self._flow.declared[self._flow.head_collection(wait.stated)]
         failing = f"{self._path}.failing"
         self._splice.add_rule(self._role, failing, [YES], self._never, wildcard_atom(result, head))
 
@@ -140,7 +142,8 @@ class _WindowGuardBuilder:
         rows = set()
         kept = [(rise, name, True) for name, rise in self._kept.items()]
         bases = [
-            (path.rise, path.column.of.name, path.rise.is_endless) for path in self._wait.paths
+            (path.rise, path.column.of.name, path.rise.is_endless)
+            for path in self._wait.window_paths
         ]
         for rise, table, is_endless in (*bases, *kept):
             own = rise.apply_to(ir.Var("time"), choice_names())
@@ -178,8 +181,8 @@ class _WindowGuardBuilder:
         """Derive `head` by a rule that has a single window.  All its views get the same guard."""
         flow = self._flow
         views = {}
-        for name in flow.reads(unit):
-            if flow.kind(name) == "scratch" and name in flow.changing_collections:
+        for name in flow.body_collections(unit):
+            if flow.collection_kind(name) == "scratch" and name in flow.changing_collections:
                 if name not in self._copies:
                     copy = self._declare_copy(name, name)
                     for maker in flow.makers[name]:
@@ -195,31 +198,33 @@ class _WindowGuardBuilder:
         for read in trace.reads:
             if not self._is_view(read):
                 continue
-            rise = outer.compose_after(read.rise.bounded)
-            name = self._copy(read, rise)
+            rise = outer.compose_after(read.rise.first_windows_function)
+            name = self._closing_windows_view(read, rise)
             if read.rise.is_endless:
                 name, lacking = self._accumulate_copy(read.column, rise, name)
                 more.append(lacking)
             body[read.position] = replace(read.atom, collection=name)
-        if not any(map(self._is_guard, trace.reads)):
+        if not any(map(self._reads_guarded_copy, trace.reads)):
             names = sorted(variables_of(trace.value))
             binders = _time_binding_literals(trace, body)
             typed = [
-                ir.Column(column_name, self._flow.type_of(trace.stated, ir.Var(column_name)))
+                ir.Column(
+                    column_name, self._flow.expression_type(trace.stated, ir.Var(column_name))
+                )
                 for column_name in names
             ]
             body.insert(0, self._window_guard_atom(trace, typed, binders, outer))
         self._add_rule(head, replace(trace.stated.rule, body=(*body, *dict.fromkeys(more))))
 
     def _is_view(self, read: TimedRead) -> bool:
-        return self._flow.kind(read.column.of) == "scratch"
+        return self._flow.collection_kind(read.column.of) == "scratch"
 
-    def _is_guard(self, read: TimedRead) -> bool:
+    def _reads_guarded_copy(self, read: TimedRead) -> bool:
         """Return whether an atom reads a copy that has only rows for which its rule is wanted."""
         is_exact = not (read.rise.choices or read.rise.is_endless or read.atom.negated)
         return is_exact and self._is_view(read) and not self._facts(read.column.of)
 
-    def _copy(self, read: TimedRead, rise: MonotoneFunction) -> str:
+    def _closing_windows_view(self, read: TimedRead, rise: MonotoneFunction) -> str:
         """Return a view with the rows that belong to the closing windows, by `rise`."""
         if (key := (read.column, rise)) not in self._copies:
             name = self._declare_copy(key, read.column.of)
@@ -244,11 +249,11 @@ class _WindowGuardBuilder:
             self._kept[name] = rise
             table = ir.Collection(name, "table", without_key(declared.columns), durable=True)
             splice.declare(role, table)
-            splice.add_rule(role, name, row, atom(copy, *row))
+            splice.add_rule(role, name, row, make_atom(copy, *row))
             splice.scratch(role, failing, ir.Column("yes", BOOL))
             splice.add_rule(role, failing, [YES], self._never, wildcard_atom(copy, declared))
             splice.kept_views[column.of] = None
-        return name, atom(failing, WILD, negated=True)
+        return name, make_atom(failing, WILD, negated=True)
 
     # -- guards
 
@@ -271,7 +276,7 @@ class _WindowGuardBuilder:
             return self._closing_window_atom(trace.value, columns, binders, outer)
         if outer.choices:
             value = trace.value
-            type_ = self._flow.type_of(trace.stated, trace.value)
+            type_ = self._flow.expression_type(trace.stated, trace.value)
         else:
             value = outer.apply_to(trace.value, iter(())).value
             type_ = self._window_type
@@ -283,20 +288,20 @@ class _WindowGuardBuilder:
         )
         column = ir.Column(group.name, type_)
         splice.scratch(role, groups, column)
-        due = self._closing_window_atom(group, [column], [atom(groups, group)], outer)
+        due = self._closing_window_atom(group, [column], [make_atom(groups, group)], outer)
         if own == [value]:
             splice.add_rule(role, groups, own, *binders)
-            return atom(due.collection, value)
+            return make_atom(due.collection, value)
         splice.scratch(role, times, column, *columns)
         splice.scratch(role, wanted, *columns)
         splice.add_rule(role, times, [value, *own], *binders)
-        splice.add_rule(role, groups, [group], atom(times, group, *[WILD] * len(own)))
-        splice.add_rule(role, wanted, own, due, atom(times, group, *own))
-        return atom(wanted, *own)
+        splice.add_rule(role, groups, [group], make_atom(times, group, *[WILD] * len(own)))
+        splice.add_rule(role, wanted, own, due, make_atom(times, group, *own))
+        return make_atom(wanted, *own)
 
     @property
     def _window_type(self) -> ir.Type:
-        return self._flow.type_of(self._wait.stated, self._wait.window)
+        return self._flow.expression_type(self._wait.stated, self._wait.window)
 
     def _closing_window_atom(
         self,
@@ -314,16 +319,16 @@ class _WindowGuardBuilder:
         windows = rise.apply_to(
             value, (n for number in count(1) if (n := f"choice_{number}") not in taken)
         )
-        span = atom(f"{self._path}.span", first, old, new)
-        is_closed = comparison(windows.value, "<", cast(new, self._window_type))
-        is_new = comparison(
-            first, "or", ir.Binary(">=", windows.value, cast(old, self._window_type))
+        span = make_atom(f"{self._path}.span", first, old, new)
+        is_closed = make_comparison(windows.value, "<", make_cast(new, self._window_type))
+        is_new = make_comparison(
+            first, "or", ir.Binary(">=", windows.value, make_cast(old, self._window_type))
         )
         own: list[ir.Expr] = [ir.Var(column.name) for column in columns] or [YES]
         columns = columns or [ir.Column("yes", BOOL)]
         splice.scratch(role, name, *columns)
         if windows.choices:  # the first of the windows must be closed, and the last must be new
-            complete = atom(f"{name}_complete", *own)
+            complete = make_atom(f"{name}_complete", *own)
             splice.scratch(role, complete.collection, *columns)
             splice.add_rule(
                 role, complete.collection, own, span, *binders, *windows.choices, is_closed
@@ -331,7 +336,7 @@ class _WindowGuardBuilder:
             splice.add_rule(role, name, own, span, complete, *windows.choices, is_new)
         else:
             splice.add_rule(role, name, own, span, *binders, is_closed, is_new)
-        return atom(name, *own)
+        return make_atom(name, *own)
 
     # -- rounds
 
@@ -342,7 +347,7 @@ class _WindowGuardBuilder:
 
         They compute nothing but the round.  Raise Untimed if that is not possible.
         """
-        begun = [atom(f"{self._path}.given", WILD)]
+        begun = [make_atom(f"{self._path}.given", WILD)]
         if trace is None:
             yield self._wait.window, begun
             return

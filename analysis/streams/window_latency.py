@@ -38,7 +38,7 @@ def estimated_delay(scales: Sequence[TimeScale]) -> float:
     return max((scale.step for scale in scales), default=0.0) + max(aheads) - min(aheads)
 
 
-def scale_of(rise: MonotoneFunction, inner: TimeScale) -> TimeScale:
+def function_time_scale(rise: MonotoneFunction, inner: TimeScale) -> TimeScale:
     """Return the scale of a function whose argument has the scale `inner`."""
     known: dict[ir.Expr, TimeScale] = {TIME: inner}
     for literal in rise.choices:

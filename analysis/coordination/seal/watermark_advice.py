@@ -40,9 +40,13 @@ def end_of_input_warning(deployment: ir.Deployment, rules: Collection[str]) -> s
 
 def _has_windows(analysis: WindowAnalysis, rules: Collection[str]) -> bool:
     """Return whether these rules could wait for windows, or some table has windows."""
-    if {wait.stated.rule.name for wait in analysis.waits()} >= {*rules}:
+    if {wait.stated.rule.name for wait in analysis.waiting_rules()} >= {*rules}:
         return True
-    stored = (column for column in analysis.timed if analysis.flow.kind(column.of) == "table")
+    stored = (
+        column for column in analysis.timed if analysis.flow.collection_kind(column.of) == "table"
+    )
     return any(
-        feeder.rise.shift is None for column in stored for feeder in analysis.time_sources(column)
+        feeder.rise.added_constant is None
+        for column in stored
+        for feeder in analysis.time_sources(column)
     )

@@ -23,7 +23,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from bloomish import ir
-from bloomish.analysis.streams.wait_insertion import BOOL, WILD, YES, atom, comparison
+from bloomish.analysis.streams.wait_insertion import BOOL, WILD, YES, make_atom, make_comparison
 from bloomish.analysis.streams.window_guards import COPY, original_views
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.ir.inserted_waits import MODULES, is_inserted, outermost_path
@@ -188,15 +188,17 @@ class _Builder:
         self._declare({stop: "input", stops: "table"}, ANY)
         self._declare(dict.fromkeys((reached, bounds, goal), "scratch"), ANY)
         old = ir.Var("-old")
-        passed = atom(f"{waiting.path}.passed", WILD, old)
-        self._add(stops, [BOUND], atom(stop, BOUND))
-        self._add(reached, [BOUND], atom(stops, BOUND), passed, comparison(BOUND, "<=", old))
-        self._add(stops, [BOUND], atom(reached, BOUND), op="<-")
-        self._add(bounds, [BOUND], atom(stops, BOUND), atom(reached, BOUND, negated=True))
+        passed = make_atom(f"{waiting.path}.passed", WILD, old)
+        self._add(stops, [BOUND], make_atom(stop, BOUND))
+        self._add(
+            reached, [BOUND], make_atom(stops, BOUND), passed, make_comparison(BOUND, "<=", old)
+        )
+        self._add(stops, [BOUND], make_atom(reached, BOUND), op="<-")
+        self._add(bounds, [BOUND], make_atom(stops, BOUND), make_atom(reached, BOUND, negated=True))
         greatest = self._only_rule(f"{waiting.path}.greatest")
         self._add(bounds, greatest.args, *greatest.body)
-        self._add(goal, [ir.Aggregate("min", BOUND)], atom(bounds, BOUND))
-        body = atom(goal, BOUND), atom(hold, WILD, negated=True)
+        self._add(goal, [ir.Aggregate("min", BOUND)], make_atom(bounds, BOUND))
+        body = make_atom(goal, BOUND), make_atom(hold, WILD, negated=True)
         self.rules[greatest.name] = replace(greatest, args=(BOUND,), body=body)
 
     def add_pending_windows(self, waiting: WaitingRule) -> None:
@@ -215,7 +217,7 @@ class _Builder:
                     case ir.Condition(ir.Binary("<", window, bound)) if variables_of(
                         bound
                     ) == variables_of(new):
-                        start = atom(listing, WILD), atom(waiting.name("goal"), new)
+                        start = make_atom(listing, WILD), make_atom(waiting.name("goal"), new)
                         self._add(pending, [window], *start, *body, prefix=LENIENT)
 
     def add_skipping(self, waiting: WaitingRule, grouped: GroupedRule) -> None:
@@ -232,17 +234,17 @@ class _Builder:
             self._declare({groups: "scratch"}, BOOL)
             return
         self._declare({groups: "scratch", try_: "input", skip: "input", skipped: "table"}, *types)
-        self._add(groups, group, atom(listing, WILD), *_group_binders(grouped), prefix=LENIENT)
+        self._add(groups, group, make_atom(listing, WILD), *_group_binders(grouped), prefix=LENIENT)
 
         self.collections.append(replace(self._declared[rule.head], name=trial))
-        body = atom(try_, *group), *grouped.rule.body
+        body = make_atom(try_, *group), *grouped.rule.body
         self.rules[trial] = replace(grouped.rule, name=trial, head=trial, body=body)
 
         row = [ir.Var(f"-cell_{place}") for place in range(len(group))]
         closing = self._only_rule(f"{waiting.path}.passed")
-        self._add(skipped, row, atom(skip, *row))
-        self._add(skipped, row, atom(skipped, *row), *closing.body, op="<-")
-        is_wanted = atom(skipped, *group, negated=True)
+        self._add(skipped, row, make_atom(skip, *row))
+        self._add(skipped, row, make_atom(skipped, *row), *closing.body, op="<-")
+        is_wanted = make_atom(skipped, *group, negated=True)
         self.rules[rule.name] = replace(rule, body=(is_wanted, *rule.body))
 
 
