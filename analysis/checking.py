@@ -49,7 +49,7 @@ def analyse(
             for broken in law_violations(program, externals):
                 raise broken.as_program_error()
     judge = make_judge(source, replicas, explain)
-    report = judge.report()
+    report = judge.build_report()
     apart = local_input_warnings(judge.system, judge.replicas)
     impure = dict.fromkeys(_impurity_warnings(source, judge.system))
     falling = dict.fromkeys(

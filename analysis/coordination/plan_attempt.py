@@ -84,7 +84,7 @@ def analyse_deployment(deployed: CompiledCluster, proved: bool = True) -> Analys
     """Analyse a deployment.  If `proved` is False, only the known races count as flagged."""
     system = AnalysisGraph(deployed.deployment)
     judge = VerdictJudge(infer_modes(system), VerdictEvidence(system, system.sizes))
-    report = judge.report()
+    report = judge.build_report()
     counted = report if proved else report.races
     agreed = judge.agreed_points(report)
     return AnalysedDeployment(deployed, judge.inference, counted, report, agreed)

@@ -93,7 +93,7 @@ def _key_removal_fixes(
         if edited is None:
             return _unguarded_signatures(report)
         evidence = VerdictEvidence(edited.system, report.replicas)
-        after = _unguarded_signatures(VerdictJudge(edited, evidence, labelled=False).report())
+        after = _unguarded_signatures(VerdictJudge(edited, evidence, labelled=False).build_report())
         return after if after <= _unguarded_signatures(report) else _unguarded_signatures(report)
 
     for head, points in races.items():
@@ -133,7 +133,9 @@ def _confirm_delivery_fix(
     after = _infer_with_fix(system, fix) if next(tries, None) is not None else None
     if after is None:
         return fix
-    units = (loss.unit for loss in MessageLossAnalysis(after).losses.values() if loss.differs)
+    units = (
+        loss.unit for loss in MessageLossAnalysis(after).worst_loss_by_rule.values() if loss.differs
+    )
     losing = {(unit.role, unit.rule.name) for unit in units}
     if (point.role, point.rule) in losing:
         return fix
@@ -218,7 +220,7 @@ def _verify_fix(system: AnalysisGraph, report: Report, point: Point, fix: Fix) -
             may_be_proved = conclusion.unit.op == "<~" or (fix.promises and len(fix.edits) == 1)
             if not (may_be_proved and evidence.proved_mode(conclusion.unit.head)):
                 return None
-    left = _unguarded_signatures(VerdictJudge(after, evidence, labelled=False).report())
+    left = _unguarded_signatures(VerdictJudge(after, evidence, labelled=False).build_report())
     return (
         _make_confirmed_fix(fix, report, point, left)
         if left <= _unguarded_signatures(report) - {settled}

@@ -36,11 +36,11 @@ class Blame:
         self._hops: dict[tuple[str, str], list[Hop]] = {}
 
     @cached_property
-    def rejections(self) -> Mapping[str, tuple[OrderFinding, ...]]:
+    def key_races_by_collection(self) -> Mapping[str, tuple[OrderFinding, ...]]:
         """Maps each collection to the key races that may reject a row which feeds it."""
         return key_race_rejections(self.inference)
 
-    def findings(self, collection: str) -> tuple[OrderFinding, ...]:
+    def nearest_findings(self, collection: str) -> tuple[OrderFinding, ...]:
         """Return the findings that make a collection depend on the schedule, the nearest first."""
         reached: dict[OrderFinding, None] = {}
         seen = {collection: None}
@@ -155,16 +155,16 @@ class Blame:
             ),
             lambda node: system.nodes[node].kind in ("channel", "input"),
         )
-        hops = [self._hop(node, by) for node, by in _reverse_path(way)]
+        hops = [self._make_hop(node, by) for node, by in _reverse_path(way)]
         if origin and origin.unit != finding.unit:
             first = system.units[origin.unit]
-            hops.append(self._hop(first.head, first))
+            hops.append(self._make_hop(first.head, first))
             onward = self._path_between(first.head, finding.through or unit.head)
             hops += onward[1:]
-        last = self._hop(unit.head, unit)
+        last = self._make_hop(unit.head, unit)
         return tuple(hops) if hops[-1:] == [last] else (*hops, last)
 
-    def _hop(self, collection: str, by: RuleNode | None) -> Hop:
+    def _make_hop(self, collection: str, by: RuleNode | None) -> Hop:
         if by is None:
             return Hop(collection)
         return Hop(collection, by.rule.name, shipped_protocol(self.system, by))
@@ -177,10 +177,10 @@ class Blame:
             )[0]
         if (start, goal) not in self._hops:
             way = _path_to_start(goal, self._trees[start])
-            self._hops[start, goal] = [self._hop(node, by) for node, by in reversed(way)]
+            self._hops[start, goal] = [self._make_hop(node, by) for node, by in reversed(way)]
         return self._hops[start, goal]
 
-    def path(self, finding: OrderFinding, collection: str) -> tuple[Hop, ...]:
+    def blame_path(self, finding: OrderFinding, collection: str) -> tuple[Hop, ...]:
         """Return the path from a channel or input, through the finding's rule, to a collection."""
         unit = self.system.units[finding.unit]
         return (*self.path_from_input(finding), *self._path_between(unit.head, collection)[1:])

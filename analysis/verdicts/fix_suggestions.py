@@ -73,7 +73,7 @@ def _fixes_by_kind(
             yield from _irreversible_effect_fixes(system, unit, finding, origin)
 
 
-def gate_text(names: tuple[str, ...]) -> str:
+def scope_text(names: tuple[str, ...]) -> str:
     """Return the columns of a scope as text."""
     return f"({', '.join(names)})" if names else "the whole collection"
 
@@ -209,10 +209,13 @@ def _old_values(system: AnalysisGraph, unit: RuleNode) -> Iterator[tuple[RuleNod
             elif is_view(use.node) and unit.head in system.upstream_collections(
                 [use.node], is_view
             ):
-                yield rule, [arg for arg in use.atom.args if _occurrences(arg, rule) == 1]
+                yield (
+                    rule,
+                    [arg for arg in use.atom.args if _count_variable_occurrences(arg, rule) == 1],
+                )
 
 
-def _occurrences(arg: ir.Expr, unit: RuleNode) -> int:
+def _count_variable_occurrences(arg: ir.Expr, unit: RuleNode) -> int:
     """Count the positive atoms of a rule that have a variable.  Other arguments have none."""
     return sum(isinstance(arg, ir.Var) and arg in use.atom.args for use in unit.positives)
 
@@ -234,7 +237,9 @@ def _tests_old_row(system: AnalysisGraph, unit: RuleNode) -> bool:
     wins.
     """
     for rule, old in _old_values(system, unit):
-        if any(isinstance(arg, ir.Const) or _occurrences(arg, rule) > 1 for arg in old):
+        if any(
+            isinstance(arg, ir.Const) or _count_variable_occurrences(arg, rule) > 1 for arg in old
+        ):
             return True
         names = frozenset[str]().union(*map(variables_of, old))
         tests = [condition.test for condition in rule.conditions if variables_of(condition) & names]
@@ -295,7 +300,7 @@ def _choice_fixes(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) 
     if finding.gate:
         yield Fix(
             "seal",
-            f"seal {source} on {gate_text(finding.gate)}, and choose once all rows have arrived",
+            f"seal {source} on {scope_text(finding.gate)}, and choose once all rows have arrived",
         )
     yield Fix(
         "consensus", f"use one log {_per_group_text(finding.gate)}, and apply one entry per tick"
@@ -308,7 +313,7 @@ def _clock_fixes(system: AnalysisGraph, unit: RuleNode, finding: OrderFinding) -
         yield Fix(
             "seal",
             f"do not conclude anything from silence: wait until {silent} is sealed on "
-            f"{gate_text(finding.gate)} instead of a timer",
+            f"{scope_text(finding.gate)} instead of a timer",
         )
         yield Fix(
             "consensus",
@@ -415,7 +420,7 @@ def _irreversible_effect_fixes(
     elif gate:
         yield Fix(
             "seal",
-            f"seal {source} on {gate_text(gate)}: its producer says how many rows there are for "
+            f"seal {source} on {scope_text(gate)}: its producer says how many rows there are for "
             "each value, and the rule waits until that many have arrived",
         )
     else:

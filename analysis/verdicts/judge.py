@@ -35,7 +35,7 @@ from bloomish.analysis.verdicts.verdict_evidence import (
     FLAGGED,
     KNOWN_RACES,
     VerdictEvidence,
-    assumptions,
+    assumed_promises,
     gap_text,
     is_undecided,
 )
@@ -82,7 +82,7 @@ MAY_BE_OWN: tuple[Word, ...] = ("monotone", "eventual", "convergent", "ordered")
 def report_from_inference(inference: Inference) -> Report:
     """Return the report on a deployment with the sizes that it declares, but without labels."""
     evidence = VerdictEvidence(inference.system, inference.system.sizes)
-    return VerdictJudge(inference, evidence, labelled=False).report()
+    return VerdictJudge(inference, evidence, labelled=False).build_report()
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,11 +123,11 @@ class VerdictJudge:
             lambda unit: protocol_descriptions(self.inference, self.system.units[unit])
         )
 
-    def report(self) -> Report:
+    def build_report(self) -> Report:
         sinks = [
             id for id in self.system.judged_collections if not self.system.is_inserted_for_wait(id)
         ]
-        verdicts = tuple(map(self.verdict, iterate_with_progress("judging", sinks)))
+        verdicts = tuple(map(self.judge_collection, iterate_with_progress("judging", sinks)))
         flagged = (verdict for verdict in verdicts if verdict.word == FLAGGED)
         report = Report(
             self.system.name,
@@ -169,7 +169,9 @@ class VerdictJudge:
         """
         ids = (verdict.collection for verdict in report.verdicts if verdict.word == "convergent")
         decided = (id for id in ids if self.inference.modes[id] is NONDET)
-        findings = dict.fromkeys(finding for id in decided for finding in self.blame.findings(id))
+        findings = dict.fromkeys(
+            finding for id in decided for finding in self.blame.nearest_findings(id)
+        )
         own = (finding for finding in findings if not self._guards(finding.unit))
         return [
             self._make_point(f"C{number}", finding, self.blame)
@@ -177,7 +179,7 @@ class VerdictJudge:
         ]
 
     def _is_flagged(self, id: str) -> bool:
-        return self.verdict(id).word == FLAGGED
+        return self.judge_collection(id).word == FLAGGED
 
     def _may_be_flagged(self, id: str) -> bool:
         return self._guess(id).word == FLAGGED or bool(self.deliveries.diverging_losses(id))
@@ -224,7 +226,7 @@ class VerdictJudge:
     def _expected_verdict_from(self, id: str, blame: Blame) -> ExpectedVerdict:
         node = self.system.nodes[id]
         mode = blame.inference.modes[id]
-        findings = blame.findings(id) if mode is NONDET else ()
+        findings = blame.nearest_findings(id) if mode is NONDET else ()
         if mode is PART and node.persisted:
             why = (
                 "rows that arrive in different ticks miss each other, and only the others are "
@@ -232,7 +234,7 @@ class VerdictJudge:
             )
             unit = self.system.producers[id][-1]
             findings = (OrderFinding(unit.id, PointKind.UNGUARDED_JOIN, "T5", why),)
-        rejections = () if findings else blame.rejections.get(id, ())
+        rejections = () if findings else blame.key_races_by_collection.get(id, ())
         if findings := findings or rejections:
             guarded = all(self._guards(finding.unit) for finding in findings)
             return ExpectedVerdict(
@@ -247,11 +249,11 @@ class VerdictJudge:
 
     # ------------------------------------------------------------- verdicts
 
-    def verdict(self, id: str) -> Verdict:
+    def judge_collection(self, id: str) -> Verdict:
         """Return the verdict on one collection."""
         node = self.system.nodes[id]
         guess = self._guess(id)
-        found = self._judged(id, guess)
+        found = self._best_proved_verdict(id, guess)
         gap = found.proof.gap
         word = found.word
         blame = guess.blame
@@ -259,7 +261,7 @@ class VerdictJudge:
         findings = guess.findings if word in ("protocol", FLAGGED) else ()
         advice = LIVE if word == "eventual" and node.kind == "output" else ADVICE[word]
         if word == "protocol" != guess.word:
-            findings = self.protocols.findings(id)
+            findings = self.protocols.guarded_points(id)
             blame = self.blame
         elif gap is not None and (is_open or gap.why == "no solver"):
             advice = gap_text(gap)
@@ -276,7 +278,9 @@ class VerdictJudge:
         flags += (self._make_flag(finding, blame, id, False) for finding in lost)
         mode = self.inference.modes[id]
         if found.word not in (guess.word, "protocol"):
-            rising = EVENT if any(place.passing for place in self.evidence.places(id)) else GROW
+            rising = (
+                EVENT if any(place.passing for place in self.evidence.covered_places(id)) else GROW
+            )
             mode = rising if found.word == "monotone" else MODES.get(found.word, NONDET)
         label = self._divergence_label(id, word, guess, bool(lost)) if self._labelled else ""
         span = node.collection.span
@@ -303,19 +307,19 @@ class VerdictJudge:
             for assumption in stated
         )
 
-    def _judged(self, id: str, guess: ExpectedVerdict) -> Judgement:
+    def _best_proved_verdict(self, id: str, guess: ExpectedVerdict) -> Judgement:
         """Return the best word that is proved for a collection."""
         if any(finding.kind is PointKind.FORGOTTEN for finding in guess.findings):
             return Judgement(FLAGGED, (), combine_proofs([]))  # The proofs do not model crashes.
         if guess.word == "protocol":
-            return self.protocols.judge(id, guess.word)
-        found = self.evidence.judge(id, guess.word)
-        units = map(self._unit, guess.findings)
+            return self.protocols.judge_protocol(id, guess.word)
+        found = self.evidence.judge_collection(id, guess.word)
+        units = map(self._rule_of_finding, guess.findings)
         # A rule that hands rows to a module must not take them back.
         gives = self.inference.known.contracts.feeds_module
         if found.proof or not self.protocols.is_fed_by_protocol(id) or any(map(gives, units)):
             return found
-        declared = self.protocols.judge(id, guess.word, found)
+        declared = self.protocols.judge_protocol(id, guess.word, found)
         gap = declared.proof.gap
         return found if gap and gap.why != "no solver" and guess.word == FLAGGED else declared
 
@@ -353,7 +357,7 @@ class VerdictJudge:
                 verdict = replace(verdict, advice=advice)
         if verdict.word == "ordered" and self._follows_inserted_queue(id):
             verdict = replace(verdict, advice=QUEUED)
-        assumes = assumptions(proof.promises)
+        assumes = assumed_promises(proof.promises)
         return replace(
             verdict,
             own=is_own,
@@ -366,7 +370,7 @@ class VerdictJudge:
 
     def _follows_inserted_queue(self, id: str) -> bool:
         """Return whether all that reaches a collection passes one inserted queue."""
-        places = self.evidence.places(id)
+        places = self.evidence.covered_places(id)
         sources = [source for place in places for source in slice_of(place) if source.arrives]
         guards = (guard for place in places for guard in place.role.written.guards)
         queues = {guard.scope for guard in guards if LOCAL_ORDER in guard.by}
@@ -416,7 +420,7 @@ class VerdictJudge:
 
     # --------------------------------------------------------------- points
 
-    def _unit(self, finding: OrderFinding) -> RuleNode:
+    def _rule_of_finding(self, finding: OrderFinding) -> RuleNode:
         return self.system.units[finding.unit]
 
     def _make_flag(self, finding: OrderFinding, blame: Blame, id: str, is_open: bool) -> Flag:
@@ -425,7 +429,7 @@ class VerdictJudge:
         if key not in self.points:
             point = self._make_point(f"P{len(self.points) + 1}", finding, blame)
             self.points[key] = replace(point, guards=()) if is_open else point
-        return Flag(self.points[key], blame.path(finding, id))
+        return Flag(self.points[key], blame.blame_path(finding, id))
 
     def _harmless_loss_notes(self) -> Iterator[Point]:
         """Yield the rules that may lose a row although no nodes differ afterwards."""
@@ -433,7 +437,7 @@ class VerdictJudge:
             yield self._make_point(f"N{number}", finding, self.blame)
 
     def _make_point(self, id: str, finding: OrderFinding, blame: Blame) -> Point:
-        unit = self._unit(finding)
+        unit = self._rule_of_finding(finding)
         origin = blame.retraction_origin(finding)
         is_within = finding.kind in RACES and self.evidence.follows_fifo_logs(unit.head)
         return Point(
@@ -512,7 +516,9 @@ def _with_proofs(inference: Inference, evidence: VerdictEvidence) -> Inference:
         unit.head for unit in inference.system.units if unit.aggregates and len(unit.body) == 1
     }
     verbose = _is_explained(inference)
-    return infer_modes(inference.system, verbose, inference.known, evidence.proved, doubted)
+    return infer_modes(
+        inference.system, verbose, inference.known, evidence.proved_about_rules, doubted
+    )
 
 
 def _compares_with_here(condition: ir.Condition) -> bool:

@@ -64,7 +64,7 @@ class MessageLossAnalysis:
         Only the losses at the nearest durable tables are returned.  Earlier losses show once these
         are fixed.
         """
-        if not any(loss.differs for loss in self.losses.values()):
+        if not any(loss.differs for loss in self.worst_loss_by_rule.values()):
             return []
 
         def differing(id: str) -> list[int]:
@@ -72,13 +72,17 @@ class MessageLossAnalysis:
 
         nearest = self.system.upstream_collections([collection], lambda id: not differing(id))
         units = sorted({unit for id in nearest for unit in differing(id)})
-        return [self._finding(self.losses[unit]) for unit in units]
+        return [self._loss_finding(self.worst_loss_by_rule[unit]) for unit in units]
 
     def harmless_losses(self) -> list[OrderFinding]:
         """Return the losses after which no nodes differ."""
-        return [self._finding(loss) for loss in self.losses.values() if not loss.differs]
+        return [
+            self._loss_finding(loss)
+            for loss in self.worst_loss_by_rule.values()
+            if not loss.differs
+        ]
 
-    def _finding(self, loss: MessageLoss) -> OrderFinding:
+    def _loss_finding(self, loss: MessageLoss) -> OrderFinding:
         def name(id: str) -> str:
             return self.system.nodes[id].collection.name
 
@@ -103,7 +107,7 @@ class MessageLossAnalysis:
         return OrderFinding(loss.unit.id, PointKind.SENT_ONCE, "", why)
 
     @cached_property
-    def losses(self) -> dict[int, MessageLoss]:
+    def worst_loss_by_rule(self) -> dict[int, MessageLoss]:
         """The worst loss of each rule that sends once, by the number of the rule."""
         every = [loss for losses in self._losses_by_table.values() for loss in losses]
         harmless = {loss.unit.id: loss for loss in reversed(every)}

@@ -51,7 +51,7 @@ class OutboxAnalysis:
 
         If there are none, return all its atoms on tables.
         """
-        sent = _variables(sending.rule.args)
+        sent = _variable_names(sending.rule.args)
         stored = [use for use in sending.positives if self.system.nodes[use.node].persisted]
         return [use for use in stored if variables_of(use.atom) & sent] or stored
 
@@ -73,7 +73,7 @@ class OutboxAnalysis:
         answers = [use for use in end.positives if not self.system.is_own_row(end, use)]
         return (
             self._makes_one_message(sending, kept)
-            and any(self._acknowledges(ack, sending, kept, end) for ack in answers)
+            and any(self._acknowledges_removed_row(ack, sending, kept, end) for ack in answers)
             and (
                 sending.rule.args[0] in kept.atom.args
                 or not self.reaches_several(sending)
@@ -86,16 +86,16 @@ class OutboxAnalysis:
         """Return whether a row always gives the same messages, such as one for each receiver."""
         nodes = self.system.nodes
         fixed = [use for use in sending.positives if nodes[use.node].kind in ("const", "roster")]
-        changing = _variables(use.atom for use in sending.uses if use not in fixed)
-        free = _variables(use.atom for use in fixed) - changing
+        changing = _variable_names(use.atom for use in sending.uses if use not in fixed)
+        free = _variable_names(use.atom for use in fixed) - changing
         known = free | self.dependencies.variable_closure(
             sending, variables_of(kept.atom), DependencyScope.NODE
         )
         tests = (part for part in sending.body if variables_of(part) & free)
         clocks = any(mentions(arg, ir.Random, ir.Now, ir.TickNumber) for arg in sending.rule.args)
-        return not clocks and _variables((*sending.rule.args, *tests)) <= known
+        return not clocks and _variable_names((*sending.rule.args, *tests)) <= known
 
-    def _acknowledges(
+    def _acknowledges_removed_row(
         self, ack: BodyAtom, sending: RuleNode, kept: BodyAtom, end: RuleNode
     ) -> bool:
         """Return whether an atom acknowledges the message for the very row that is removed."""
@@ -168,5 +168,5 @@ class OutboxAnalysis:
         )
 
 
-def _variables(parts: Iterable[ir.HeadArg | ir.Literal]) -> frozenset[str]:
+def _variable_names(parts: Iterable[ir.HeadArg | ir.Literal]) -> frozenset[str]:
     return frozenset[str]().union(*map(variables_of, parts))

@@ -106,7 +106,7 @@ class ProtocolJudge:
             if not any(use.node in free for unit in system.producers[id] for use in unit.uses)
         }
 
-    def findings(self, id: str) -> tuple[OrderFinding, ...]:
+    def guarded_points(self, id: str) -> tuple[OrderFinding, ...]:
         """Return the protocol-guarded points of order that affect a collection."""
         behind = self.promises.keys() & self.system.upstream_collections([id], lambda _: True)
         declared = (
@@ -116,7 +116,7 @@ class ProtocolJudge:
         )
         return tuple(finding for conclusion in declared for finding in conclusion.findings)
 
-    def judge(self, id: str, expected: Word, found: Judgement | None = None) -> Judgement:
+    def judge_protocol(self, id: str, expected: Word, found: Judgement | None = None) -> Judgement:
         """Return the verdict `protocol`, or the first gap that no protocol's promise covers.
 
         `found` is the failed attempt to prove the collection as a whole, if there was one.
@@ -127,7 +127,7 @@ class ProtocolJudge:
             if used:
                 proof = combine_proofs(
                     self._evidence_with_sources(sources)
-                    .judge(other, expected if other == id else "protocol")
+                    .judge_collection(other, expected if other == id else "protocol")
                     .proof
                     for other in others
                 )
@@ -135,7 +135,7 @@ class ProtocolJudge:
                 found = Judgement(
                     "protocol", (), proof and proof_by("promise", *promises, *proof.promises)
                 )
-            found = found or self.evidence.judge(id, expected)
+            found = found or self.evidence.judge_collection(id, expected)
             if found.proof.gap is None:
                 return found
             gap = found.proof.gap._replace(

@@ -60,7 +60,7 @@ class VerdictEvidence:
         """Return this prover's place that corresponds to a place of another prover."""
         return self.prover.place(place.role.name, place.name)
 
-    def places(self, id: str) -> list[Place]:
+    def covered_places(self, id: str) -> list[Place]:
         """Return the places that a verdict covers: the collection, or each role's sends on it."""
         node = self.system.nodes[id]
         if node.kind != "channel":
@@ -84,7 +84,7 @@ class VerdictEvidence:
         """Return the nodes whose FIFO channels feed a collection, and can count as logs."""
         if not any(node.collection.fifo for node in self.system.nodes.values()):
             return []
-        feeding = (source for place in self.places(id) for source in upstream(place))
+        feeding = (source for place in self.covered_places(id) for source in upstream(place))
         return sorted(set(filter(None, map(only_fifo_sender, feeding))))
 
     def follows_fifo_logs(self, id: str) -> bool:
@@ -94,10 +94,10 @@ class VerdictEvidence:
         ordered = self._with_fifo_logs
         return all(
             is_ordered(place) and ordered.prover.prove_function(place)
-            for place in ordered.places(id)
+            for place in ordered.covered_places(id)
         )
 
-    def judge(self, id: str, proposed: Word) -> Judgement:
+    def judge_collection(self, id: str, proposed: Word) -> Judgement:
         """Return the word for a collection.
 
         FIFO channels count as logs only if there is no proof otherwise.
@@ -105,7 +105,7 @@ class VerdictEvidence:
         found = self._judge(id, proposed)
         if found.proof or not self.fifo_senders(id):
             return found
-        found = self._with_fifo_logs.judge(id, proposed)
+        found = self._with_fifo_logs.judge_collection(id, proposed)
         if (gap := found.proof.gap) is None:
             return found
         return Judgement(
@@ -113,7 +113,7 @@ class VerdictEvidence:
         )
 
     def _judge(self, id: str, proposed: Word) -> Judgement:
-        places = self.places(id)
+        places = self.covered_places(id)
         gaps = []
         if proposed == FLAGGED:
             for place in places:
@@ -150,12 +150,12 @@ class VerdictEvidence:
         for attempt in attempts.values():
             yield attempt()
 
-    def proved(self, id: str) -> ProvedProperties | None:
+    def proved_about_rules(self, id: str) -> ProvedProperties | None:
         """Return what is proved about the rules of a collection, if anything is."""
         found = self.proved_mode(id) or ProvedProperties()
         places = self._non_protocol_places(id)
         if places and self.system.nodes[id].plain_value_columns:
-            has_its_key = all(map(self.prover.prove_no_conflict, self.places(id)))
+            has_its_key = all(map(self.prover.prove_no_conflict, self.covered_places(id)))
             found = replace(found, has_its_key=has_its_key)
         rules = [(place, i, rule.name) for place in places for i, rule in enumerate(place.rules)]
         names = frozenset(name for *_, name in rules)
@@ -174,7 +174,7 @@ class VerdictEvidence:
 
     def _non_protocol_places(self, id: str) -> list[Place]:
         """Return the places whose rules fill a collection, or [] if a protocol is involved."""
-        places = [sent for place in self.places(id) for sent in place.senders or [place]]
+        places = [sent for place in self.covered_places(id) for sent in place.senders or [place]]
         sources = [source for place in places for source in slice_of(place) if source.arrives]
         logs = (source for source in sources if source.sequence and source.promise)
         if any(place.guard and not place.promise for place in (*places, *sources)) or any(logs):
@@ -211,7 +211,7 @@ class VerdictEvidence:
 
     def is_replicated(self, id: str) -> bool:
         """Return whether several nodes hold a collection."""
-        places = self.places(id)
+        places = self.covered_places(id)
         if self.system.nodes[id].kind == "channel" and self.system.closed:
             return False  # the verdict covers all messages together
         return any(self.prover.is_replicated(place.role) for place in places)
@@ -221,7 +221,7 @@ class VerdictEvidence:
 
         That is so if some rule broadcasts the messages that feed it, or if no message feeds it.
         """
-        places = [source for place in self.places(id) for source in slice_of(place)]
+        places = [source for place in self.covered_places(id) for source in slice_of(place)]
         sends = [(to, sent, rule) for to in places for sent in to.senders for rule in sent.rules]
         to_all = (
             syntactic_monotonicity.broadcast_target_role(sent.role, rule) == to.role.name
@@ -231,7 +231,7 @@ class VerdictEvidence:
 
     def gets_same_messages(self, id: str) -> bool:
         """Return whether all nodes of a role get the same messages for a collection."""
-        places = [source for place in self.places(id) for source in slice_of(place)]
+        places = [source for place in self.covered_places(id) for source in slice_of(place)]
         arriving = (place for place in places if place.collection.kind in ("channel", "input"))
         return all(
             self.prover.prove_shared(place) for place in arriving if place.arrives
@@ -241,7 +241,7 @@ class VerdictEvidence:
         """Prove that all nodes of a role end with the same rows in a collection."""
         proof = combine_proofs(
             self.prover.prove_replicas_agree(place, self.fully_replicated_places)
-            for place in self.places(id)
+            for place in self.covered_places(id)
         )
         return (
             self._with_fifo_logs.prove_replicas_agree(id)
@@ -333,7 +333,7 @@ class VerdictEvidence:
         )
 
 
-def assumptions(promises: frozenset[Promise]) -> tuple[Assumption, ...]:
+def assumed_promises(promises: frozenset[Promise]) -> tuple[Assumption, ...]:
     """Return the promises that a proof uses, in the order of the source."""
     found = {Assumption(_promise_text(promise), promise.span) for promise in promises}
     return tuple(

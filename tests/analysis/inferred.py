@@ -15,7 +15,7 @@ from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence
 class NoProofs(VerdictEvidence):
     fully_replicated_places = frozenset()
 
-    def proved(self, id):
+    def proved_about_rules(self, id):
         return None
 
     def is_replicated(self, id):
@@ -25,10 +25,12 @@ class NoProofs(VerdictEvidence):
 class Credulous(VerdictJudge):
     """Takes each word that the inference expects."""
 
-    def _judged(self, id, guess):
+    def _best_proved_verdict(self, id, guess):
         return Judgement(guess.word, (), proof_by("inference"))
 
 
 def inferred(target) -> Report:
     system = AnalysisGraph(target)
-    return Credulous(infer_modes(system, verbose=True), NoProofs(system, system.sizes)).report()
+    return Credulous(
+        infer_modes(system, verbose=True), NoProofs(system, system.sizes)
+    ).build_report()

@@ -112,7 +112,7 @@ def test_both_sides_of_what_is_proved(number: int) -> None:
     for rules, wanted in programs([*VERDICTS.values()][number]):
         made = compiled(COMMON + rules)
         assert isinstance(made, Compiled)
-        word = make_judge(load_for_analysis(made.program)).verdict("left").word
+        word = make_judge(load_for_analysis(made.program)).judge_collection("left").word
         assert word.replace("needs coordination", "flagged") == wanted, rules
 
 

@@ -63,7 +63,7 @@ def mode(program: type[Program], collection: str) -> str:
 
 def word(program: type[Program], collection: str) -> str:
     """Return the verdict on a collection, which only a proof makes green."""
-    return make_judge(load_for_analysis(program)).verdict(collection).word
+    return make_judge(load_for_analysis(program)).judge_collection(collection).word
 
 
 def kinds(program: type[Program]) -> list[str]:

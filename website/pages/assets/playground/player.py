@@ -117,7 +117,7 @@ def _to_blame(inference: Inference, report: Report, failed: set[str]) -> Iterato
     points = {(one.role, one.rule): one for one in report.points if not one.guards}
     for id in system.nodes:
         if (id in failed or id.partition(".")[2] in failed) and inference.modes[id] is NONDET:
-            units = [system.units[finding.unit] for finding in blame.findings(id)]
+            units = [system.units[finding.unit] for finding in blame.nearest_findings(id)]
             rules = [(unit.role, unit.rule.name) for unit in units]
             for point in [points[rule] for rule in rules if rule in points][:1]:
                 collection = system.nodes[id].collection.name
