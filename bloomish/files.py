@@ -57,11 +57,11 @@ def replace_files(files: Iterable[NewFile]) -> None:
     with ExitStack() as cleanup:
         renames = []
         for path, content, mode in files:
-            with writing(path):
-                if is_stream(path):
+            with reporting_write_errors(path):
+                if is_pipe_or_device(path):
                     path.write_bytes(content)
                     continue
-                target = destination(path)
+                target = resolve_links(path)
                 draft = target.with_name(f"{DRAFT}{token_hex(8)}")
                 draft.touch(mode or 0o666)
                 cleanup.callback(draft.unlink, missing_ok=True)
@@ -73,16 +73,16 @@ def replace_files(files: Iterable[NewFile]) -> None:
                     os.fsync(file.fileno())
                 renames.append((path, draft, target))
         for path, draft, target in renames:
-            with writing(path):
+            with reporting_write_errors(path):
                 draft.replace(target)
         cleanup.pop_all()  # no draft is left
 
 
 def make_folder(path: Path) -> None:
     """Create a folder with its parents, unless it exists.  Raise WriteFailed."""
-    with writing(path):
+    with reporting_write_errors(path):
         if path.is_symlink():
-            destination(path).mkdir(exist_ok=True)
+            resolve_links(path).mkdir(exist_ok=True)
         else:
             path.mkdir(parents=True, exist_ok=True)
 
@@ -93,7 +93,7 @@ def draft_folder(path: Path, beside: Path, prefix: str) -> Iterator[Path]:
 
     Raise WriteFailed if the folder cannot be made, or if the disk becomes full in the block.
     """
-    with writing(path):
+    with reporting_write_errors(path):
         temporary = TemporaryDirectory(prefix=prefix, dir=beside)
     with temporary as folder:
         try:
@@ -101,12 +101,12 @@ def draft_folder(path: Path, beside: Path, prefix: str) -> Iterator[Path]:
         except OSError as fault:
             if fault.errno not in FULL_DISK:
                 raise  # it may be an error of reading, or of the network
-            with writing(path):
+            with reporting_write_errors(path):
                 raise
 
 
 @contextmanager
-def writing(path: Path) -> Iterator[None]:
+def reporting_write_errors(path: Path) -> Iterator[None]:
     """Turn each OSError of the block into a WriteFailed that names `path`."""
     try:
         yield
@@ -116,7 +116,7 @@ def writing(path: Path) -> Iterator[None]:
         raise WriteFailed(fault.errno, fault.strerror or str(fault), path) from fault
 
 
-def destination(path: Path) -> Path:
+def resolve_links(path: Path) -> Path:
     """Return the path that a symbolic link leads to in the end, or else `path` itself.
 
     No file need be there yet.  Raise OSError if the links form a cycle.
@@ -129,7 +129,7 @@ def destination(path: Path) -> Path:
     return target
 
 
-def is_stream(path: Path) -> bool:
+def is_pipe_or_device(path: Path) -> bool:
     """Return whether a path is a pipe or a device.  `/dev/stdout` is one, wherever it leads."""
     is_descriptor = path.absolute().parent in (Path("/dev"), Path("/dev/fd"))
     return is_descriptor or (path.exists() and not path.is_file())

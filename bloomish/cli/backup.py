@@ -18,7 +18,7 @@ from bloomish.analysis.load import load_target
 from bloomish.cli.options import CLUSTER_FILE
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
-from bloomish.files import destination, is_stream
+from bloomish.files import is_pipe_or_device, resolve_links
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -136,12 +136,12 @@ def backup(
     given = click.get_current_context().get_parameter_source
     if any(given(name) is not click.core.ParameterSource.DEFAULT for name in ("every", "keep")):
         raise click.UsageError("--every and --keep need --follow.")
-    if is_stream(target):
+    if is_pipe_or_device(target):
         raise BloomishError(
             f"{target} is a pipe or a device, so it is not replaced", cure="name a file"
         )
     require_replaceable(target, "backup", is_backup)
-    require_unreserved_file_name(destination(target))
+    require_unreserved_file_name(resolve_links(target))
     file = ClusterFile.read(cluster_file)
     declared = roles(load_target(file.spec), tuple(file.nodes))
     if all_nodes or not has_one_log(declared):

@@ -13,7 +13,7 @@ import click
 from bloomish.analysis.load import CannotBeCoordinated
 from bloomish.cli.printing import print_warning
 from bloomish.cli.terminal_escaping import write_data
-from bloomish.files import destination
+from bloomish.files import resolve_links
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.readers.text_decoding import input_lines
@@ -76,7 +76,7 @@ def data(
     The replicas of a log must all be stopped at the same slot, and all get new data before one of
     them starts again.
     """
-    store = destination(store)  # the other files of a store lie beside it, not beside a link
+    store = resolve_links(store)  # the other files of a store lie beside it, not beside a link
     missing = missing_endings(store)
     try:
         if is_member_store(store):

@@ -14,7 +14,7 @@ import click
 from bloomish.analysis.load import load_target
 from bloomish.cli.printing import print_warning
 from bloomish.cli.web_options import API_AUTHORIZE, API_CALLER, API_ORIGIN
-from bloomish.files import NewFile, is_stream, make_folder, replace_file, replace_files
+from bloomish.files import NewFile, is_pipe_or_device, make_folder, replace_file, replace_files
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.text_decoding import read_text
 from bloomish.runtime.network.cluster_file import BadClusterFile, ClusterFile
@@ -183,7 +183,9 @@ def _check_overwrites_only_exports(folder: Path, contents: Mapping[str, bytes]) 
 
     for name in contents:
         path = folder / name
-        if path.is_symlink() and is_stream(path):  # systemd masks a unit with a link to /dev/null
+        if path.is_symlink() and is_pipe_or_device(
+            path
+        ):  # systemd masks a unit with a link to /dev/null
             raise BloomishError(f"{path} is a link to {path.readlink()}", cure="remove the link")
         require_replaceable(path, "file of an earlier export", is_exported)
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from bloomish.files import WriteFailed, replace_file, writing
+from bloomish.files import WriteFailed, replace_file, reporting_write_errors
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.operate.overwrite_guard import (
     PAGE,
@@ -45,7 +45,7 @@ def write_file(path: Path, text: str, kind: str, *beginnings: bytes) -> None:
     An old file is replaced only if it is of the same `kind`, which has one of these `beginnings`.
     """
     try:
-        with writing(path):
+        with reporting_write_errors(path):
             require_replaceable(path, kind, file_prefix_test(*beginnings))
         replace_file(path, text.encode())
     except WriteFailed as failure:

@@ -18,7 +18,7 @@ from bloomish.cli.options import IntegerType
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
 from bloomish.cli.time_options import TIME_UNIT, TIME_ZONE
-from bloomish.files import destination
+from bloomish.files import resolve_links
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.input.time_parsing import TimeParser
@@ -170,7 +170,7 @@ def restore(
     if send == (data is not None):
         raise click.UsageError("Give either --data or --send.")
     # The other files of a store lie beside the file that a link leads to.
-    source = _backup_to_restore(destination(backup), until, before)
+    source = _backup_to_restore(resolve_links(backup), until, before)
     file = ClusterFile.read(cluster_file)
     if isinstance(source, Path) and is_cluster_backup(source):
         if new_salt:

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from zipfile import BadZipFile, ZipFile
 
 from bloomish import ir
-from bloomish.files import WriteFailed, destination, draft_folder, writing
+from bloomish.files import WriteFailed, draft_folder, reporting_write_errors, resolve_links
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.text_decoding import file_lines
 from bloomish.runtime.node.replica.program_versions import Version
@@ -90,9 +90,9 @@ def temporary_backup_folder(backup: Path) -> Iterator[Path]:
 
     The folders of a link's destination are not created, because a disk may be unmounted there.
     """
-    with writing(backup):
+    with reporting_write_errors(backup):
         backup.absolute().parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        target = destination(backup)
+        target = resolve_links(backup)
     with store_drafts(backup, target.parent, f".{target.name}.") as folder:
         yield folder
 

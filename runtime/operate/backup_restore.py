@@ -12,7 +12,7 @@ from pathlib import Path
 from secrets import token_hex
 from typing import cast
 
-from bloomish.files import writing
+from bloomish.files import reporting_write_errors
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.programs.log.restoring import Tables
 from bloomish.runtime.node.replica.log_bootstrap import DISKS, IDENTITY
@@ -201,11 +201,11 @@ def place_stores(drafts: Mapping[Path, Path], transfer: Callable[[Path, Path], o
     with ExitStack() as cleanup:
         for place, fresh in staged.items():
             for ending in (".sqlite", ".mark"):
-                with writing(place):
+                with reporting_write_errors(place):
                     create_private_file(file := fresh.with_suffix(ending))
                     cleanup.callback(file.unlink, missing_ok=True)
                     transfer(drafts[place].with_suffix(ending), file)
                     sync_file(file)
         for place, fresh in staged.items():
-            with writing(place):
+            with reporting_write_errors(place):
                 install_store(fresh, place)

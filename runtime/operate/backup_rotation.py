@@ -19,7 +19,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from zipfile import BadZipFile, ZipFile
 
-from bloomish.files import destination
+from bloomish.files import resolve_links
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import ADOPTED, CONFIGURATION, DISK, IDENTITY, SALT
 from bloomish.runtime.node.replica.log_bootstrap import DISKS
@@ -75,7 +75,7 @@ def replace_backup(draft: Path, marks: Iterable[Marks], target: Path) -> Path | 
     """
     distinct = {*marks}
     kept = None
-    place = destination(target)
+    place = resolve_links(target)
     if file_prefix_test(ZIP)(draft):
         with ZipFile(draft, "a") as archive:
             archive.comment = json.dumps(sorted(map(sorted, distinct))).encode()

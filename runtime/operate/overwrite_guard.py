@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from bloomish.files import is_stream
+from bloomish.files import is_pipe_or_device
 from bloomish.ir.errors import BloomishError
 
 TRACE = b'{"kind":"'
@@ -19,7 +19,12 @@ PAGE = b'<!doctype html>\n<html lang="en">'
 
 def require_replaceable(path: Path, kind: str, is_of_kind: Callable[[Path], bool]) -> None:
     """Raise BloomishError if `path` is a file with content, and is not of this `kind`."""
-    if not is_stream(path) and path.exists() and path.stat().st_size and not is_of_kind(path):
+    if (
+        not is_pipe_or_device(path)
+        and path.exists()
+        and path.stat().st_size
+        and not is_of_kind(path)
+    ):
         raise BloomishError(
             f"{path} exists and is no {kind}, so it is not replaced", cure="name another file"
         )

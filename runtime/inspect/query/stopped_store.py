@@ -9,7 +9,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from bloomish import ir
-from bloomish.files import destination
+from bloomish.files import resolve_links
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.service import SERVING
@@ -50,7 +50,7 @@ def open_stopped_store(
 
 def read_store(path: Path) -> tuple[str, ir.Program, dict[str, list[Row]]]:
     """Return node, program and tables of a store.  Opening a store writes, so this opens a copy."""
-    path = destination(path)
+    path = resolve_links(path)
     with TemporaryDirectory(prefix="bloomish-") as folder:
         copy = Path(folder) / "copy.sqlite"
         try:

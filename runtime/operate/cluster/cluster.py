@@ -22,7 +22,7 @@ from typing import Any, Literal
 
 from bloomish.analysis.load import CannotBeCoordinated, load_target, missing_coordination_warning
 from bloomish.deprecated.files import DirectoryFile
-from bloomish.files import destination
+from bloomish.files import resolve_links
 from bloomish.programs.log.interface import ADD, DISK
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
 from bloomish.runtime.network.cluster_file import ClusterFile, absolute_target
@@ -529,7 +529,7 @@ class RunningCluster:
             # Another run, or the user, may have written the file since.
             path = self._settings.cluster_file
             if path and self._told and Path(path).read_bytes() == self._told:
-                destination(Path(path)).unlink()
+                resolve_links(Path(path)).unlink()
 
 
 def require_generated_cluster_file(cluster_file: Path) -> None:
