@@ -25,7 +25,7 @@ def may_store_set_in_any(
     try:
         if loose:
             for rule in rules:
-                types = checker.rule(rule)
+                types = checker.infer_variable_types(rule)
                 parts = ((i, expr) for i in loose for expr in walk(rule.args[i]))
                 given += (
                     (i, checker.type_of(arg, types)) for i, arg in parts if isinstance(arg, ir.Expr)

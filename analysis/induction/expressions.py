@@ -294,7 +294,7 @@ class ExpressionTranslator:
         self, expr: ir.Method, receiver: Value, arguments: Sequence[Value]
     ) -> Value:
         checker = RuleChecker(self._source.program)
-        type_ = checker.type_of(expr.receiver, checker.rule(self._rule))
+        type_ = checker.type_of(expr.receiver, checker.infer_variable_types(self._rule))
         # Python's sets treat 1 and 1.0 as equal.
         if has_any(type_) and expr.name not in ("value", "version"):
             raise Untranslatable(f"the method `{expr.name}` on values of type Any")

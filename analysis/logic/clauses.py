@@ -371,7 +371,7 @@ class RuleEncoder:
         if any(isinstance(literal, ir.Each) for literal in rule.body) and mentions(rule, ir.Random):
             raise UnsupportedRule("it has both `random()` and `each`")
         try:
-            types = moment.checker.rule(rule)
+            types = moment.checker.infer_variable_types(rule)
         except ProgramError:
             raise UnsupportedRule("its variables have no types") from None
         collections = moment.checker.schema.collections

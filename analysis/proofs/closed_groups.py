@@ -128,7 +128,7 @@ class _ClosedGroup:
     ) -> bool:
         """Return whether a rule changes only the rows of groups that are not closed."""
         key = tuple(rule.args[i] for i in columns)
-        types = table.role.checker.rule(rule)
+        types = table.role.checker.infer_variable_types(rule)
         is_exact = all(
             isinstance(arg, ir.Var) and _hold_same_values(types[arg.name], type_)
             for arg, type_ in zip(key, self.closing.types, strict=True)

@@ -134,7 +134,8 @@ def _shard_route(box: Place, rule: ir.Rule) -> _ShardRoute | None:
                 if key and all(variable in command for variable in key) and not local:
                     items = tuple(map(command.index, key))
                     types = tuple(
-                        carrier(box.role.checker.rule(rule)[variable.name]) for variable in key
+                        carrier(box.role.checker.infer_variable_types(rule)[variable.name])
+                        for variable in key
                     )
                     return _ShardRoute(
                         label, _shard_function_fingerprint(box, choice, key), types, items, shard

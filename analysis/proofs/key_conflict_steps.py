@@ -98,7 +98,9 @@ def grouped(place: Place, reads: Reads) -> Premises:
             values = {arg.value, arg.by or arg.value} if arg.name == "index" else set()
             require(values <= {rule.args[position] for position in place.key})
         elif not isinstance(arg, ir.Const):
-            require(is_injective_cast(checker.type_of(arg, checker.rule(rule)), type_))
+            require(
+                is_injective_cast(checker.type_of(arg, checker.infer_variable_types(rule)), type_)
+            )
     if place.table and rule.op != "<+-":
         yield from no_retraction_claims(place, range(len(place.rules)), reads)
 
@@ -117,7 +119,7 @@ def _supplies_missing_keys(place: Place, total: ir.Rule, zero: ir.Rule) -> bool:
     for arg, type_ in zip(key, types, strict=True):
         if isinstance(arg, ir.Aggregate):
             return False
-        if not is_identity_cast(checker.type_of(arg, checker.rule(zero)), type_):
+        if not is_identity_cast(checker.type_of(arg, checker.infer_variable_types(zero)), type_):
             return False
     wanted = ("<=", tuple(total.args[i] for i in place.key), total.body)
     absent = (
@@ -156,7 +158,9 @@ def ranked(place: Place) -> Premises:
         part
         for i in place.key
         if not isinstance(arg := rule.args[i], ir.Aggregate)
-        if is_injective_cast(checker.type_of(arg, checker.rule(rule)), place.types[i])
+        if is_injective_cast(
+            checker.type_of(arg, checker.infer_variable_types(rule)), place.types[i]
+        )
         for part in _nested_items(arg)
     }
     require(_is_determined_by(rank.by, known))

@@ -162,7 +162,7 @@ class _PartitionEnd:
         self, place: Place, rule: ir.Rule, names: Mapping[ir.Var, str], atom: ir.Atom
     ) -> RowPattern:
         """Return the pattern of `atom`: its plain columns with a constant or one of `names`."""
-        types = self.role.checker.rule(rule)
+        types = self.role.checker.infer_variable_types(rule)
         fixed = {}
         for i in place.plain:
             arg = atom.args[i]
@@ -176,7 +176,7 @@ class _PartitionEnd:
 
     def _head_bindings(self, place: Place, rule: ir.Rule, fixed: RowPattern) -> dict[ir.Var, str]:
         """Map the variables in a rule's head to the values that the pattern `fixed` gives them."""
-        types = self.role.checker.rule(rule)
+        types = self.role.checker.infer_variable_types(rule)
         return {
             arg: fixed[i]
             for i, arg in enumerate(rule.args)

@@ -112,7 +112,7 @@ def _check_monotone_in(
         if arg.name == "count":
             counts = True
         elif arg.value and not is_order_preserving_cast(
-            checker.type_of(arg.value, checker.rule(rule)), column.type
+            checker.type_of(arg.value, checker.infer_variable_types(rule)), column.type
         ):
             raise NotMonotone  # the column would pick another value than the aggregate
     promises.update(found.marks, [head] if found.mixes else [])

@@ -169,7 +169,7 @@ def _aggregate_summand(rule: ir.Rule, moment: EvaluationContext) -> tuple[int, i
     """
     checker = moment.checker
     columns = checker.schema.collections[rule.head].columns
-    types = checker.rule(rule)
+    types = checker.infer_variable_types(rule)
     found = [(place, arg) for place, arg in enumerate(rule.args) if isinstance(arg, ir.Aggregate)]
     if len(found) != 1 or any(isinstance(column.type, ir.Lattice) for column in columns):
         return None

@@ -88,7 +88,7 @@ class _CachingRuleChecker(RuleChecker):
 
     def __init__(self, program: ir.Program) -> None:
         super().__init__(program)
-        self.rule = cache(super().rule)  # type: ignore[method-assign]
+        self.infer_variable_types = cache(super().infer_variable_types)  # type: ignore[method-assign]
 
 
 class Prover:

@@ -65,7 +65,7 @@ class StreamGraph:
     def expression_type(self, unit: RuleNode, value: ir.Expr) -> ir.Type:
         """Return the type of an expression in a rule."""
         checker = self._graph.type_checkers[unit.role]
-        return checker.type_of(value, checker.rule(unit.rule))
+        return checker.type_of(value, checker.infer_variable_types(unit.rule))
 
     def is_event(self, role: str, atom: ir.Atom) -> bool:
         """Return whether the rows that an atom reads last for one tick."""

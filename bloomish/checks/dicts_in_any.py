@@ -27,7 +27,7 @@ def dicts_in_any(program: ir.Program, rules: Iterable[ir.Rule]) -> Iterator[Diag
                 continue
             if isinstance(arg, ir.MapExpr):
                 what = "a dict, which becomes a tuple of pairs there"
-            elif uses_json and has_json(checker.type_of(arg, checker.rule(rule))):
+            elif uses_json and has_json(checker.type_of(arg, checker.infer_variable_types(rule))):
                 what = "a JSON value, which becomes bytes there"
             else:
                 continue

@@ -58,7 +58,9 @@ def _list_iterations(program: ir.Program, total: ir.Rule) -> Iterator[ir.Each]:
                 continue
             if not (isinstance(literal.source, ir.Method) and literal.source.name == ENUMERATED):
                 checker = RuleChecker(program)
-                if item_of(plain_type(checker.type_of(literal.source, checker.rule(rule)))):
+                if item_of(
+                    plain_type(checker.type_of(literal.source, checker.infer_variable_types(rule)))
+                ):
                     yield literal
 
 

@@ -460,7 +460,7 @@ class MonotonicityChecker:
     @cached_property
     def _variable_types(self) -> Mapping[str, ir.Type]:
         """The types of the rule's variables."""
-        return self._checker.rule(self._rule)
+        return self._checker.infer_variable_types(self._rule)
 
     def _is_nonnegative(self, expr: ir.Expr | None) -> bool:
         """Return whether the form of the rule shows that a value is a number of at least 0."""

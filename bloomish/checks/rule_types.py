@@ -32,7 +32,7 @@ AssignType = Callable[[str, ir.Type, str], None]
 class RuleChecker(ExpressionChecker):
     """The types of a program's rules."""
 
-    def rule(self, rule: ir.Rule) -> dict[str, ir.Type]:
+    def infer_variable_types(self, rule: ir.Rule) -> dict[str, ir.Type]:
         """Return the type of each variable; raise ProgramError if two uses do not agree."""
         types: dict[str, ir.Type] = {}
         source: dict[str, str] = {}
@@ -95,7 +95,7 @@ class RuleChecker(ExpressionChecker):
 
     def check_rule(self, rule: ir.Rule) -> dict[str, ir.Type]:
         """Check a whole rule, and return the types of its variables."""
-        variables = self.rule(rule)
+        variables = self.infer_variable_types(rule)
         try:
             for literal in rule.body:
                 self._check_literal(literal, variables)
@@ -203,4 +203,4 @@ def _clash_fix(name: str, type_: ir.Type, two: ir.Type) -> str:
 
 def rule_types(program: ir.Program | Schema, rule: ir.Rule) -> dict[str, ir.Type]:
     """Return the types of a rule's variables; raise ProgramError if two uses do not agree."""
-    return RuleChecker(program).rule(rule)
+    return RuleChecker(program).infer_variable_types(rule)

@@ -107,7 +107,7 @@ class _NarrowingChecker:
     def __init__(self, checker: RuleChecker, rule: ir.Rule) -> None:
         self.checker = checker
         self.rule = rule
-        self.types: Mapping[str, ir.Type] = checker.rule(rule)
+        self.types: Mapping[str, ir.Type] = checker.infer_variable_types(rule)
         self.tests = [
             test
             for literal in rule.body

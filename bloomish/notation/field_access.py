@@ -74,7 +74,7 @@ def resolve_field_names(rule: ir.Rule, declarations: ir.Program, records: Record
     schema = Schema(declarations)
     used_types = _json_boundary_types(rule, walk(rule), schema.collections, declarations.functions)
     checker = _FieldNameChecker(schema, records, any(map(has_json, used_types)))
-    types = checker.rule(rule)
+    types = checker.infer_variable_types(rule)
     type_of = partial(checker.type_of, variables=types)
 
     def change(expr: ir.Expr) -> ir.Expr | None:

@@ -70,7 +70,7 @@ def _calls_a_method_of_any(program: ir.Program) -> bool:
     """Return whether the program is a module that runs only once its columns have types."""
     checker = RuleChecker(program)
     return any(
-        checker.type_of(part.receiver, checker.rule(rule)) == ANY
+        checker.type_of(part.receiver, checker.infer_variable_types(rule)) == ANY
         for rule in program.rules
         for part in walk(rule)
         if isinstance(part, ir.Method)

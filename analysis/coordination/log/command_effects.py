@@ -245,7 +245,7 @@ class CommandEffects:
         """
         if isinstance(arg := args[place], (ir.Aggregate, ir.Wild)):
             return False
-        type_ = self._checker.type_of(arg, self._checker.rule(unit.rule))
+        type_ = self._checker.type_of(arg, self._checker.infer_variable_types(unit.rule))
         return is_identity_cast(type_, self.system.nodes[node].columns[place].type)
 
     @cached_property

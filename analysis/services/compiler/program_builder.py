@@ -159,7 +159,7 @@ class ProgramBuilder:
         missing = others.keys() - self.collections.keys()
         self.collections.update((name, others[name]) for name in missing)
         try:
-            return self._checker.rule(ir.Rule("", "", (), "<=", tuple(body)))
+            return self._checker.infer_variable_types(ir.Rule("", "", (), "<=", tuple(body)))
         finally:
             for name in missing:
                 del self.collections[name]

@@ -252,7 +252,7 @@ class ViewProperties:
     def head_value_type(self, rule: ir.Rule, arg: ir.HeadArg) -> ir.Type:
         """Return the type of a value in a rule's head, before its column converts it."""
         assert not isinstance(arg, ir.Aggregate)
-        return self._checker.type_of(arg, self._checker.rule(rule))
+        return self._checker.type_of(arg, self._checker.infer_variable_types(rule))
 
     @cached_property
     def _checker(self) -> RuleChecker:

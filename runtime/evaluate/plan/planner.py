@@ -351,7 +351,7 @@ class _Planner:
             self._head_relation(rule, c, ephemeral),
             rule.args,
             tuple((literal, self._relation_read(literal)) for literal in rule.body),
-            self._types.rule(rule),
+            self._types.infer_variable_types(rule),
             ephemeral,
             head_types=[column.type for column in c.columns],
             source=rule,

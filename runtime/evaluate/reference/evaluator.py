@@ -161,7 +161,7 @@ class ReferenceEvaluator:
                 rule,
                 self._schemas[rule.head],
                 self._schemas,
-                types.rule(rule),
+                types.infer_variable_types(rule),
                 expressions,
             )
             for rule in program.rules

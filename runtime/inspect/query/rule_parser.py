@@ -167,7 +167,7 @@ def _infer_head_types(
     order_body(rule)
     checker = RuleChecker(Schema(program))
     taken = set[str]()
-    known = checker.rule(rule)
+    known = checker.infer_variable_types(rule)
     columns = []
     args = []
     for name, arg in zip(names, rule.args, strict=True):

@@ -209,7 +209,7 @@ class RuleMatcher:
     @cached_property
     def variable_types(self) -> Mapping[str, ir.Type]:
         """The type of each variable."""
-        return self.rules.checker.rule(self.rule)
+        return self.rules.checker.infer_variable_types(self.rule)
 
     @cached_property
     def _literal_slices(self) -> dict[int, slice]:

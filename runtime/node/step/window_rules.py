@@ -227,7 +227,7 @@ class _Builder:
         )
         rule = self.rules[grouped.rule.name]
         group = grouped.group
-        variables = self._checker.rule(grouped.rule)
+        variables = self._checker.infer_variable_types(grouped.rule)
         types = [self._checker.type_of(value, variables) for value in group]
         self._declare({listing: "input"}, BOOL)
         if any(isinstance(type_, ir.Lattice) for type_ in types):  # such rows would merge

@@ -165,7 +165,11 @@ class Machine:
         # fail.
         self.rules = {
             rule.name: (RuleEvaluator if rule.name in self.owned else LenientRule)(
-                rule, self.schemas[rule.head], self.schemas, types.rule(rule), expressions
+                rule,
+                self.schemas[rule.head],
+                self.schemas,
+                types.infer_variable_types(rule),
+                expressions,
             )
             for rule in program.rules
         }
@@ -175,7 +179,7 @@ class Machine:
                 replace(head, columns=head.columns[: len(rule.args)]), self.values
             )
             self.rules[name] = RuleEvaluator(
-                rule, keys, self.schemas, types.rule(rule), expressions
+                rule, keys, self.schemas, types.infer_variable_types(rule), expressions
             )
         self.strata: dict[str, _Stratum] = {}
         for names in compute_strata(program):
