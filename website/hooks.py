@@ -61,7 +61,7 @@ def _contents() -> Iterator[str]:
         yield f"\n## {chapter}. {CHAPTERS[chapter]}\n"
         for system in inside:
             page = system.page.resolve().relative_to(BOOK)
-            yield f"- [{title(system)}]({page}): {system.claim.removeprefix('Exercise: ')}"
+            yield f"- [{title(system)}]({page}): {system.page_title.removeprefix('Exercise: ')}"
 
 
 def _documentation() -> Iterator[dict[str, Any]]:

@@ -84,7 +84,7 @@ def contents() -> list[dict[str, str]]:
         {
             "name": system.name,
             "chapter": f"{system.chapter}. {CHAPTERS[system.chapter]}",
-            "title": f"{title(system)}: {system.claim.removeprefix('Exercise: ')}",
+            "title": f"{title(system)}: {system.page_title.removeprefix('Exercise: ')}",
         }
         for system in filter(is_playable, list_systems())
     ]
@@ -123,7 +123,7 @@ def _data(system: BookSystem) -> dict[str, object]:
             data["picture"] = picture(played)
     for change in ("broken", "solution"):
         if system.has_file(change):
-            changed = _change(system.module(change), files)
+            changed = _change(system.import_file(change), files)
             data["change"] = {**changed, "story": _telling(system, change, stories)}
             data["changed"] = system.target(change)
     return data

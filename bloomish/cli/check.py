@@ -165,9 +165,9 @@ def check(
             raise click.UsageError("--against cannot be combined with --witness, --page or SQL.")
         if strict:
             raise click.UsageError("--against judges an upgrade; run `check --strict` separately.")
-        from bloomish.cli.upgrade_check import check_against
+        from bloomish.cli.upgrade_check import print_upgrade_check
 
-        return check_against(target, against, form, accept)
+        return print_upgrade_check(target, against, form, accept)
     if accept:
         raise click.UsageError("--accept is for an upgrade\n  help: add `--against OLD`")
     if target.coordinate and (witness or page is not None or dialect):

@@ -34,7 +34,7 @@ Stamps = dict[str, tuple[int, int] | None]
 """For each file, when it was saved and its size; None if it is missing."""
 
 
-def run_reloading(
+def run_with_hot_reload(
     target: TargetSpec,
     arguments: Sequence[str],
     data: str | None,

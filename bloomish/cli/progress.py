@@ -58,7 +58,7 @@ class ProgressLine:
         unfiltered_stream(sys.stderr).write(line)
         sys.stderr.flush()
 
-    async def follow(self, text: Callable[[], str]) -> None:
+    async def refresh_until_cancelled(self, text: Callable[[], str]) -> None:
         """Show the current `text` again and again, until this is cancelled."""
         import asyncio  # takes long to import, and `check` does not need it
 

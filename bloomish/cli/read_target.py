@@ -50,7 +50,7 @@ class ReadTarget:
     program: str | None = None
 
     @property
-    def is_given(self) -> bool:
+    def names_node_or_store(self) -> bool:
         """Whether some option names a node or a store."""
         return bool(self.cluster_file or self.node or self.store)
 
@@ -89,7 +89,7 @@ class ReadTarget:
         For a partitioned service, `--node` must name a group, unless `any_group` is set.
         """
         if self.store is None:
-            if not self.is_given:
+            if not self.names_node_or_store:
                 raise BloomishError(
                     "no node and no store is named",
                     cure="add `--cluster FILE`, `--node HOST:PORT` or `--store FILE`",

@@ -69,7 +69,7 @@ def repl(target: str | None, evaluator: str, seed: int, place: ReadTarget) -> in
 
     Exit status: 1 if the commands come from a pipe and one of them is wrong, else 0.
     """
-    if place.is_given:
+    if place.names_node_or_store:
         from bloomish.cli.attached_repl import open_attached_repl
 
         with open_attached_repl(replace(place, program=place.program or target)) as node:
@@ -100,7 +100,7 @@ def repl(target: str | None, evaluator: str, seed: int, place: ReadTarget) -> in
         Values(role.program.lattices, role.externals.lattices),
     )
     greeting = f"{role.program.name} on the {session.evaluator.name}"
-    return _run_repl_loop(greeting, session.names, session.execute_line)
+    return _run_repl_loop(greeting, session.collection_names, session.execute_line)
 
 
 def _run_repl_loop(greeting: str, names: Sequence[str], do: Callable[[str], None]) -> int:
@@ -190,7 +190,7 @@ class ReplSession:
         }
 
     @property
-    def names(self) -> list[str]:
+    def collection_names(self) -> list[str]:
         """Names of the collections, for completion."""
         return list(self._collections)
 

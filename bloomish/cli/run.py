@@ -241,10 +241,10 @@ def run(
     if reload:
         if on or any(text.endswith("=-") for text in feeds):
             raise BadOption("--reload needs nodes on this machine, and files for --feed")
-        from bloomish.cli.hot_reload import run_reloading
+        from bloomish.cli.hot_reload import run_with_hot_reload
 
         arguments = click.get_current_context().meta["arguments"]
-        return run_reloading(target, arguments, data, cluster_file, seconds)
+        return run_with_hot_reload(target, arguments, data, cluster_file, seconds)
     declared = roles_to_launch(target, data)
     with ProgressLine() as progress:
         times = TimeParser(time_zone, time_unit)
@@ -402,7 +402,7 @@ class _ClusterRun:
             self.output.print_message(f"the run could not be started: {fault}")
             return 1
         late = self.marks.late_by_input() | _late_row_counts(self.late_before, statuses)
-        for problem in _dropped(self.late_before, statuses):
+        for problem in _dropped_row_problems(self.late_before, statuses):
             self.output.print_problem(problem)
         self.output.print_summary(statuses, time.monotonic() - started, late)
         if self.signal:
@@ -451,7 +451,7 @@ class _ClusterRun:
         printing = [asyncio.ensure_future(self._print_output_rows(*watch)) for watch in watches]
         for hint in input_hint_lines(self.declared, self.is_typed):
             self.output.print_message(hint)
-        feeding = asyncio.ensure_future(self._feed_all(nodes))
+        feeding = asyncio.ensure_future(self._insert_file_inputs(nodes))
         showing = [asyncio.ensure_future(self._show_counters(cluster, feeding))]
         if self.is_typed:
             showing.append(asyncio.ensure_future(self._take_typed_rows(cluster, nodes)))
@@ -482,7 +482,7 @@ class _ClusterRun:
 
     # -- feeding
 
-    async def _feed_all(self, nodes: dict[str, RemoteNode]) -> None:
+    async def _insert_file_inputs(self, nodes: dict[str, RemoteNode]) -> None:
         ends = self._end_of_input()
 
         async def mark(number: int, has_ended: bool = False) -> None:
@@ -490,7 +490,7 @@ class _ClusterRun:
                 await insert_rows(risen.watermark, nodes, self.output.print_problem)
                 await insert_rows(risen.late, nodes, self.output.print_problem)
 
-        async def one_feed(number: int, input_file: Feed) -> bool:
+        async def insert_file_input(number: int, input_file: Feed) -> bool:
             holds_back = partial(self.marks.hold_if_late, number, self.output.print_message)
             to = input_file.selection
             jumps = InputOutlierFilter(self.declared, to.nodes[0], to.collection, self.max_jump)
@@ -506,7 +506,7 @@ class _ClusterRun:
                 return False
             return True
 
-        are_whole = all(await asyncio.gather(*starmap(one_feed, enumerate(self.feeds))))
+        are_whole = all(await asyncio.gather(*starmap(insert_file_input, enumerate(self.feeds))))
         if are_whole and self.marks.closes:
             await self._end_input(ends, nodes)
 
@@ -601,7 +601,9 @@ class _ClusterRun:
             if not sys.stderr.isatty():  # a terminal has the live counters
                 line = ProgressLine(self.evaluator)
                 ends.append(
-                    asyncio.ensure_future(line.follow(lambda: self._progress_text(feeding)))
+                    asyncio.ensure_future(
+                        line.refresh_until_cancelled(lambda: self._progress_text(feeding))
+                    )
                 )
         await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
         await _cancel_tasks(ends)
@@ -653,7 +655,7 @@ def _late_row_counts(before: Mapping[str, Status], after: Mapping[str, Status]) 
     return found
 
 
-def _dropped(before: Mapping[str, Status], after: Mapping[str, Status]) -> list[str]:
+def _dropped_row_problems(before: Mapping[str, Status], after: Mapping[str, Status]) -> list[str]:
     """Return the problems about rows that the nodes have dropped, and that no counter shows."""
     problems = []
     for name, status in after.items():

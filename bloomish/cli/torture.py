@@ -199,7 +199,9 @@ async def _await_with_progress(
     began = time.monotonic()
     with ProgressLine(evaluator) as line:
         showing = asyncio.create_task(
-            line.follow(lambda: f"seed {seed} has run for {time.monotonic() - began:.0f} s")
+            line.refresh_until_cancelled(
+                lambda: f"seed {seed} has run for {time.monotonic() - began:.0f} s"
+            )
         )
         try:
             return await running

@@ -13,7 +13,9 @@ from bloomish.runtime.operate.upgrade_preview import UpgradePreview, preview_upg
 from bloomish.targets.spec import TargetSpec
 
 
-def check_against(target: TargetSpec, old: str, form: str, accepted: Sequence[str] = ()) -> int:
+def print_upgrade_check(
+    target: TargetSpec, old: str, form: str, accepted: Sequence[str] = ()
+) -> int:
     """Print the report, and return the exit status."""
     if form not in ("text", "json"):
         raise click.UsageError("--against prints only text or json.")

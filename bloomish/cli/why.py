@@ -88,7 +88,7 @@ def explain_row(
     missing, or if `why-not` finds it present.
     """
     is_run = trace is not None or sim is not None
-    is_node = bool(place.cluster_file or place.store) if is_run else place.is_given
+    is_node = bool(place.cluster_file or place.store) if is_run else place.names_node_or_store
     if is_node + (trace is not None) + (sim is not None) != 1:
         raise BloomishError(
             "name one place to ask",

@@ -118,7 +118,7 @@ def test_six_processes(cart: demo.Cart) -> None:
     outcome = asyncio.run(demo.run_cart(cart, some, "auto", lambda acts: None))
     assert set(outcome.replicas) == set(demo.REPLICAS)
     assert all(replica.carts for replica in outcome.replicas.values())
-    assert outcome.agrees or not cart.must_agree
+    assert outcome.replicas_agree or not cart.must_agree
 
 
 @pytest.mark.campaign

@@ -104,7 +104,7 @@ def _table_of_contents() -> Iterator[str]:
     wide = max(len(system.name) for system in every)
     for chapter, inside in groupby(every, key=lambda system: system.chapter):
         yield f"{chapter}. {CHAPTERS[chapter]}"
-        yield from (f"  {system.name:<{wide}}  {system.claim}" for system in inside)
+        yield from (f"  {system.name:<{wide}}  {system.page_title}" for system in inside)
         yield ""
     yield "`bloomish book NAME` runs one of them."
 
@@ -147,7 +147,7 @@ def _play_stories_on_broken(system: BookSystem, player: Player, page: Path | Non
 
     Return whether one does.
     """
-    broken = system.module("broken")
+    broken = system.import_file("broken")
     click.echo(f"\nNow change one rule. {(broken.__doc__ or '').strip()}")
     click.echo(broken.DIFFERENCE.strip("\n"))
     cluster = cluster_of(system.target("broken"))
@@ -178,7 +178,7 @@ def _draw_run(page: Path | None, runs: Sequence[Played]) -> None:
 
 def _run_measurement(system: BookSystem) -> bool:
     """Print a measurement, and return whether it shows what the book claims."""
-    measured: Measured = system.module("measure").measure()
+    measured: Measured = system.import_file("measure").measure()
     click.echo("\nMeasured:")
     print_lines(measured.table_lines())
     return all(measured.claims.values())

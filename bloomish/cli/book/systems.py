@@ -53,7 +53,7 @@ class BookSystem:
         return self.folder / "README.md"
 
     @property
-    def claim(self) -> str:
+    def page_title(self) -> str:
         """What the book says, in one line: the title of the page."""
         return read_text(self.page).partition("\n")[0].removeprefix("# ")
 
@@ -73,7 +73,7 @@ class BookSystem:
         """Return `system.py` or `broken.py` as a TARGET that any command accepts."""
         return f"{PACKAGE}.{self.folder.parent.name}.{self.name}.{part}"
 
-    def module(self, part: str) -> ModuleType:
+    def import_file(self, part: str) -> ModuleType:
         """Import a file of the folder."""
         return import_module(self.target(part))
 
@@ -114,7 +114,7 @@ def find_system(name: str) -> BookSystem:
     near = [
         system_name
         for system_name, system in known.items()
-        if words in f"{system_name} {system.claim}".lower()
+        if words in f"{system_name} {system.page_title}".lower()
     ]
     near = near[:5] or difflib.get_close_matches(name, known, 3, cutoff=0.5)
     meant = f"did you mean {' or '.join(near)}? " if near else ""

@@ -82,7 +82,7 @@ class CartRun:
         return {session for replica in self.replicas.values() for session in getattr(replica, what)}
 
     @property
-    def agrees(self) -> bool:
+    def replicas_agree(self) -> bool:
         """Whether all replicas hold the same carts and receipts."""
         return not self.diverged_sessions("carts") and not self.diverged_sessions("receipts")
 

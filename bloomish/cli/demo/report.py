@@ -159,7 +159,7 @@ def message_cost_text(outcomes: Sequence[CartRun]) -> str:
     head = f"{'':30}{'messages per action':>21}   replicas"
     lines = [_section_title(5, "The price"), head]
     for outcome in outcomes:
-        word = "[green]agree[/green]" if outcome.agrees else "[red]disagree[/red]"
+        word = "[green]agree[/green]" if outcome.replicas_agree else "[red]disagree[/red]"
         lines.append(f"{outcome.cart.name:30}{outcome.sent / outcome.actions:>21.1f}   {word}")
     lines += ["", "`python -m benchmarks coordination` measures how fast they are."]
     return "\n".join(lines)

@@ -126,7 +126,7 @@ def test_the_broken_program_violates_the_claim(system: BookSystem) -> None:
         for steps in [tuple(step for step in story.steps if not step.verb)]
         for failure in play(replace(story, steps=steps), cluster).failures
     )
-    assert system.module("broken").BREAKS in failures
+    assert system.import_file("broken").BREAKS in failures
 
 
 @pytest.mark.parametrize("path", STORIES, ids=lambda path: f"{path.parent.name}-{path.stem}")
@@ -221,7 +221,7 @@ def test_each_chapter_has_a_system_that_runs_on_real_processes() -> None:
 def test_the_contents_name_every_system(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["book"]) == 0
     printed = capsys.readouterr().out
-    assert all(system.name in printed and system.claim in printed for system in SYSTEMS)
+    assert all(system.name in printed and system.page_title in printed for system in SYSTEMS)
 
 
 def test_a_wrong_name_is_corrected() -> None:
