@@ -10,7 +10,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.json import to_json
 from bloomish.ir.limits import tick_values
-from bloomish.ir.service import Written, is_source
+from bloomish.ir.service import Written, is_uncompiled_service
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.elaborate import Compiled
 from bloomish.targets.external_lookup import find_external
@@ -23,7 +23,7 @@ def with_compiled_services(target: Target) -> Target:
 
     A partitioned service becomes a role for each of its groups.
     """
-    if not any(is_source(compiled.program) for compiled in target.programs):
+    if not any(is_uncompiled_service(compiled.program) for compiled in target.programs):
         return target
     if target.spec.coordinate and not all(compiled.program.service for compiled in target.programs):
         raise BloomishError(
@@ -62,7 +62,7 @@ def _programs_by_role(service: Compiled, role: str) -> dict[str, Compiled]:
 
     Only a partitioned service gives more than one role.
     """
-    if service.program.service is None or not is_source(service.program):
+    if service.program.service is None or not is_uncompiled_service(service.program):
         return {role: service}
     from bloomish.analysis.services.plan import plan_service
 

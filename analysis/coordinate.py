@@ -50,7 +50,7 @@ from bloomish.analysis.result import Report, Verdict
 from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.notebook_display import Displayed
-from bloomish.ir.service import is_source
+from bloomish.ir.service import is_uncompiled_service
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.targets.spec import TargetSpec
 
@@ -131,7 +131,7 @@ def make_request(mechanism: str, log: LogKind, shards: int) -> PlanRequest:
 
 def coordinate_deployment(deployed: CompiledCluster, request: PlanRequest) -> Coordinated:
     """Insert coordination into a deployment.  The request may hold what a store has."""
-    if any(is_source(role.program) for role in deployed.deployment.roles):
+    if any(is_uncompiled_service(role.program) for role in deployed.deployment.roles):
         return _coordinate_services(deployed)
     start = analyse_deployment(deployed)
     if start.report.status and not solver_version():

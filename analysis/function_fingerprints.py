@@ -24,7 +24,7 @@ from uuid import UUID
 
 from bloomish import ir
 from bloomish.ir.externals import Externals
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import walk_expressions
 
 PURE_MODULES = frozenset(
     "base64 binascii bisect calendar collections datetime decimal enum fractions functools hashlib "
@@ -64,7 +64,11 @@ def fingerprint_functions(programs: Iterable[tuple[ir.Program, Externals | None]
 
 
 def _called_externals(program: ir.Program, externals: Externals) -> Iterator[tuple[str, object]]:
-    parts = (part for rule in program.rules for part in walk(rule)) if program.functions else ()
+    parts = (
+        (part for rule in program.rules for part in walk_expressions(rule))
+        if program.functions
+        else ()
+    )
     names = {part.function for part in parts if isinstance(part, ir.Call)}
     yield from ((name, externals.functions.get(name)) for name in sorted(names))
     yield from (

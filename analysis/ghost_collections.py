@@ -14,7 +14,7 @@ from operator import or_
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import walk_expressions
 
 
 def without_ghosts(target: ir.Program | ir.Deployment) -> ir.Program | ir.Deployment:
@@ -97,6 +97,6 @@ def _program_without_ghosts(program: ir.Program, wires: set[str]) -> ir.Program:
 
 
 def _collections_read_by(rule: ir.Rule) -> set[str]:
-    sizes = (part.of for part in walk(rule) if isinstance(part, ir.Size))
+    sizes = (part.of for part in walk_expressions(rule) if isinstance(part, ir.Size))
     atoms = (part.collection for part in rule.body if isinstance(part, ir.Atom))
     return {*atoms, *(name for name in sizes if isinstance(name, str))}

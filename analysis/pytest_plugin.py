@@ -65,14 +65,14 @@ def _check_report(target: Any, replicas: int) -> Report:
     from bloomish.analysis.checking import check, load_for_analysis
     from bloomish.analysis.services.plan import plan_service
     from bloomish.ir.externals import Externals
-    from bloomish.ir.service import is_source
+    from bloomish.ir.service import is_uncompiled_service
     from bloomish.notation.elaborate import Compiled
 
     report = check(target, replicas)
     source = load_for_analysis(target)
     verdicts = list(report.verdicts)
     for role, (program, externals) in zip(report.replicas, source.programs, strict=False):
-        if is_source(program):
+        if is_uncompiled_service(program):
             plan = plan_service(Compiled(program, externals or Externals()))
             verdicts = [verdict for verdict in verdicts if verdict.role != role]
             verdicts += (

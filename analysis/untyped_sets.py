@@ -9,7 +9,7 @@ from bloomish.checks.expression_types import TypeMismatch
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_relations import type_of_constant
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.walk import atoms_of, walk
+from bloomish.ir.walk import atoms_of, walk_expressions
 from bloomish.lattices.composed_types import expand, has_any, leaf_types
 
 
@@ -26,7 +26,7 @@ def may_store_set_in_any(
         if loose:
             for rule in rules:
                 types = checker.infer_variable_types(rule)
-                parts = ((i, expr) for i in loose for expr in walk(rule.args[i]))
+                parts = ((i, expr) for i in loose for expr in walk_expressions(rule.args[i]))
                 given += (
                     (i, checker.type_of(arg, types)) for i, arg in parts if isinstance(arg, ir.Expr)
                 )

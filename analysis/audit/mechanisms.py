@@ -17,7 +17,7 @@ from bloomish.analysis.audit.effects import Arrival, Effect, Rules
 from bloomish.analysis.audit.messages import Message
 from bloomish.analysis.audit.needs import NotUnderstood
 from bloomish.ir.origins import DELIVERY
-from bloomish.ir.walk import atoms_of, walk
+from bloomish.ir.walk import atoms_of, walk_expressions
 from bloomish.notation.printer_layout import INSERTED
 
 QUEUE = "local order"
@@ -171,7 +171,9 @@ class Mechanisms:
         """Return whether a queue keeps an arrival's rows where a crash loses them."""
         label = ir.Const(arrival.name)
         rules = self.programs[arrival.role].rules
-        return any(label in walk(rule) for rule in rules if rule.head.endswith(".volatile"))
+        return any(
+            label in walk_expressions(rule) for rule in rules if rule.head.endswith(".volatile")
+        )
 
     def has_module(self, role: str, source: str) -> bool:
         """Return whether a coordinated role embeds a class of `programs/log`."""

@@ -10,7 +10,7 @@ from functools import cached_property
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
-from bloomish.ir.variable_binding import assignments
+from bloomish.ir.variable_binding import possible_assignments
 from bloomish.ir.walk import conjuncts, mentions, variables_of
 
 CLOCKS = (ir.Random, ir.Now, ir.TickNumber)
@@ -103,7 +103,7 @@ def _stores_clock_or_random(unit: RuleNode) -> bool:
         value
         for condition in unit.conditions
         for part in conjuncts(condition.test)
-        for _, value in assignments(part)
+        for _, value in possible_assignments(part)
     ]
     return any(value is not None and mentions(value, *CLOCKS) for value in values)
 

@@ -31,7 +31,7 @@ def lattice_merge_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
         part for index, part in enumerate(unit.body) if index not in {use.index for use in own}
     )
     names = " and ".join(node.columns[number].name for number in node.lattices)
-    without = "".join(f", without `{TextWriter().literal(use.atom)}`" for use in own)
+    without = "".join(f", without `{TextWriter().format_literal(use.atom)}`" for use in own)
     yield Fix(
         "rewrite",
         f"merge with `<=`{without}: {names} of {node.collection.name} then merges all rows, in "

@@ -77,7 +77,7 @@ def scalar_near(name: str, point: Fraction) -> object:
     scalar = BY_NAME[name]
     try:
         if scalar.cls is Decimal:
-            return scalar.normal(EXACT.scaleb(round(point * 10**6), -6))
+            return scalar.normalise(EXACT.scaleb(round(point * 10**6), -6))
         return scalar.of_number(round(point))
     except (ValueError, OverflowError):
         return scalar.example(0)

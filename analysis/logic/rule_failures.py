@@ -22,7 +22,7 @@ from bloomish.analysis.logic.formulas import (
 from bloomish.analysis.logic.values import has_order_preserving_encoding
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.checks.type_relations import BOOL, FLOAT, INT
-from bloomish.ir.variable_binding import assignments, generated_variables
+from bloomish.ir.variable_binding import generated_variables, possible_assignments
 from bloomish.ir.walk import child_expressions
 from bloomish.lattices.plain_methods import plain_methods
 
@@ -46,7 +46,7 @@ def failure_formula(encoder: RuleEncoder, rule: ir.Rule, moment: EvaluationConte
         if isinstance(literal, ir.Each):
             sources |= dict.fromkeys(generated_variables(literal) - in_rows, literal.source)
         elif isinstance(literal, ir.Condition) and holds[place].text == "true":
-            for name, value in assignments(literal.test):
+            for name, value in possible_assignments(literal.test):
                 if name not in in_rows:
                     sources.setdefault(name, value)
 

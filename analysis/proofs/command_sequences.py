@@ -17,7 +17,7 @@ from bloomish.analysis.proofs.normal_form import Place, protocol_interference, s
 from bloomish.analysis.proofs.protocol_promises import SUBMITTED, embedded_name, is_shipped
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.ir import transform
-from bloomish.ir.walk import atoms_of, conjuncts, mentions, walk
+from bloomish.ir.walk import atoms_of, conjuncts, mentions, walk_expressions
 
 
 def is_ordered(place: Place) -> bool:
@@ -129,7 +129,11 @@ def _shard_route(box: Place, rule: ir.Rule) -> _ShardRoute | None:
     for test in reversed([*_rule_conditions(rule)]):
         match test:
             case ir.Binary("==", choice, ir.Const(int(shard))):
-                key = [*dict.fromkeys(expr for expr in walk(choice) if isinstance(expr, ir.Var))]
+                key = [
+                    *dict.fromkeys(
+                        expr for expr in walk_expressions(choice) if isinstance(expr, ir.Var)
+                    )
+                ]
                 local = is_volatile(rule) or mentions(choice, ir.Here, ir.Size)
                 if key and all(variable in command for variable in key) and not local:
                     items = tuple(map(command.index, key))
@@ -151,7 +155,9 @@ def _shard_function_fingerprint(box: Place, choice: ir.Expr, key: Sequence[ir.Va
     """
     names: dict[ir.Expr, ir.Expr] = {variable: ir.Var(str(i)) for i, variable in enumerate(key)}
     functions = box.role.checker.schema.functions
-    called = (functions[expr.function] for expr in walk(choice) if isinstance(expr, ir.Call))
+    called = (
+        functions[expr.function] for expr in walk_expressions(choice) if isinstance(expr, ir.Call)
+    )
     sources = [
         (function.path, function.span.line, box.role.name * ("<locals>" in function.path))
         for function in called

@@ -18,7 +18,7 @@ from bloomish.analysis.proofs.protocol_promises import is_shipped
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.checks.type_relations import INT
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import atoms_of, mentions, walk
+from bloomish.ir.walk import atoms_of, mentions, walk_expressions
 
 
 def no_conflict_claims(places: Iterable[Place]) -> Iterator[Claim]:
@@ -184,7 +184,7 @@ def _nested_items(value: ir.Expr | None) -> list[ir.Expr]:
 
 def _is_determined_by(value: ir.Expr | None, known: Set[ir.Expr]) -> bool:
     """Return whether the values of the expressions `known` determine `value`."""
-    parts = walk(value) if value and value not in known else ()
+    parts = walk_expressions(value) if value and value not in known else ()
     return all(part in known for part in parts if isinstance(part, (ir.Var, ir.Wild)))
 
 

@@ -19,7 +19,7 @@ from bloomish.analysis.proofs.protocol_promises import covers_rule
 from bloomish.checks.type_relations import INT
 from bloomish.ir import transform
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import atoms_of, mentions, variables_of, walk
+from bloomish.ir.walk import atoms_of, mentions, variables_of, walk_expressions
 
 
 class RewrittenNormalForm(NormalForm):
@@ -279,7 +279,9 @@ def _rewrite_keep_maximum(table: Place) -> None:
         for atom in _current_tick_atoms(rule):
             used = [i for i, arg in enumerate(atom.args) if arg != ir.Wild()]
             args = tuple(atom.args[i] for i in used)
-            best = [arg for arg in args if arg in sides and [*walk(rule)].count(arg) == 2]
+            best = [
+                arg for arg in args if arg in sides and [*walk_expressions(rule)].count(arg) == 2
+            ]
             if atom.collection == table.name and len(best) == 1 and are_distinct_variables(args):
                 if has_order_preserving_encoding(table.types[atom.args.index(best[0])]):
                     columns = [table.collection.columns[i] for i in used]
@@ -377,7 +379,9 @@ def _rewrite_cursor_join(at: Place) -> None:
     # So put that constant in place of the variable.
     if len(at.facts) == 1 and not others:
         key = zip(rule.args[:-1], at.facts[0], strict=False)
-        copied = {arg: ir.Const(value) for arg, value in key if [*walk(rule)].count(arg) == 2}
+        copied = {
+            arg: ir.Const(value) for arg, value in key if [*walk_expressions(rule)].count(arg) == 2
+        }
         rule = _substitute(rule, {arg: copied[arg] for arg in copied if isinstance(arg, ir.Var)})
     body = sorted(
         dict.fromkeys(_current_tick_atoms(rule)), key=lambda atom: atom.collection != at.name
@@ -480,7 +484,7 @@ def _is_cursor_initialization(at: Place, rule: ir.Rule, own: ir.Atom, row: ir.At
     return (
         (rule.op == "<+" and absent in rule.body and isinstance(rule.args[-1], ir.Const))
         and all(a == b or type(a) is type(b) is ir.Var for a, b in zip(own.args[:-1], absent.args))  # noqa: B905
-        and all(isinstance(part, (ir.Var, ir.Const, ir.Wild)) for part in walk(rule))
+        and all(isinstance(part, (ir.Var, ir.Const, ir.Wild)) for part in walk_expressions(rule))
         and len(_current_tick_atoms(rest)) == len(rest.body)
         and (is_asked or all(place.kind in ("const", "roster") for place in at.role.read(rest)))
     )

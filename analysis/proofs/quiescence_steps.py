@@ -37,7 +37,7 @@ from bloomish.analysis.proofs.syntactic_monotonicity import (
 from bloomish.analysis.proofs.tick_encoding import SymbolicNode, SymbolicTick
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.checks.type_relations import ADDRESS
-from bloomish.ir.walk import atoms_of, walk
+from bloomish.ir.walk import atoms_of, walk_expressions
 
 
 class QuiescentMessages:
@@ -162,7 +162,7 @@ def _only_copies(role: NormalRole, rule: ir.Rule, atom: ir.Atom) -> bool:
         if (
             rule.op == "<-"
             or not isinstance(cell, ir.Var)
-            or [*walk(rule)].count(cell) > 1 + copies
+            or [*walk_expressions(rule)].count(cell) > 1 + copies
         ):
             return False
     return source.kind != "periodic" or is_ignored(rule, atom.args[0])

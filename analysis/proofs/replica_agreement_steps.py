@@ -28,7 +28,7 @@ from bloomish.analysis.proofs.verdict_steps import Sources, ends_empty
 from bloomish.analysis.shipped_programs import is_library_file
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.checks.snapshot_coverage import log_dependents
-from bloomish.ir.walk import atoms_of, mentions, uses_choose, walk
+from bloomish.ir.walk import atoms_of, mentions, uses_choose, walk_expressions
 from bloomish.programs.log.interface import LOCAL_ORDER
 
 SKIPPED = "a replica that catches up by snapshot skips some of its events"
@@ -221,7 +221,7 @@ def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
             return None
         if columns and uses_choose(rule):
             return None
-        parts = [*walk(rule)]
+        parts = [*walk_expressions(rule)]
         read = addresses(head, rule)
         copied = [rule.args[i] for _, i in columns]
         if parts.count(ir.Here()) != (read + copied).count(ir.Here()):

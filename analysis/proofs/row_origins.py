@@ -41,7 +41,7 @@ from bloomish.analysis.proofs.syntactic_monotonicity import broadcast_target_rol
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.checks.type_relations import ADDRESS, INT, STR
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import mentions, walk
+from bloomish.ir.walk import mentions, walk_expressions
 from bloomish.lattices.composed_types import has_any
 
 State = Callable[[Place], SymbolicRelation]
@@ -499,7 +499,7 @@ def _may_be_none(place: Place, column: int) -> bool:
                 strict=True,
             )
             sources = {arg: (read, j) for atom, read in atoms for j, arg in enumerate(atom.args)}
-            for part in walk(rule.args[i]):
+            for part in walk_expressions(rule.args[i]):
                 if isinstance(part, ir.Var) and part in sources:
                     below, j = sources[part]
                     found += [(below, j)] if is_totally_ordered_lattice(below.types[j]) else []

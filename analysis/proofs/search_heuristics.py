@@ -23,7 +23,7 @@ from bloomish.analysis.proofs.normal_form import (
     slice_of,
 )
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import atoms_of, mentions, walk
+from bloomish.ir.walk import atoms_of, mentions, walk_expressions
 
 RULES = 40
 """The maximum number of rules in one question."""
@@ -235,7 +235,7 @@ def _is_total(place: Place, column: int, depth: int = 3) -> bool:
         if arg in [*_aggregates(rule, "count", "sum", "avg")]:
             if not all(read.constant for read in place.role.read(rule)):
                 return True
-        elif isinstance(arg, ir.Var) and [*walk(rule)].count(arg) == 2:
+        elif isinstance(arg, ir.Var) and [*walk_expressions(rule)].count(arg) == 2:
             for atom, read in zip(atoms_of(rule), place.role.read(rule), strict=True):
                 if arg in atom.args and read.is_view and _tests_nothing(rule):
                     if _is_total(read, atom.args.index(arg), depth - 1):
@@ -301,5 +301,5 @@ def _is_atom_of_head(atom: ir.Atom, rule: ir.Rule) -> bool:
 
 
 def _comparison_operands(rule: ir.Rule, *ops: str) -> Iterator[tuple[ir.Expr, ir.Expr]]:
-    found = walk(rule) if mentions(rule, ir.Binary) else ()
+    found = walk_expressions(rule) if mentions(rule, ir.Binary) else ()
     return ((arg.left, arg.right) for arg in found if isinstance(arg, ir.Binary) and arg.op in ops)

@@ -21,7 +21,7 @@ from bloomish.checks.expression_types import TypeMismatch
 from bloomish.checks.monotonicity import MonotonicityChecker, Uncertainty, lattice_positions
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.variable_binding import UnboundVariables, is_positive
-from bloomish.ir.walk import atoms_of, group_by_columns, mentions, uses_choose, walk
+from bloomish.ir.walk import atoms_of, group_by_columns, mentions, uses_choose, walk_expressions
 
 
 class MonotoneRule(NamedTuple):
@@ -202,7 +202,9 @@ def _completeness_evidence(
 
 def is_ignored(rule: ir.Rule, arg: ir.Expr) -> bool:
     """Return whether an argument is `_`, or a variable that occurs only once in the rule."""
-    return arg == ir.Wild() or (isinstance(arg, ir.Var) and [*walk(rule)].count(arg) == 1)
+    return arg == ir.Wild() or (
+        isinstance(arg, ir.Var) and [*walk_expressions(rule)].count(arg) == 1
+    )
 
 
 def broadcast_target_role(role: NormalRole, rule: ir.Rule) -> str:
@@ -211,7 +213,7 @@ def broadcast_target_role(role: NormalRole, rule: ir.Rule) -> str:
     The address must come from that role's roster, and the rule must use it for nothing else.
     """
     to = rule.args[0]
-    alone = isinstance(to, ir.Var) and [*walk(rule)].count(to) == 2
+    alone = isinstance(to, ir.Var) and [*walk_expressions(rule)].count(to) == 2
     if not alone or uses_choose(rule) or mentions(rule, ir.Random):
         return ""
     named = (

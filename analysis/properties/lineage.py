@@ -14,7 +14,7 @@ from bloomish import ir
 from bloomish.analysis.analysis_graph import SOURCES, AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.modes import CONST, SEQ, Mode
 from bloomish.analysis.proofs.protocol_promises import ONE_SLOT
-from bloomish.ir.walk import variables_of, walk
+from bloomish.ir.walk import variables_of, walk_expressions
 from bloomish.lattices.composed_types import is_chain
 
 Columns = Mapping[int, frozenset[int]]
@@ -52,7 +52,11 @@ class Lineage:
     def clock_expressions(self, unit: RuleNode) -> tuple[str, ...]:
         """Return the clock expressions in a rule: `now()`, `random()`, `tick_number()`."""
         if unit.id not in self._clocks:
-            kinds = {type(part) for node in (*unit.rule.args, *unit.body) for part in walk(node)}
+            kinds = {
+                type(part)
+                for node in (*unit.rule.args, *unit.body)
+                for part in walk_expressions(node)
+            }
             self._clocks[unit.id] = tuple(name for kind, name in CLOCKS.items() if kind in kinds)
         return self._clocks[unit.id]
 

@@ -338,7 +338,7 @@ def add_to_picture(picture: Picture, services: Sequence[Explained]) -> Picture:
             id = _operation_id(services, service, name)
             declared = written.collections[name]
             explanation = classes.get(name)
-            rules = written.rules_of(name) if explanation else footprints.rules[name]
+            rules = written.operation_rules(name) if explanation else footprints.rules[name]
             source = [rule.span.text or rule_text(rule) for rule in rules]
             shown = "\n".join([declared.span.text or collection_text(declared), *source])
             shape, word = (

@@ -68,7 +68,7 @@ class AnswerCache:
     def _digest_of_operation(self, name: str) -> str:
         written = self._footprints.written
         operation = written.operations[name]
-        rules = written.rules_of(name)
+        rules = written.operation_rules(name)
         parts = (candidate for candidate in written.collections if candidate.startswith(f"{name}."))
         read = (atom.collection for rule in rules for atom in atoms_of(rule))
         names = (name, *parts, *read, *(rule.head for rule in rules))

@@ -280,7 +280,7 @@ class SymbolicWrites:
         machine = self.machine
         clauses = [*map(self._write_clause, self.changes)]
         earlier = machine.encode_table(self.name, self.state).changed
-        is_plain = not self.setting and not machine.written.merges(self.name)
+        is_plain = not self.setting and not machine.written.has_lattice_columns(self.name)
         if earlier is None or not is_plain or any(clause.variables for clause in clauses):
             return None
         keys = [*map(self._key_terms, clauses)]

@@ -8,7 +8,7 @@ from bloomish import ir
 from bloomish.analysis.services.footprints import Footprints
 from bloomish.analysis.services.prover import PairQuestion
 from bloomish.ir.service import REFUSE, part_name
-from bloomish.ir.walk import atoms_of, walk
+from bloomish.ir.walk import atoms_of, walk_expressions
 
 SHOWN = 2
 """How many rules of each operation a cause names."""
@@ -96,7 +96,7 @@ def _uninterpreted_parts(footprints: Footprints, rules: list[ir.Rule]) -> tuple[
     """Return the parts of some rules that a proof treats as unknown."""
     found = [f"the recursion of {rule.head}" for rule in rules if rule.head in footprints.recursive]
     for rule in rules:
-        for node in walk(rule):
+        for node in walk_expressions(rule):
             match node:
                 case ir.Call(name):
                     found.append(f"the function `{name}`")

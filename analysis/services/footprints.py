@@ -17,7 +17,7 @@ from bloomish.checks.expression_types import COMPARISONS
 from bloomish.checks.stratification import compute_strata
 from bloomish.ir.service import DUE, REFUSE, Write, Written, part_name
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import atoms_of, walk
+from bloomish.ir.walk import atoms_of, walk_expressions
 
 Polarities = frozenset[tuple[str, int]]
 """Pairs `(table, sign)`.  The sign is 1 if new rows in the table can add rows to a result, and -1
@@ -192,7 +192,7 @@ class Footprints:
         """Return the footprint of an operation."""
         changes: dict[str, list[WriteRule]] = {}
         signs: set[tuple[str, int]] = set()
-        for rule in self.written.rules_of(operation):
+        for rule in self.written.operation_rules(operation):
             if (change := self._as_write_rule(operation, rule)) is not None:
                 changes.setdefault(change.table, []).append(change)
                 signs |= self._both_polarities(atom.collection for atom in atoms_of(change.rule))
@@ -225,7 +225,7 @@ class Footprints:
         )
 
     def _as_write_rule(self, operation: str, rule: ir.Rule) -> WriteRule | None:
-        if (write := self.written.write_of(rule)) is None:
+        if (write := self.written.table_write_of_rule(rule)) is None:
             return None
         table, kind = write
         blind = blind_delete_body(self.written, rule) if kind == "drop" else None
@@ -246,7 +246,7 @@ class Footprints:
         running = {
             change.rule.name: change.rule for table_changes in changes for change in table_changes
         }
-        return [running.get(rule.name, rule) for rule in self.written.rules_of(operation)]
+        return [running.get(rule.name, rule) for rule in self.written.operation_rules(operation)]
 
     def depends_on_stored_row(self, change: WriteRule) -> bool:
         """Return whether a write depends on the stored row.
@@ -314,7 +314,7 @@ class Footprints:
                 isinstance(node, (ir.Var, ir.Wild, ir.Const))
                 or (isinstance(node, ir.Binary) and node.op in COMPARISONS)
                 for rule in rules
-                for node in walk(rule)
+                for node in walk_expressions(rule)
             )
         )
 

@@ -4,7 +4,12 @@ from __future__ import annotations
 
 from bloomish import ir
 from bloomish.ir.service import Written
-from bloomish.ir.variable_binding import as_assignment, generated_variables, is_positive, ranges
+from bloomish.ir.variable_binding import (
+    as_assignment,
+    generated_variables,
+    is_positive,
+    ranges_over_rows,
+)
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.plain_methods import ENUMERATED
 
@@ -45,7 +50,9 @@ def _variables_determined_by_key(
 ) -> tuple[set[str], list[ir.Literal]]:
     """Return the variables that the key determines, and the literals that have several matches."""
     known = {arg.name for arg in rule.args[:size] if isinstance(arg, ir.Var)}
-    return key_closure(written, rule, known, [literal for literal in rule.body if ranges(literal)])
+    return key_closure(
+        written, rule, known, [literal for literal in rule.body if ranges_over_rows(literal)]
+    )
 
 
 def key_closure(

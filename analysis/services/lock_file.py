@@ -111,7 +111,11 @@ def _may_have_outdated_class(service: Written) -> bool:
     """
     for name, operation in service.operations.items():
         answer = part_name(name, ANSWER)
-        if operation.kind != "query" and answer in service.collections and service.merges(answer):
+        if (
+            operation.kind != "query"
+            and answer in service.collections
+            and service.has_lattice_columns(answer)
+        ):
             return True
     drops = (rule for rule in service.program.rules if rule.op == "<-")
     return any(map(partial(filters_its_keys, service), drops))

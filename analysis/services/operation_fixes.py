@@ -22,7 +22,7 @@ from bloomish.ir.column_updates import updated_row_key
 from bloomish.ir.service import Written
 from bloomish.ir.text import expr_text
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import walk_expressions
 
 SECONDS = 10.0
 """The bound that a fix proposes for a stale table."""
@@ -175,13 +175,13 @@ class OperationFixes:
         name = explanation.operation.name
         for invariant in explanation.invariants:
             yield f"the invariant {invariant}", Prover(written, without | {invariant})
-        own = written.rules_of(name)
+        own = written.operation_rules(name)
         for gone in explanation.rules:
             if gone.name not in explanation.operation.rules:
                 continue
             kept = [rule for rule in own if rule.span != gone.span]
             # Without writes, making the operation free gains nothing.
-            if any(map(written.write_of, kept)):
+            if any(map(written.table_write_of_rule, kept)):
                 program = _with_rules(written, name, kept)
                 yield f"the rule in line {gone.span.line}", Prover(Written(program), without)
 
@@ -225,13 +225,13 @@ def with_column_updates(service: Written, name: str) -> tuple[ir.Program, str] |
     """
     rules = {
         rule.name: other
-        for rule in service.rules_of(name)
+        for rule in service.operation_rules(name)
         if (other := _as_column_update(service, rule))
     }
     if not rules:
         return None
     refusals = [missing_row_refusal(rule, name) for rule in rules.values()]
-    own = [rules.get(rule.name, rule) for rule in service.rules_of(name)]
+    own = [rules.get(rule.name, rule) for rule in service.operation_rules(name)]
     program = _with_rules(service, name, [*own, *refusals])
     heads = (f"`{_head_text(rule)}` in line {rule.span.line}" for rule in rules.values())
     return program, f"write {' and '.join(heads)}, which refuses a missing row"
@@ -246,10 +246,10 @@ def _head_text(rule: ir.Rule) -> str:
 
 def _as_column_update(service: Written, rule: ir.Rule) -> ir.Rule | None:
     """Return a `<+-` as a `set`, if it reads the old row only to copy some of its columns."""
-    if rule.op != "<+-" or rule.sets or service.merges(rule.head):
+    if rule.op != "<+-" or rule.sets or service.has_lattice_columns(rule.head):
         return None
     size = service.key_size(rule.head)
-    uses = Counter(walk(rule))
+    uses = Counter(walk_expressions(rule))
     for atom in filter(is_positive, rule.body):
         if atom.collection == rule.head and atom.args[:size] == rule.args[:size]:
             columns = service.collections[rule.head].columns

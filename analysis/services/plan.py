@@ -23,7 +23,7 @@ from bloomish.analysis.services.lock_file import (
     service_digest,
 )
 from bloomish.analysis.services.stale_reads import stale_reads, stale_writes
-from bloomish.ir.service import Written, is_source
+from bloomish.ir.service import Written, is_uncompiled_service
 from bloomish.notation.elaborate import Compiled
 
 if TYPE_CHECKING:
@@ -104,7 +104,7 @@ def lock_files_of_services(programs: Iterable[Compiled]) -> dict[Path, str]:
     """Return the lock files of the services among some programs, including unsaved ones."""
     entries: dict[Path, dict[str, Any]] = {}
     for service in programs:
-        if is_source(service.program) and (file := lock_file_path(service.program)):
+        if is_uncompiled_service(service.program) and (file := lock_file_path(service.program)):
             entry = lock_file_entry(service, plan_service(service).decisions)
             entries.setdefault(file, {})[service.program.name] = entry
     return {file: lock_file_text(services) for file, services in entries.items()}

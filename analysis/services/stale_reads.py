@@ -21,7 +21,11 @@ def stale_writes(service: Written, operation: str) -> list[str]:
 
     If there are any, the operation is ordered.
     """
-    written = {write[0] for write in map(service.write_of, service.rules_of(operation)) if write}
+    written = {
+        write[0]
+        for write in map(service.table_write_of_rule, service.operation_rules(operation))
+        if write
+    }
     return [table for table, _ in service.service.stale if table in written]
 
 
@@ -30,13 +34,13 @@ def stale_reads(service: Written, operation: str) -> dict[str, float]:
     declared = service.operations[operation]
     if declared.kind not in ("operation", "query") or stale_writes(service, operation):
         return {}
-    rules = service.rules_of(operation)
+    rules = service.operation_rules(operation)
     read = _base_tables(service, rules, rules)
     if declared.kind == "operation":
         results = (
             rule
             for rule in rules
-            if service.write_of(rule) or rule.head == part_name(operation, ANSWER)
+            if service.table_write_of_rule(rule) or rule.head == part_name(operation, ANSWER)
         )
         read -= _base_tables(service, rules, results)
     return {table: seconds for table, seconds in service.service.stale if table in read}
@@ -92,7 +96,7 @@ def unbounded_permissions(service: Written, skip_ignored: bool = False) -> dict[
 
 def writes_table(service: Written, operation: str, table: str) -> bool:
     """Return whether an operation writes a table."""
-    written = map(service.write_of, service.rules_of(operation))
+    written = map(service.table_write_of_rule, service.operation_rules(operation))
     return any(write and write[0] == table for write in written)
 
 
@@ -102,7 +106,7 @@ def _permission_tables(service: Written, query: str, skip_ignored: bool) -> set[
     Only its `refuse` rules count, with the scratches that they read.  A table that only gives the
     room of a message holds no permissions.
     """
-    own = service.rules_of(query)
+    own = service.operation_rules(query)
     refusals = [rule for rule in own if rule.head == part_name(query, REFUSE)]
     if skip_ignored:
         refusals = [rule for rule in refusals if not is_ignored("unbounded-revocation", rule.span)]

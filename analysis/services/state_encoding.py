@@ -263,7 +263,7 @@ class ServiceEncoder:
 
     def is_read_by_key(self, name: str) -> bool:
         """Return whether a table has the translation of `key_encoding.py`."""
-        is_plain = name not in self.written.counters and not self.written.merges(name)
+        is_plain = name not in self.written.counters and not self.written.has_lattice_columns(name)
         return self._by_key and is_plain and bool(self.footprints.values(name))
 
     def table_from_columns(self, has: Function, columns: Mapping[int, Function]) -> SymbolicTable:

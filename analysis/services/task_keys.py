@@ -11,9 +11,9 @@ from collections.abc import Iterator
 
 from bloomish import ir
 from bloomish.ir.diagnostics import Diagnostic
-from bloomish.ir.service import DUE, ID, Written, is_scheduled, part_name
-from bloomish.ir.variable_binding import assignments, is_positive
-from bloomish.ir.walk import conjuncts, mentions, variables_of, walk
+from bloomish.ir.service import DUE, ID, Written, is_timer_or_task, part_name
+from bloomish.ir.variable_binding import is_positive, possible_assignments
+from bloomish.ir.walk import conjuncts, mentions, variables_of, walk_expressions
 
 Causes = dict[tuple[str, int], tuple[str, str]]
 """Maps `(collection, column)` to the unstable value that the column may hold, and to the timer or
@@ -42,8 +42,10 @@ def unstable_key_warnings(service: Written, operation: ir.Operation) -> Iterator
 
 
 def _unstable_columns(service: Written) -> Causes:
-    scheduled = [name for name, operation in service.operations.items() if is_scheduled(operation)]
-    owners = {rule.name: name for name in scheduled for rule in service.rules_of(name)}
+    scheduled = [
+        name for name, operation in service.operations.items() if is_timer_or_task(operation)
+    ]
+    owners = {rule.name: name for name in scheduled for rule in service.operation_rules(name)}
     causes: Causes = {(part_name(name, ID), 0): ("the id", name) for name in scheduled}
     size = -1
     while size < len(causes):
@@ -51,7 +53,7 @@ def _unstable_columns(service: Written) -> Causes:
         for rule in service.program.rules:
             if rule.op == "<-":
                 continue
-            head, _ = service.write_of(rule) or (rule.head, "")
+            head, _ = service.table_write_of_rule(rule) or (rule.head, "")
             owner = owners.get(rule.name, "")
             known = _task_id_or_time_variables(rule, owner, causes)
             for place, arg in enumerate(rule.args):
@@ -84,7 +86,9 @@ def _task_id_or_time_variables(
     steps: list[tuple[str, ir.Expr]] = []
     for literal in rule.body:
         if isinstance(literal, ir.Condition):
-            steps += (pair for test in conjuncts(literal.test) for pair in assignments(test))
+            steps += (
+                pair for test in conjuncts(literal.test) for pair in possible_assignments(test)
+            )
         elif isinstance(literal, ir.Each):
             steps += (
                 (name, literal.source) for item in literal.items for name in variables_of(item)
@@ -103,5 +107,5 @@ def _instability_cause(
         return None
     if owner and mentions(value, ir.Now):
         return "`now()`", owner
-    names = (expr.name for expr in walk(value) if isinstance(expr, ir.Var))
+    names = (expr.name for expr in walk_expressions(value) if isinstance(expr, ir.Var))
     return next((known[name] for name in names if name in known), None)

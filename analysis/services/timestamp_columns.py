@@ -13,7 +13,7 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.analysis.services.footprints import Footprints, WriteRule
 from bloomish.ir.column_updates import body_without_lookup
-from bloomish.ir.walk import atoms_of, mentions, walk
+from bloomish.ir.walk import atoms_of, mentions, walk_expressions
 
 Fault = tuple[ir.Rule, str, str]
 """A rule, what it does with the time, and the fix."""
@@ -51,7 +51,11 @@ class TimestampColumns:
         return not any(column.key or isinstance(column.type, ir.Lattice) for column in columns)
 
     def _counts_matches(self, rule: ir.Rule) -> bool:
-        write = self.written.write_of(rule) if rule.head in self.written.collections else None
+        write = (
+            self.written.table_write_of_rule(rule)
+            if rule.head in self.written.collections
+            else None
+        )
         has_aggregate = any(isinstance(arg, ir.Aggregate) for arg in rule.args)
         return has_aggregate or (write is not None and write[1] == "add")
 
@@ -73,9 +77,11 @@ class TimestampColumns:
         ]
         rules = (*own, *shared)
         for rule in rules:
-            nodes = Counter(walk(rule))
+            nodes = Counter(walk_expressions(rule))
             stored = Counter(
-                expr for place in self._columns_from_now(rule) for expr in walk(rule.args[place])
+                expr
+                for place in self._columns_from_now(rule)
+                for expr in walk_expressions(rule.args[place])
             )
             if nodes[ir.Now()] > stored[ir.Now()]:
                 fix = "pass the time as a parameter"
@@ -114,7 +120,9 @@ class TimestampColumns:
 
 def _rule_uses_argument(rule: ir.Rule, arg: ir.Expr) -> bool:
     """Return whether a rule does anything with the value that an argument of an atom matches."""
-    return arg != ir.Wild() and (not isinstance(arg, ir.Var) or [*walk(rule)].count(arg) > 1)
+    return arg != ir.Wild() and (
+        not isinstance(arg, ir.Var) or [*walk_expressions(rule)].count(arg) > 1
+    )
 
 
 def _is_unused_copy(rule: ir.Rule, arg: ir.Expr, rules: Sequence[ir.Rule]) -> bool:
@@ -127,7 +135,7 @@ def _is_unused_copy(rule: ir.Rule, arg: ir.Expr, rules: Sequence[ir.Rule]) -> bo
         for atom in atoms_of(reader)
         if atom.collection == rule.head
     ]
-    if not readers or [*walk(rule)].count(arg) > 2:
+    if not readers or [*walk_expressions(rule)].count(arg) > 2:
         return False
     others = [reader for reader in rules if reader.head != rule.head]
     passed = ((reader, atom.args[rule.args.index(arg)]) for reader, atom in readers)

@@ -18,7 +18,7 @@ from bloomish import ir
 from bloomish.analysis.streams.time_intervals import Interval, Pair, time_difference_bounds
 from bloomish.ir import transform
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import conjuncts, mentions, variables_of, walk
+from bloomish.ir.walk import conjuncts, mentions, variables_of, walk_expressions
 
 TIME = ir.Var("-time")
 """The argument of a `MonotoneFunction`.  No variable of a program can have this name."""
@@ -189,7 +189,7 @@ def _equivalent_expressions(
 
 
 def _has_time(value: ir.Expr) -> bool:
-    return TIME in walk(value)
+    return TIME in walk_expressions(value)
 
 
 def _is_positive(value: ir.Expr) -> bool:

@@ -37,7 +37,7 @@ from bloomish.analysis.streams.window_analysis import (
     WindowedRule,
 )
 from bloomish.analysis.streams.window_guards import GuardedWaitInserter
-from bloomish.ir.walk import atoms_of, mentions, walk
+from bloomish.ir.walk import atoms_of, mentions, walk_expressions
 from bloomish.notation.cluster import CompiledCluster
 
 
@@ -128,7 +128,11 @@ def _merge_target_type(
     rule = reader.rule
     head = flow.declared[flow.head_collection(reader)]
     value = atoms_of(rule)[flow.body_collections(reader).index(channel)].args[-1]
-    is_copied = isinstance(value, ir.Var) and value in rule.args and [*walk(rule)].count(value) == 2
+    is_copied = (
+        isinstance(value, ir.Var)
+        and value in rule.args
+        and [*walk_expressions(rule)].count(value) == 2
+    )
     is_merged = (
         head.kind == "table" and rule.op in ("<=", "<+") and not mentions(rule, ir.Aggregate)
     )

@@ -52,7 +52,7 @@ from bloomish.analysis.streams.window_analysis import (
 )
 from bloomish.ir.inserted_waits import flatten_name, is_inserted
 from bloomish.ir.text import TextWriter
-from bloomish.ir.variable_binding import assignments, generated_variables, is_positive
+from bloomish.ir.variable_binding import generated_variables, is_positive, possible_assignments
 from bloomish.ir.walk import atoms_of, variables_of
 
 COPY = "view_"
@@ -147,7 +147,7 @@ class _WindowGuardBuilder:
         ]
         for rise, table, is_endless in (*bases, *kept):
             own = rise.apply_to(ir.Var("time"), choice_names())
-            text = " & ".join([writer.expr(own.value), *map(writer.literal, own.choices)])
+            text = " & ".join([writer.expr(own.value), *map(writer.format_literal, own.choices)])
             rows.add((table, text, is_endless))
         facts = ir.Facts(f"{self._path}.reads", tuple(sorted(rows)))
         self._splice.add_facts_or_assumptions(self._role, facts=(facts,))
@@ -401,7 +401,7 @@ def _time_binding_literals(trace: TimeDerivation, body: Sequence[ir.Literal]) ->
             elif isinstance(binder, ir.Condition):
                 ways += (
                     (binder, variables_of(expr))
-                    for assigned, expr in assignments(binder.test)
+                    for assigned, expr in possible_assignments(binder.test)
                     if assigned == name
                 )
         for way in ways:

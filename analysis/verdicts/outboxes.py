@@ -16,7 +16,7 @@ from bloomish.analysis.analysis_graph import BodyAtom, RuleNode
 from bloomish.analysis.inference_rules.rule_context import StaticProperties
 from bloomish.analysis.properties.functional_dependencies import DependencyScope
 from bloomish.analysis.properties.view_unfolding import ViewUnfolder
-from bloomish.ir.walk import mentions, variables_of, walk
+from bloomish.ir.walk import mentions, variables_of, walk_expressions
 
 
 class OutboxAnalysis:
@@ -139,7 +139,7 @@ class OutboxAnalysis:
         return len(set(counts)) < len(counts) or any(
             all(isinstance(side, ir.Size) or side in counts for side in (test.left, test.right))
             for condition in end.conditions
-            for test in walk(condition)
+            for test in walk_expressions(condition)
             if isinstance(test, ir.Binary) and test.op == "=="
         )
 

@@ -14,7 +14,7 @@ from bloomish.checks.type_narrowing import check_rule_narrowing
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.service import Written
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import walk_expressions
 
 
 def blind_delete_body(service: Written, rule: ir.Rule) -> tuple[ir.Literal, ...] | None:
@@ -43,7 +43,7 @@ def _as_rule_over_keys(service: Written, rule: ir.Rule) -> ir.Rule | None:
     for place, literal in enumerate(rule.body):
         if is_positive(literal) and (literal.collection, literal.args) == (rule.head, rule.args):
             keys = replace(rule, args=key, body=rule.body[:place] + rule.body[place + 1 :])
-            others = set(walk(keys))
+            others = set(walk_expressions(keys))
             fetched = {arg for arg in rest if isinstance(arg, ir.Var) and arg not in others}
             if len(fetched) == len(rest):
                 return keys

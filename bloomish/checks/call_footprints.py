@@ -14,9 +14,9 @@ from itertools import product, repeat
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.scalars import BY_NAME, scalar_of
+from bloomish.ir.scalars import BY_NAME, scalar_type_of
 from bloomish.ir.service import CALL_ID, ID, SECRET, Written, part_name
-from bloomish.ir.variable_binding import assignments, is_positive
+from bloomish.ir.variable_binding import is_positive, possible_assignments
 from bloomish.ir.walk import atoms_of, group_by_columns
 from bloomish.lattices.composed_types import expand
 from bloomish.lattices.plain_methods import ENUMERATED
@@ -90,13 +90,13 @@ class _AccessTracer:
     def __init__(self, service: Written, name: str) -> None:
         self._service = service
         self._name = name
-        self._rules = service.rules_of(name)
+        self._rules = service.operation_rules(name)
         parameters = service.collections[name].columns
         self._given: tuple[Origins, ...] = tuple(
             (CallValue(ir.Field(ARGUMENTS, place, parameter.type), parameter.type),)
             for place, parameter in enumerate(parameters)
         )
-        derived = [rule for rule in self._rules if service.write_of(rule) is None]
+        derived = [rule for rule in self._rules if service.table_write_of_rule(rule) is None]
         self._own: dict[str, tuple[Origins, ...]] = {
             rule.head: ((),) * len(rule.args) for rule in derived
         }
@@ -153,7 +153,7 @@ class _AccessTracer:
         if is_positive(literal):
             yield from zip(literal.args, self._own.get(literal.collection, ()), strict=False)
         elif isinstance(literal, ir.Condition):
-            for name, value in assignments(literal.test):
+            for name, value in possible_assignments(literal.test):
                 yield ir.Var(name), _value_origins(value, known)
         elif isinstance(literal, ir.Each):
             match literal:
@@ -166,7 +166,7 @@ class _AccessTracer:
         for rule in self._rules:
             known = self._variable_origins(rule, {})
             yield from self._read_accesses(rule, known)
-            if (written := service.write_of(rule)) is not None:
+            if (written := service.table_write_of_rule(rule)) is not None:
                 size = service.key_size(written[0])
                 row = self._column_origins(rule.head, rule.args, known)
                 yield RowAccess(rule, written[0], (*row[:size], *(None for _ in row[size:])), True)
@@ -177,7 +177,7 @@ class _AccessTracer:
         service = self._service
         minted = self._service.minted_key_columns()
         for rule in self._rules:
-            if (written := service.write_of(rule)) is None:
+            if (written := service.table_write_of_rule(rule)) is None:
                 continue
             table, kind = written
             row = self._column_origins(rule.head, rule.args, self._variable_origins(rule, {}))
@@ -185,7 +185,7 @@ class _AccessTracer:
             unknown = (None,) * len(row)
             of_key = (*row[:size], *unknown[size:])
             if kind != "drop":
-                is_whole = kind == "put" and not service.merges(table)
+                is_whole = kind == "put" and not service.has_lattice_columns(table)
                 yield from self._accesses_on_change(table, row if is_whole else of_key, gains=True)
             if kind != "put" or size < len(row):
                 yield from self._accesses_on_change(table, of_key, gains=False)
@@ -303,7 +303,7 @@ def _value_origins(value: ir.HeadArg, known: Mapping[str, Origins]) -> Origins:
         case ir.Const(tuple() as items):
             return _value_origins(ir.TupleExpr(tuple(map(ir.Const, items))), known)
         case ir.Const(constant):
-            scalar = scalar_of(constant)
+            scalar = scalar_type_of(constant)
             return (CallValue(value, ir.Plain(scalar.name if scalar else type(constant).__name__)),)
         case ir.Field(whole, place, _):
             return _item_origins(_value_origins(whole, known), place)

@@ -17,7 +17,7 @@ from bloomish import ir
 from bloomish.checks.service import operations_by_call_collection
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, part_name
-from bloomish.ir.walk import atoms_of, walk
+from bloomish.ir.walk import atoms_of, walk_expressions
 
 NO_CALLER = "no caller"
 """The reason for which a call without a caller is refused."""
@@ -113,7 +113,7 @@ def with_caller_parameters(program: ir.Program) -> ir.Program:
     assert program.service is not None
     for operation in program.service.operations:
         own = (rule for rule in program.rules if rule.name in operation.rules)
-        if reader := next((rule for rule in own if CALLER in walk(rule)), None):
+        if reader := next((rule for rule in own if CALLER in walk_expressions(rule)), None):
             if operation.kind in ("timer", "task"):
                 what = f"the service calls `{operation.name}` itself, so it has no `caller()`"
                 fix = "store the user in the row that becomes due"
@@ -131,7 +131,7 @@ def _with_parameter(program: ir.Program, operation: ir.Operation, span: ir.Span)
         column = replace(column, name=f"{column.name}_")
 
     def widen_rule(rule: ir.Rule) -> ir.Rule:
-        last = CALLER if CALLER in walk(rule) else ir.Wild()
+        last = CALLER if CALLER in walk_expressions(rule) else ir.Wild()
         body = (
             replace(literal, args=(*literal.args, last))
             if isinstance(literal, ir.Atom) and literal.collection == name

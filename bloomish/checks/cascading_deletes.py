@@ -148,8 +148,8 @@ class _CascadeRuleBuilder:
         """Return the operation's rules that write a table: either its drops, or all others."""
         return [
             rule
-            for rule in self._service.rules_of(self._operation)
-            if (write := self._service.write_of(rule)) is not None
+            for rule in self._service.operation_rules(self._operation)
+            if (write := self._service.table_write_of_rule(rule)) is not None
             and write[0] == table
             and (write[1] == "drop") == drops
         ]

@@ -16,7 +16,7 @@ from collections.abc import Container, Iterator
 
 from bloomish import ir
 from bloomish.ir.diagnostics import Diagnostic
-from bloomish.ir.walk import atoms_of, mentions, variables_of, walk
+from bloomish.ir.walk import atoms_of, mentions, variables_of, walk_expressions
 
 
 def reset_column_warnings(
@@ -62,7 +62,9 @@ def unbound_key_warnings(rule: ir.Rule, table: ir.Collection) -> Iterator[Diagno
         if not column.key and not isinstance(column.type, ir.Lattice)
         for name in variables_of(arg)
     }
-    uses = Counter(part for item in rule.body for part in walk(item) if isinstance(part, ir.Var))
+    uses = Counter(
+        part for item in rule.body for part in walk_expressions(item) if isinstance(part, ir.Var)
+    )
     for atom in _own_table_atoms(rule):
         variables = variables_of(atom)
         reads_every_row = all(

@@ -16,8 +16,8 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.diagnostics import Diagnostic, is_ignored
 from bloomish.ir.externals import Externals
-from bloomish.ir.source_code import package_of, syntax_of
-from bloomish.ir.walk import walk
+from bloomish.ir.source_code import package_of, parse_definition
+from bloomish.ir.walk import walk_expressions
 
 CLOCK = "the clock", "pass `now()` as an argument"
 CHANCE = "random numbers", "compute the value from the arguments, or let the caller pass it"
@@ -52,7 +52,12 @@ def impure_warnings(
     program: ir.Program, externals: Externals, rules: Iterable[ir.Rule]
 ) -> Iterator[Diagnostic]:
     """Yield a warning for each impure function that these rules call."""
-    called = {expr.function for rule in rules for expr in walk(rule) if isinstance(expr, ir.Call)}
+    called = {
+        expr.function
+        for rule in rules
+        for expr in walk_expressions(rule)
+        if isinstance(expr, ir.Call)
+    }
     for function in program.functions:
         if function.name not in called:
             continue
@@ -72,7 +77,7 @@ def impure_reads(function: Any, seen: set[object]) -> Iterator[tuple[Source, ir.
         return
     seen.add(function)
     try:
-        tree = syntax_of(function)
+        tree = parse_definition(function)
     except OSError:
         return
 

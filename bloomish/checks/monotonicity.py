@@ -30,7 +30,7 @@ from bloomish.ir.variable_binding import (
     generated_variables,
     is_positive,
 )
-from bloomish.ir.walk import conjuncts, variables_of, walk
+from bloomish.ir.walk import conjuncts, variables_of, walk_expressions
 from bloomish.lattices.composed_types import expand, has_any, is_chain
 from bloomish.lattices.expression_trends import (
     DOWN,
@@ -126,7 +126,9 @@ class MonotonicityChecker:
         """
         if not passing:
             return set()
-        looks = Counter(part.name for part in walk(self._rule) if isinstance(part, ir.Var))
+        looks = Counter(
+            part.name for part in walk_expressions(self._rule) if isinstance(part, ir.Var)
+        )
         used = {name for name in passing if looks[name] > 1}
         if self._is_tested and len(used) > 1:
             return used  # one part may pass the test while another has the value

@@ -21,10 +21,10 @@ from bloomish.checks.call_footprints import (
 )
 from bloomish.ir.errors import Message, ProgramError
 from bloomish.ir.operation_signatures import Parameters
-from bloomish.ir.service import DUE, Written, is_scheduled, part_name, source_services
+from bloomish.ir.service import DUE, Written, is_timer_or_task, part_name, source_services
 from bloomish.ir.text import type_text
 from bloomish.ir.type_compatibility import former_names
-from bloomish.ir.variable_binding import assignments
+from bloomish.ir.variable_binding import possible_assignments
 from bloomish.ir.walk import atoms_of, group_by_columns
 
 UNSPLIT = CallValue(ir.Const(()), ir.TupleOf(()))
@@ -87,7 +87,7 @@ class Partitioning:
             for rule in service.views.get(name, ()):
                 self._check_local(rule, f"the invariant `{name}`", set())
         for name, operation in service.operations.items():
-            if is_scheduled(operation):
+            if is_timer_or_task(operation):
                 self._check_view(part_name(name, DUE), f"`{name}.due`", set())
                 self.due[name] = self._partition_key_path(part_name(name, DUE)) or ()
         self.reach = {name: self._keys_of_call(name) for name in service.operations}
@@ -161,7 +161,7 @@ class Partitioning:
         service = self._service
         rule = access.rule
         table = access.table
-        _, kind = service.write_of(rule) or ("", "put")
+        _, kind = service.table_write_of_rule(rule) or ("", "put")
         if kind == "drop":
             return blind_delete_body(service, rule) is None
         conflicts = kind == "put" and rule.op == "<+" and service.key_size(table) < len(rule.args)
@@ -398,7 +398,7 @@ def _canonical_expression(value: ir.Expr, rule: ir.Rule, within: frozenset[str])
     if isinstance(value, ir.Var) and value.name not in within:
         tests = (literal.test for literal in rule.body if isinstance(literal, ir.Condition))
         for test in tests:
-            for pair in assignments(test):
+            for pair in possible_assignments(test):
                 name, other = pair
                 if name == value.name and (not isinstance(other, ir.Var) or other.name < name):
                     return _canonical_expression(other, rule, within | {name})

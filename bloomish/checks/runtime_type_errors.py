@@ -11,7 +11,7 @@ from collections.abc import Container, Iterator, Mapping
 from bloomish import ir
 from bloomish.checks.type_relations import ANY, BOOL, plain_type
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import Node, child_expressions, variables_of, walk
+from bloomish.ir.walk import Node, child_expressions, variables_of, walk_expressions
 from bloomish.lattices.composed_types import is_optional, item_of
 
 _Sources = Mapping[ir.HeadArg, set[ir.Type]]
@@ -94,7 +94,7 @@ def _fits_without_conversion(arg: ir.HeadArg | None, column: ir.Type, sources: _
 def _boolean_expressions(rule: ir.Rule) -> Iterator[ir.Expr]:
     """Yield the expressions that must be bools."""
     yield from (literal.test for literal in rule.body if isinstance(literal, ir.Condition))
-    for node in walk(rule):
+    for node in walk_expressions(rule):
         match node:
             case ir.Unary("not") | ir.Binary("and" | "or"):
                 yield from child_expressions(node)

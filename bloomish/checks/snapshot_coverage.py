@@ -19,7 +19,7 @@ from dataclasses import dataclass, replace
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import SOURCES, ephemeral_collections, is_volatile
 from bloomish.ir.memoization import once_per_program
-from bloomish.ir.walk import atoms_of, uses_choose, walk
+from bloomish.ir.walk import atoms_of, uses_choose, walk_expressions
 
 ORDERED = ".ordered_"
 """Follows the path of a log in the name of a view with the log's commands for this node."""
@@ -267,7 +267,7 @@ def _string_constants(rule: ir.Rule) -> set[str]:
     """Return the string constants of a rule.  One of them is the label of the rule's command."""
     return {
         expr.value
-        for expr in walk(rule)
+        for expr in walk_expressions(rule)
         if isinstance(expr, ir.Const) and isinstance(expr.value, str)
     }
 
@@ -281,7 +281,7 @@ def _read_addresses(rule: ir.Rule, addresses: Mapping[str, set[int]]) -> list[ir
 def _depends_on_node_address(rule: ir.Rule, addresses: Mapping[str, set[int]]) -> bool:
     """Return whether a rule uses the address of its node for more than copying."""
     read = _read_addresses(rule, addresses)
-    parts = [*walk(rule)]
+    parts = [*walk_expressions(rule)]
     if not all(isinstance(arg, ir.Var | ir.Here) for arg in read):
         return True
     if uses_choose(rule) and not {ir.Here(), *read}.isdisjoint(rule.args):

@@ -14,7 +14,7 @@ from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_relations import BOOL, enum_choices, item_types, plain_type
 from bloomish.ir.schema import Schema
 from bloomish.ir.text import expr_text, type_text
-from bloomish.ir.variable_binding import assignments, is_positive
+from bloomish.ir.variable_binding import is_positive, possible_assignments
 from bloomish.ir.walk import child_expressions, conjuncts
 from bloomish.lattices.composed_types import is_optional, item_of, takes_none
 from bloomish.lattices.plain_methods import plain_methods
@@ -129,7 +129,7 @@ class _NarrowingChecker:
         self.assigned: dict[ir.Expr, ir.Expr] = {
             ir.Var(name): value
             for test in self.tests
-            for name, value in assignments(test)
+            for name, value in possible_assignments(test)
             if ir.Var(name) not in self.columns and not isinstance(value, ir.Var)
         }
 

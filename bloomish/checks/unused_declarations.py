@@ -11,8 +11,8 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from bloomish import ir
 from bloomish.ir.diagnostics import Diagnostic
-from bloomish.ir.service import ANSWER, DUE, REFUSE, Written, is_scheduled, part_name
-from bloomish.ir.walk import atoms_of, walk
+from bloomish.ir.service import ANSWER, DUE, REFUSE, Written, is_timer_or_task, part_name
+from bloomish.ir.walk import atoms_of, walk_expressions
 
 
 def unused_in_service(service: Written) -> Iterator[Diagnostic]:
@@ -20,7 +20,9 @@ def unused_in_service(service: Written) -> Iterator[Diagnostic]:
     derived = {rule.head for rule in service.program.rules}
     for operation in service.operations.values():
         declared = service.collections[operation.name]
-        rules = [rule for rule in service.rules_of(operation.name) if rule.origin != "caller"]
+        rules = [
+            rule for rule in service.operation_rules(operation.name) if rule.origin != "caller"
+        ]
         if lack := _describe_missing_rules(service, operation, rules, derived):
             yield Diagnostic("no-rules", declared.span, *lack)
         elif operation.kind == "timer":
@@ -51,7 +53,7 @@ def _describe_missing_rules(
     subject = f"the {operation.kind} `{name}`"
     call = _with_columns(service.collections[name], operation.has_caller)
     answer = service.collections.get(part_name(name, ANSWER))
-    if is_scheduled(operation) and part_name(name, DUE) not in derived:
+    if is_timer_or_task(operation) and part_name(name, DUE) not in derived:
         due = _with_columns(service.collections[part_name(name, DUE)])
         return f"no rule makes {subject} due, so it never runs", f"write `{due} <= ...`"
     if operation.kind == "task":
@@ -81,7 +83,7 @@ def _always_due_timer_warnings(service: Written, timer: str) -> Iterator[Diagnos
     """
     due = part_name(timer, DUE)
     read = service.base_tables(due)
-    writes = filter(None, map(service.write_of, service.rules_of(timer)))
+    writes = filter(None, map(service.table_write_of_rule, service.operation_rules(timer)))
     if read.isdisjoint(table for table, _ in writes):
         cure = f"record the work in a table, and add `& notin(...)` of that table to `{due}`"
         if read:
@@ -147,7 +149,7 @@ def _unread_columns(
     """Return the columns that hold only `_`, or variables that occur nowhere else in their rule."""
     read = set()
     for rule in rules:
-        uses = Counter(node.name for node in walk(rule) if isinstance(node, ir.Var))
+        uses = Counter(node.name for node in walk_expressions(rule) if isinstance(node, ir.Var))
         for atom in atoms_of(rule):
             if atom.collection == declared.name:
                 for column, arg in zip(columns, atom.args, strict=False):

@@ -21,7 +21,7 @@ from bloomish.ir.diagnostics import ProgramWarning, ignore_comments
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import to_json
 from bloomish.ir.limits import tick_values
-from bloomish.ir.service import is_source
+from bloomish.ir.service import is_uncompiled_service
 from bloomish.targets.load import Target, load
 from bloomish.targets.roles import unfilled_roster_warnings
 from bloomish.targets.spec import TargetSpec
@@ -233,7 +233,7 @@ def _print_warnings(target: Target) -> None:
 
 
 def _has_a_service(target: Target) -> bool:
-    return any(is_source(compiled.program) for compiled in target.programs)
+    return any(is_uncompiled_service(compiled.program) for compiled in target.programs)
 
 
 def report_and_status(program: Checkable, asked: CheckOptions) -> tuple[str, int]:
@@ -261,7 +261,7 @@ def report_and_status(program: Checkable, asked: CheckOptions) -> tuple[str, int
     files = (
         lock_file_path(compiled_program)
         for compiled_program in programs
-        if is_source(compiled_program)
+        if is_uncompiled_service(compiled_program)
     )
     locks = [file.read_bytes() for file in files if file and file.is_file()]
     known_warnings = (*source.warnings, *source.all_diagnostics)

@@ -69,7 +69,7 @@ def ignored_codes(text: str) -> list[str]:
     return ",".join(IGNORE_COMMENT.findall(text)).replace(",", " ").split()
 
 
-def not_ignored(diagnostics: Iterable[Diagnostic]) -> tuple[Diagnostic, ...]:
+def filter_ignored_warnings(diagnostics: Iterable[Diagnostic]) -> tuple[Diagnostic, ...]:
     """Return each warning once, unless a comment in the source answers it."""
     distinct = dict.fromkeys(diagnostics)
     return tuple(warning for warning in distinct if not is_ignored(warning.code, warning.span))
@@ -88,7 +88,7 @@ def ignore_comments(program: Program) -> list[tuple[str, int, str]]:
     ]
 
 
-def emit(diagnostics: Iterable[Diagnostic]) -> None:
+def emit_warnings(diagnostics: Iterable[Diagnostic]) -> None:
     """Issue each warning as a Python warning, at its line."""
     for diagnostic in diagnostics:
         text = f"{Message(diagnostic.what, diagnostic.cure)}\n{diagnostic.how_to_ignore}"

@@ -63,7 +63,7 @@ def tick_limit(values: int | None) -> Iterator[None]:
         _LOWER_LIMIT.reset(before)
 
 
-def tick_matches() -> int:
+def python_match_limit() -> int:
     """Return how many matches a rule may have in Python, where each needs more memory."""
     return tick_values() // 8
 

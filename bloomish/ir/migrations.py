@@ -26,25 +26,27 @@ RETIRED = ""
 """The mark of a migration that was retired before the cluster began."""
 
 
-def migrations_of(program: ir.Program) -> tuple[ir.Migration, ...]:
+def declared_migrations(program: ir.Program) -> tuple[ir.Migration, ...]:
     """Return the migrations of a program, in the order of their declarations."""
     return program.service.migrations if program.service else ()
 
 
-def retired_names(program: ir.Program) -> set[str]:
+def retired_migration_names(program: ir.Program) -> set[str]:
     """Return the migrations that a program has retired."""
     return set(program.service.retired if program.service else ())
 
 
-def declared_names(program: ir.Program) -> set[str]:
+def all_migration_names(program: ir.Program) -> set[str]:
     """Return the migrations that a program has, or has retired."""
-    return {migration.name for migration in migrations_of(program)} | retired_names(program)
+    return {migration.name for migration in declared_migrations(program)} | retired_migration_names(
+        program
+    )
 
 
 def new_migrations(old: ir.Program, new: ir.Program) -> list[ir.Migration]:
     """Return the migrations that only the new version declares."""
-    known = declared_names(old)
-    return [migration for migration in migrations_of(new) if migration.name not in known]
+    known = all_migration_names(old)
+    return [migration for migration in declared_migrations(new) if migration.name not in known]
 
 
 def old_tables(migration: ir.Migration) -> list[ir.Collection]:

@@ -94,7 +94,7 @@ class SignatureChange(NamedTuple):
         return SignatureChange(next(sides), next(sides, None), bool(program.name))
 
     @staticmethod
-    def of_rollback(later: Parameters, earlier: Parameters) -> SignatureChange:
+    def for_rollback(later: Parameters, earlier: Parameters) -> SignatureChange:
         """Return the change back to an earlier version.  Parameters keep their places."""
         renamed = (
             replace(column, was=other.name * (other.name != column.name))
@@ -104,7 +104,7 @@ class SignatureChange(NamedTuple):
         return SignatureChange(before, earlier._replace(columns=tuple(renamed)), is_rollback=True)
 
     @property
-    def text(self) -> str:
+    def stored_text(self) -> str:
         """Return the string in which a service stores this change."""
         sides = (
             ir.Collection("caller" * parameters.has_caller, "input", parameters.columns)
@@ -137,11 +137,11 @@ class CallVariant(NamedTuple):
     may have had one."""
 
     @property
-    def is_possible(self) -> bool:
+    def can_express_call(self) -> bool:
         """Whether this version can express the call: each unsaid argument has its default."""
         return all(_is_default(value, column) for column, value in self.unsaid if column.default)
 
-    def variants_before(
+    def call_variants_before_change(
         self, change: SignatureChange, newer: Parameters, default_of: Callable[[ir.Column], Any]
     ) -> Iterator[CallVariant]:
         """Yield each way in which a client from before `change` could have made this call.
@@ -219,7 +219,7 @@ def changed_signatures(
             continue
         change = SignatureChange(earlier, Parameters.of(after, name))
         if is_rollback and after.operations[name].kind == "operation":
-            change = SignatureChange.of_rollback(earlier, Parameters.of(after, name))
+            change = SignatureChange.for_rollback(earlier, Parameters.of(after, name))
         if change.after and not change.after.has_same_call_ids(change.before):
             yield name, change
 

@@ -42,12 +42,12 @@ def order_key(value: object) -> Key:
         return (6, tuple(sorted(map(order_key, value))))
     if scalar := BY_CLASS.get(kind):
         return (7, scalar.code, value)
-    if (inside := bare(value)) is not value:
+    if (inside := to_plain_value(value)) is not value:
         return order_key(inside)
     raise TypeError(f"{value!r} ({kind.__name__}) is not a value of the language")
 
 
-def bare(value: Any) -> Any:
+def to_plain_value(value: Any) -> Any:
     """Return an Enum's member, a dataclass or a list as the value that evaluators hold for it.
 
     Its parts stay as they are, and so does any other value.

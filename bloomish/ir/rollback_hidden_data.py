@@ -35,7 +35,7 @@ class HiddenPart(NamedTuple):
         return HiddenPart(program.collections[0], program.name == "table")
 
     @property
-    def text(self) -> str:
+    def stored_text(self) -> str:
         """Return the string in which a service stores this part."""
         kind = "table" if self.is_table else "columns"
         return to_json(ir.Program(kind, (self.shape,), ()), spans=False)

@@ -48,7 +48,7 @@ class Scalar:
     def name(self) -> str:
         return self.cls.__name__
 
-    def normal(self, value: Any) -> Any:
+    def normalise(self, value: Any) -> Any:
         """Return the one form of a value, or raise ValueError with the reason."""
         if type(value) is datetime is self.cls and value.tzinfo is UTC and not value.fold:
             # Most values have this form already, and a round trip takes ten times as long.
@@ -69,7 +69,7 @@ class Scalar:
                 f"{shown!r} is not a {self.name}\n  help: write it like {example}"
             ) from None
         try:
-            return self.normal(value)
+            return self.normalise(value)
         except ValueError as fault:
             raise ValueError(f"{text[:100]!r}: {fault}") from None
 
@@ -281,12 +281,12 @@ def offset_value(value: Any, steps: int) -> Any:
         return value
 
 
-def module_of(name: str) -> str:
+def defining_module(name: str) -> str:
     """Return the module that has one of `NAMES`."""
     return BY_NAME[name].cls.__module__ if name in BY_NAME else "datetime"
 
 
-def scalar_of(value: object) -> Scalar | None:
+def scalar_type_of(value: object) -> Scalar | None:
     """Return the type of a value, which may be of a subclass; None if it is not in the table."""
     return next((BY_CLASS[cls] for cls in type(value).__mro__ if cls in BY_CLASS), None)
 
@@ -332,7 +332,7 @@ def computed(op: str, operands: Sequence[Any]) -> Any:
         raise Incomputable(f"{a!r} {op} {b!r}: division by zero", DIVISION_BY_ZERO)
     try:
         value = _OPERATORS[op][result == "Decimal"](a, b)
-        return BY_NAME[result].normal(value) if result in BY_NAME else value
+        return BY_NAME[result].normalise(value) if result in BY_NAME else value
     except (ArithmeticError, ValueError):
         raise Incomputable(f"{a!r} {op} {b!r}: overflow", OVERFLOW) from None
 
@@ -364,12 +364,12 @@ def to_extension(value: Any) -> tuple[int, bytes]:
 
     The value is `number * 10 ** exponent`.  The exponent has one byte, and the number 8 or 16.
     """
-    scalar = BY_CLASS.get(type(value)) or scalar_of(value)
+    scalar = BY_CLASS.get(type(value)) or scalar_type_of(value)
     if scalar is None:
         raise TypeError(f"{value!r} ({type(value).__name__}) cannot be sent")
     if scalar.cls is datetime and value.tzinfo is UTC:  # a shortcut for the most frequent case
         return scalar.code, _NARROW.pack(0, _since_epoch(value))
-    number = scalar.to_number(scalar.normal(value))
+    number = scalar.to_number(scalar.normalise(value))
     exponent = 0
     if scalar.cls is Decimal:
         exponent = int(_ROUNDED.normalize(number).as_tuple().exponent)

@@ -108,7 +108,7 @@ def part_name(owner: str, name: str) -> str:
     return f"{owner}.{name}"
 
 
-def holds_matches(name: str) -> bool:
+def is_aggregate_match_collection(name: str) -> bool:
     """Return whether the compiler has added a collection for the matches of an aggregate."""
     return name.startswith(f"{SERVING}.") and name.rpartition(".")[2].startswith(MATCHES)
 
@@ -141,19 +141,21 @@ def sort_columns(operation: ir.Operation) -> tuple[str, ...]:
     return ("-" * operation.descending + operation.by, *operation.then)
 
 
-def sort_places(order: Iterable[str], names: Sequence[str]) -> tuple[tuple[int, bool], ...]:
+def sort_positions_and_directions(
+    order: Iterable[str], names: Sequence[str]
+) -> tuple[tuple[int, bool], ...]:
     """Return for each of some `sort_columns` its index in `names`, and whether it descends."""
     return tuple(
         (names.index(column.removeprefix("-")), column.startswith("-")) for column in order
     )
 
 
-def is_scheduled(operation: ir.Operation) -> bool:
+def is_timer_or_task(operation: ir.Operation) -> bool:
     """Return whether an operation has rows that are due."""
     return operation.kind == "timer" or bool(operation.function)
 
 
-def is_source(program: ir.Program) -> bool:
+def is_uncompiled_service(program: ir.Program) -> bool:
     """Return whether a program is a service as it was written, which no node can run yet."""
     return program.service is not None and program.service.source is None
 
@@ -187,7 +189,7 @@ class Written:
             if rule.name not in owned:
                 self.views.setdefault(rule.head, []).append(rule)
 
-    def rules_of(self, operation: str) -> list[ir.Rule]:
+    def operation_rules(self, operation: str) -> list[ir.Rule]:
         """Return the rules that belong to an operation, in source order."""
         return [self._rules[name] for name in self.operations[operation].rules]
 
@@ -199,7 +201,11 @@ class Written:
         """Return how many leading columns of a table or a scratch are its key."""
         columns = self.collections[table].columns
         keys = sum(column.key for column in columns)
-        return keys if keys or table in self.counters or self.merges(table) else len(columns)
+        return (
+            keys
+            if keys or table in self.counters or self.has_lattice_columns(table)
+            else len(columns)
+        )
 
     def is_split(self, table: str) -> bool:
         """Return whether `partition` splits a table among the groups."""
@@ -207,13 +213,13 @@ class Written:
         first = self.collections[table].columns[0]
         return partition is not None and first.name == partition.by and self.key_size(table) > 0
 
-    def merges(self, table: str) -> bool:
+    def has_lattice_columns(self, table: str) -> bool:
         """Return whether a table has lattice columns."""
         return any(
             isinstance(column.type, ir.Lattice) for column in self.collections[table].columns
         )
 
-    def write_of(self, rule: ir.Rule) -> tuple[str, Write] | None:
+    def table_write_of_rule(self, rule: ir.Rule) -> tuple[str, Write] | None:
         """Return the table that a rule writes, and what it does to a key."""
         if rule.head in self._adds:
             return self._adds[rule.head], "add"
@@ -223,7 +229,9 @@ class Written:
             return rule.head, "drop"
         if rule.sets:
             return rule.head, "set"
-        return rule.head, "merge" if rule.op == "<+" and self.merges(rule.head) else "put"
+        return rule.head, "merge" if rule.op == "<+" and self.has_lattice_columns(
+            rule.head
+        ) else "put"
 
     def set_columns(self, table: str) -> list[int]:
         """Return the indices of the columns of a table that some rule sets."""
@@ -262,8 +270,8 @@ class Written:
         found: dict[tuple[str, int], Minted] = {}
         spoiled: set[tuple[str, int]] = set()
         for name in self.operations:
-            for rule in self.rules_of(name):
-                table, write = self.write_of(rule) or ("", "drop")
+            for rule in self.operation_rules(name):
+                table, write = self.table_write_of_rule(rule) or ("", "drop")
                 if write == "drop":
                     continue
                 for place, arg in enumerate(rule.args[: self.key_size(table)]):
@@ -292,7 +300,7 @@ class Written:
         closed = {*path, *self.views, *(facts.collection for facts in self.program.facts)}
         for name, place in sorted(sources):
             if self.collections[name].kind == "scratch" and name not in closed:
-                rules = (maker for maker in self.rules_of(operation) if maker.head == name)
+                rules = (maker for maker in self.operation_rules(operation) if maker.head == name)
                 inner = {
                     self.prefix_of_id(operation, maker, maker.args[place], (*path, name))
                     for maker in rules
@@ -309,7 +317,7 @@ class Written:
         That is so if the rule reads the value from that column, or if a refusal requires it there.
         """
         sources = _source_columns(rule, arg)
-        for guard in self.rules_of(name):
+        for guard in self.operation_rules(name):
             if guard.head == part_name(name, REFUSE):
                 match sorted(guard.body, key=is_positive):
                     case [ir.Atom(table, row, True), ir.Atom(_, args, False)] if table == column[0]:

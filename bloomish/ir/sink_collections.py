@@ -79,7 +79,7 @@ def with_durable_sink_paths(programs: Mapping[str, ir.Program]) -> Mapping[str, 
         ):
             needed.discard(place)
 
-    def kept(role: str, collection: ir.Collection) -> ir.Collection:
+    def results_collection(role: str, collection: ir.Collection) -> ir.Collection:
         is_needed = (
             collection.kind in ("table", "channel") and places[role, collection.name] in needed
         )
@@ -87,7 +87,10 @@ def with_durable_sink_paths(programs: Mapping[str, ir.Program]) -> Mapping[str, 
 
     return {
         role: replace(
-            program, collections=tuple(kept(role, collection) for collection in program.collections)
+            program,
+            collections=tuple(
+                results_collection(role, collection) for collection in program.collections
+            ),
         )
         for role, program in programs.items()
     }

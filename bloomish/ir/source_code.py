@@ -16,7 +16,7 @@ def package_of(external: object) -> str:
     return ".".join([top, *inner[:1]]) if top == "bloomish" else top
 
 
-def syntax_of(external: Any) -> ast.AST:
+def parse_definition(external: Any) -> ast.AST:
     """Return the definition of a function or class, with the line numbers of its file."""
     lines, first = inspect.getsourcelines(external)
     source = "".join(lines)

@@ -13,8 +13,8 @@ from typing import assert_never
 from bloomish import ir
 from bloomish.ir.column_updates import body_without_lookup, updated_row_key
 from bloomish.ir.json_documents import DOCUMENT, JSON, TO_JSON, TO_JSON_OBJECT, decode
-from bloomish.ir.order import bare, order_key
-from bloomish.ir.scalars import scalar_of
+from bloomish.ir.order import order_key, to_plain_value
+from bloomish.ir.scalars import scalar_type_of
 
 _AGGREGATES = {"sum": "sum_", "min": "min_", "max": "max_"}
 
@@ -32,11 +32,11 @@ Text = tuple[str, int]  # a text, and how tightly its operator binds
 class TextWriter:
     """Writes expressions, literals and rules."""
 
-    def collection(self, name: str) -> str:
+    def collection_text(self, name: str) -> str:
         """Return the text that refers to a collection."""
         return name
 
-    def variable(self, name: str) -> str:
+    def variable_text(self, name: str) -> str:
         """Return the text that refers to a variable."""
         return name
 
@@ -44,19 +44,19 @@ class TextWriter:
         """Return the text that refers to a lattice or to a name of the language."""
         return name
 
-    def function(self, name: str) -> str:
+    def function_text(self, name: str) -> str:
         """Return the text that refers to a user's function."""
         return self.word(name)
 
-    def python(self, name: str) -> str:
+    def python_name_text(self, name: str) -> str:
         """Return the text that refers to `Json`, or to one of `scalars.NAMES`."""
         return name
 
     def value(self, value: object, hashed: bool = False) -> str:
         """Return the text of a value."""
-        return _constant_text(value, hashed, self.python)[0]
+        return _constant_text(value, hashed, self.python_name_text)[0]
 
-    def type(self, type_: ir.Type) -> str:
+    def format_type(self, type_: ir.Type) -> str:
         """Return the text of a type."""
         return type_text(type_)
 
@@ -75,11 +75,11 @@ class TextWriter:
     def _expr_with_precedence(self, expr: ir.HeadArg) -> Text:
         match expr:
             case ir.Var(name):
-                return self.variable(name), _PRIMARY
+                return self.variable_text(name), _PRIMARY
             case ir.Wild():
                 return self.word("_"), _PRIMARY
             case ir.Const(value):
-                return _constant_text(value, False, self.python)
+                return _constant_text(value, False, self.python_name_text)
             case ir.Unary("-", operand):
                 return f"-{self._term_text(operand, _UNARY)}", _UNARY
             case ir.Unary(_, operand):
@@ -89,7 +89,7 @@ class TextWriter:
             case ir.When(test, then, otherwise):
                 return self._call_text("when", self._comma_list_text((test, then, otherwise)))
             case ir.Call(function, args):
-                return f"{self.function(function)}({self._comma_list_text(args)})", _PRIMARY
+                return f"{self.function_text(function)}({self._comma_list_text(args)})", _PRIMARY
             case ir.Method(".[]", receiver, (key,)):
                 return f"{self._term_text(receiver, _PRIMARY)}[{self.expr(key)}]", _PRIMARY
             case ir.Method(name, ir.TupleExpr((value,))) if name == TO_JSON:
@@ -107,7 +107,7 @@ class TextWriter:
                 )
             case ir.Size(of):
                 return self._call_text(
-                    "size", self.collection(of) if isinstance(of, str) else self.expr(of)
+                    "size", self.collection_text(of) if isinstance(of, str) else self.expr(of)
                 )
             case ir.Here():
                 return self.word("here"), _PRIMARY
@@ -127,9 +127,9 @@ class TextWriter:
                 )
                 return "{" + inside + "}", _PRIMARY
             case ir.Field(ir.TupleExpr((value,)), 0, ir.TupleOf() as type_) if type_.record:
-                return self._call_text("as_record", self.expr(value), self.type(type_))
+                return self._call_text("as_record", self.expr(value), self.format_type(type_))
             case ir.Field(of, place, type_):
-                return self._call_text("field", self.expr(of), str(place), self.type(type_))
+                return self._call_text("field", self.expr(of), str(place), self.format_type(type_))
             case ir.Aggregate(name, value, by):
                 written = [self.expr(value)] if value is not None else []
                 if by is not None:
@@ -191,15 +191,15 @@ class TextWriter:
 
     # ----------------------------------------------------------------- literals
 
-    def atom(self, collection: str, args: tuple[ir.HeadArg, ...]) -> str:
+    def format_atom(self, collection: str, args: tuple[ir.HeadArg, ...]) -> str:
         """Return a collection with its arguments: `link(x, y)`."""
-        return f"{self.collection(collection)}({', '.join(map(self.expr, args))})"
+        return f"{self.collection_text(collection)}({', '.join(map(self.expr, args))})"
 
-    def literal(self, literal: ir.Literal) -> str:
+    def format_literal(self, literal: ir.Literal) -> str:
         """Return a literal as text."""
         match literal:
             case ir.Atom(collection, args, negated, at):
-                text = self.atom(collection, args)
+                text = self.format_atom(collection, args)
                 if at is not None:
                     text = self._call_text("at", str(at), text)[0]
                 return self._call_text("notin", text)[0] if negated else text
@@ -216,21 +216,21 @@ class TextWriter:
 
     def rule(self, rule: ir.Rule) -> str:
         """Return a rule on one line: `head <+ first & second`."""
-        head, op, body = self.sides(rule)
-        return f"{head} {op} {' & '.join(map(self.literal, body))}"
+        head, op, body = self.format_rule_parts(rule)
+        return f"{head} {op} {' & '.join(map(self.format_literal, body))}"
 
-    def sides(self, rule: ir.Rule) -> tuple[str, ir.Operator, tuple[ir.Literal, ...]]:
+    def format_rule_parts(self, rule: ir.Rule) -> tuple[str, ir.Operator, tuple[ir.Literal, ...]]:
         """Return the text of a rule's head, its operator and its body, as a user writes them."""
         if rule.status:
             (reason,) = map(self.expr, rule.args)
-            head = f"{self.collection(rule.head)}({reason}, status={rule.status})"
+            head = f"{self.collection_text(rule.head)}({reason}, status={rule.status})"
             return head, rule.op, rule.body
         if not rule.sets:
-            return self.atom(rule.head, rule.args), rule.op, rule.body
+            return self.format_atom(rule.head, rule.args), rule.op, rule.body
         key = updated_row_key(rule)
         pairs = zip(rule.sets, rule.args[len(key) :], strict=True)
         values = ", ".join(f"{name}={self.expr(value)}" for name, value in pairs if name)
-        return f"{self.atom(rule.head, key)}.set({values})", "<+", body_without_lookup(rule)
+        return f"{self.format_atom(rule.head, key)}.set({values})", "<+", body_without_lookup(rule)
 
 
 def _is_python_value(expr: ir.Expr) -> bool:
@@ -239,7 +239,7 @@ def _is_python_value(expr: ir.Expr) -> bool:
 
 
 def _constant_text(value: object, hashed: bool = False, python: Callable[[str], str] = str) -> Text:
-    value = bare(value)
+    value = to_plain_value(value)
     if isinstance(value, float) and value in (float("inf"), float("-inf")):
         return f'float("{value}")', _PRIMARY
     if isinstance(value, (int, float)) and not isinstance(value, bool):
@@ -257,7 +257,7 @@ def _constant_text(value: object, hashed: bool = False, python: Callable[[str], 
         if hashed:  # a set within a set must be hashable
             return f"frozenset({text})", _PRIMARY
         return text or "set()", _PRIMARY
-    if scalar := scalar_of(value):
+    if scalar := scalar_type_of(value):
         source = scalar.source(value)
         return re.sub(r"^\w+|\bUTC\b", lambda name: python(name[0]), source), _PRIMARY
     if (decoded := decode(value)) is not value:
@@ -295,8 +295,8 @@ def _string_literal(value: str) -> str:
 
 _PLAIN = TextWriter()
 expr_text = _PLAIN.expr
-atom_text = _PLAIN.atom
-literal_text = _PLAIN.literal
+atom_text = _PLAIN.format_atom
+literal_text = _PLAIN.format_literal
 rule_text = _PLAIN.rule
 
 __all__ = [

@@ -40,7 +40,7 @@ def is_positive(literal: ir.Literal) -> TypeGuard[ir.Atom]:
     return isinstance(literal, ir.Atom) and not literal.negated
 
 
-def ranges(literal: ir.Literal) -> bool:
+def ranges_over_rows(literal: ir.Literal) -> bool:
     """Return whether the literal ranges over rows or elements; the others only test or assign."""
     return isinstance(literal, ir.Each) or is_positive(literal)
 
@@ -58,7 +58,7 @@ def generated_variables(literal: ir.Literal) -> frozenset[str]:
             assert_never(literal)
 
 
-def assignments(test: ir.Expr) -> Iterator[tuple[str, ir.Expr]]:
+def possible_assignments(test: ir.Expr) -> Iterator[tuple[str, ir.Expr]]:
     """Yield (variable, value) for each side of an equality that could be bound by the other."""
     if isinstance(test, ir.Binary) and test.op == "==":
         for side, value in ((test.left, test.right), (test.right, test.left)):
@@ -85,7 +85,7 @@ def binding_patterns(literal: ir.Literal) -> tuple[Binding, ...]:
         case ir.Condition(test):
             assigning = (
                 Binding(variables_of(value), frozenset((name,)))
-                for name, value in assignments(test)
+                for name, value in possible_assignments(test)
             )
             return (Binding(variables_of(test), frozenset()), *assigning)
         case _:
@@ -95,7 +95,7 @@ def binding_patterns(literal: ir.Literal) -> tuple[Binding, ...]:
 def as_assignment(literal: ir.Literal, bound: Names) -> tuple[str, ir.Expr] | None:
     """Return the variable and the value of `Var == value` if the literal binds the variable now."""
     if isinstance(literal, ir.Condition):
-        for name, value in assignments(literal.test):
+        for name, value in possible_assignments(literal.test):
             if name not in bound and variables_of(value) <= bound:
                 return name, value
     return None
@@ -129,7 +129,7 @@ def evaluation_order(
     last = {place for place in waiting if _depends_on_random(body[place])}
     ordered = []
     while waiting:
-        if last and not any(ranges(body[place]) for place in waiting):
+        if last and not any(ranges_over_rows(body[place]) for place in waiting):
             last.clear()
         ready: dict[int, frozenset[str]] = {}
         chosen = None
@@ -140,7 +140,7 @@ def evaluation_order(
                 if needs <= known:
                     ready[place] = binds
                     break
-            if place in ready and not ready[place] and not ranges(body[place]):
+            if place in ready and not ready[place] and not ranges_over_rows(body[place]):
                 chosen = place  # a test
                 break
         if not ready:

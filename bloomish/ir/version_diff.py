@@ -67,7 +67,7 @@ def changed_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
         return text + ", with caller()" * parameters.has_caller
 
     def rules(service: Written, name: str) -> set[object]:
-        return {_without_omitted_columns(service, rule) for rule in service.rules_of(name)}
+        return {_without_omitted_columns(service, rule) for rule in service.operation_rules(name)}
 
     if services := source_services(old, new):
         before, after = (

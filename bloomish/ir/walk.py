@@ -46,7 +46,7 @@ def child_expressions(node: ir.HeadArg | ir.Literal) -> tuple[ir.Expr, ...]:
             assert_never(node)
 
 
-def walk(node: Node) -> Iterator[ir.HeadArg]:
+def walk_expressions(node: Node) -> Iterator[ir.HeadArg]:
     """Yield every expression of a node, in the order in which a program writes them.
 
     An expression comes before its parts.
@@ -73,19 +73,19 @@ def variables_of(node: Node) -> frozenset[str]:
         return frozenset((node.name,))
     if isinstance(node, LEAVES):
         return NOTHING
-    return frozenset([part.name for part in walk(node) if isinstance(part, ir.Var)])
+    return frozenset([part.name for part in walk_expressions(node) if isinstance(part, ir.Var)])
 
 
 def mentions(node: Node, *kinds: type) -> bool:
     """Return whether an expression of one of these classes occurs in a node."""
     if isinstance(node, ir.Rule):
         return not _node_types_in(node).isdisjoint(kinds)
-    return not set(kinds).isdisjoint(map(type, walk(node)))
+    return not set(kinds).isdisjoint(map(type, walk_expressions(node)))
 
 
 @once_per_rule
 def _node_types_in(rule: ir.Rule) -> frozenset[type]:
-    return frozenset(map(type, walk(rule)))
+    return frozenset(map(type, walk_expressions(rule)))
 
 
 def atoms_of(rule: ir.Rule) -> list[ir.Atom]:

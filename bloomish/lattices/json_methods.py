@@ -8,7 +8,7 @@ from typing import Any
 
 from bloomish.ir.json_documents import decode, encode
 from bloomish.ir.order import order_key
-from bloomish.ir.scalars import scalar_of
+from bloomish.ir.scalars import scalar_type_of
 from bloomish.lattices.values import INT_MAX, INT_MIN
 
 
@@ -92,7 +92,7 @@ def to_json_object(pairs: Sequence[tuple[object, object]]) -> bytes | None:
 
 def _json_form(value: object) -> Any:
     """Return a Decimal, a time or a UUID as its text, and a set as an array."""
-    if scalar := scalar_of(value):
+    if scalar := scalar_type_of(value):
         return scalar.text(value)
     if isinstance(value, frozenset):
         return decode(encode(sorted(value, key=order_key), _json_form))

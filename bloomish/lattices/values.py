@@ -15,8 +15,8 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.json_documents import DOCUMENT, encode
-from bloomish.ir.order import bare, order_key
-from bloomish.ir.scalars import TABLE, Scalar, scalar_of
+from bloomish.ir.order import order_key, to_plain_value
+from bloomish.ir.scalars import TABLE, Scalar, scalar_type_of
 from bloomish.ir.sets import set_of
 from bloomish.ir.text import type_text, value_text
 from bloomish.lattices.composed_types import ARITY, expand
@@ -136,7 +136,7 @@ class Values:
         places = tuple(self.conform(item) for item in type_.items)
 
         def conform(value: object) -> Any:
-            items = value if isinstance(value, (tuple, list)) else bare(value)
+            items = value if isinstance(value, (tuple, list)) else to_plain_value(value)
             if not isinstance(items, (tuple, list)) or len(items) != len(places):
                 raise _type_error(value, type_)
             return tuple(place(part) for place, part in zip(places, items, strict=True))
@@ -252,7 +252,7 @@ def _conform_bool(value: object) -> Any:
 
 
 def _conform_choice(type_: ir.Plain, value: object) -> Any:
-    plain = bare(value)
+    plain = to_plain_value(value)
     if type(plain) is type(type_.choices[0]) and plain in type_.choices:
         return plain
     listed = ", ".join(map(value_text, type_.choices))
@@ -262,11 +262,11 @@ def _conform_choice(type_: ir.Plain, value: object) -> Any:
 def _conform_scalar(scalar: Scalar, value: object) -> Any:
     if type(value) is int and scalar.cls is Decimal:
         value = Decimal(_conform_int(value))
-    if type(value) is not scalar.cls and scalar_of(value) is not scalar:
+    if type(value) is not scalar.cls and scalar_type_of(value) is not scalar:
         example = scalar.source(scalar.example(1))
         raise _type_error(value, ir.Plain(scalar.name), f"such a value is `{example}`")
     try:
-        return scalar.normal(value)
+        return scalar.normalise(value)
     except ValueError as fault:
         raise _type_error(value, ir.Plain(scalar.name), str(fault)) from None
 
@@ -310,12 +310,12 @@ def _conform_any(value: object, depth: int = 0) -> Any:
         return tuple(_conform_any(part, depth + 1) for part in value)
     if isinstance(value, (frozenset, set)):
         return set_of(_conform_any(part, depth + 1) for part in value)
-    if (inside := bare(value)) is not value:
+    if (inside := to_plain_value(value)) is not value:
         return _conform_any(inside, depth)
     for kind in (str, bytes):
         if isinstance(value, kind):
             return _ANY[kind](value)
-    if scalar := scalar_of(value):
+    if scalar := scalar_type_of(value):
         return _conform_scalar(scalar, value)
     raise _type_error(
         value,

@@ -13,7 +13,7 @@ from typing import Any, Generic, TypeVar
 from bloomish import ir
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.json_documents import JSON, has_json
-from bloomish.ir.order import bare
+from bloomish.ir.order import to_plain_value
 from bloomish.ir.scalars import TABLE
 from bloomish.ir.text import type_text
 from bloomish.lattices import records
@@ -196,7 +196,9 @@ def _choice_type(values: tuple[Any, ...], shown: str) -> ir.Plain:
 
 def _literal_type(values: tuple[Any, ...]) -> ir.Type:
     shown = f"Literal[{', '.join(map(repr, values))}]"
-    type_ = _choice_type(tuple(bare(value) for value in values if value is not None), shown)
+    type_ = _choice_type(
+        tuple(to_plain_value(value) for value in values if value is not None), shown
+    )
     return ir.Plain("Optional", type_) if None in values else type_
 
 

@@ -17,7 +17,7 @@ from bloomish.deprecated import stored_path
 from bloomish.ir.embedding import embedded_program, merge_programs
 from bloomish.ir.errors import ProgramError, pluralize
 from bloomish.ir.externals import Externals
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import walk_expressions
 from bloomish.lattices.composed_types import expand
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.notation.builtins import LatticeReferences
@@ -84,8 +84,8 @@ def _calls_caller(rule: ir.Rule, owner: type[Any]) -> bool:
     in a Program, only the very term that `caller()` has returned counts.
     """
     if hasattr(owner, "_bloomish_service"):
-        return CALLER in walk(rule)
-    return any(part is CALLER for part in walk(rule))
+        return CALLER in walk_expressions(rule)
+    return any(part is CALLER for part in walk_expressions(rule))
 
 
 def _with_protocol_owner(owner: type[Any], statements: Sequence[Statement]) -> Sequence[Statement]:

@@ -21,7 +21,7 @@ from bloomish.ir.json_documents import DOCUMENT, JSON, has_json, is_document
 from bloomish.ir.scalars import BY_NAME
 from bloomish.ir.schema import Schema
 from bloomish.ir.text import expr_text, type_text
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import walk_expressions
 from bloomish.lattices.plain_methods import ENUMERATED, JSON_BUILDERS, plain_methods
 from bloomish.notation.columns import column_type
 from bloomish.notation.json_type import (
@@ -37,7 +37,7 @@ def needs_type_resolution(
     rule: ir.Rule, collections: Mapping[str, ir.Collection], functions: Sequence[ir.FunctionDecl]
 ) -> bool:
     """Return whether a rule reads a field by its name, or may have a value of type `Json`."""
-    parts = [*walk(rule)]
+    parts = [*walk_expressions(rule)]
     has_names = any(isinstance(part, ir.Method) and part.name[0] == "." for part in parts)
     return has_names or any(
         map(has_json, _json_boundary_types(rule, parts, collections, functions))
@@ -72,7 +72,9 @@ def resolve_field_names(rule: ir.Rule, declarations: ir.Program, records: Record
     """Return the rule with each field name, as in `line.qty`, replaced by its index and type."""
     order_body(rule)  # only bound variables have types
     schema = Schema(declarations)
-    used_types = _json_boundary_types(rule, walk(rule), schema.collections, declarations.functions)
+    used_types = _json_boundary_types(
+        rule, walk_expressions(rule), schema.collections, declarations.functions
+    )
     checker = _FieldNameChecker(schema, records, any(map(has_json, used_types)))
     types = checker.infer_variable_types(rule)
     type_of = partial(checker.type_of, variables=types)

@@ -23,7 +23,7 @@ from bloomish.checks.missing_conditions import unconditional_refusal_warnings
 from bloomish.checks.unknown_codes import unknown_code_warnings
 from bloomish.checks.unread_calls import unread_call_warnings
 from bloomish.checks.unused_declarations import unused_in_service, unused_input_warnings
-from bloomish.ir.diagnostics import Diagnostic, emit, not_ignored
+from bloomish.ir.diagnostics import Diagnostic, emit_warnings, filter_ignored_warnings
 from bloomish.ir.service import Written
 from bloomish.notation.class_body_records import DeclaredCollection
 from bloomish.notation.class_source import ClassSource
@@ -84,15 +84,15 @@ def lint_declarations(cls: type[Any]) -> None:
     """Warn, once, of the rules that a class lacks.  Call this before the class is used."""
     scope = scope_of(cls)
     if scope.declaration_warnings is None:
-        scope.declaration_warnings = not_ignored(_whole_class_warnings(cls))
-        emit(scope.declaration_warnings)
+        scope.declaration_warnings = filter_ignored_warnings(_whole_class_warnings(cls))
+        emit_warnings(scope.declaration_warnings)
 
 
 def class_warnings(cls: type[Any]) -> tuple[Diagnostic, ...]:
     """Return all warnings about a class that is used as it is, in the order of their lines."""
     lacking = scope_of(cls).declaration_warnings
     if lacking is None:
-        lacking = not_ignored(_whole_class_warnings(cls))
+        lacking = filter_ignored_warnings(_whole_class_warnings(cls))
     distinct = dict.fromkeys((*_statement_warnings(cls), *lacking))
     return tuple(sorted(distinct, key=lambda warning: (warning.span.file, warning.span.line)))
 
@@ -116,9 +116,9 @@ def _faulty_update_warnings(cls: type[Any], program: ir.Program) -> Iterator[Dia
 
 
 def _record_warnings(cls: type[Any], found: Iterable[Diagnostic]) -> None:
-    diagnostics = not_ignored(found)
+    diagnostics = filter_ignored_warnings(found)
     scope_of(cls).statement_warnings += diagnostics
-    emit(diagnostics)
+    emit_warnings(diagnostics)
 
 
 def _statement_warnings(cls: type[Any]) -> Iterator[Diagnostic]:

@@ -85,7 +85,7 @@ class _SourceFileWriter(NameAllocator):
 
     # ---------------------------------------------------------------- names
 
-    def collection(self, name: str) -> str:
+    def collection_text(self, name: str) -> str:
         """Name a collection in the class that is being written."""
         owner = self.layout.owner(name)
         part = self.layout.parts.get(owner)
@@ -185,20 +185,20 @@ class _SourceFileWriter(NameAllocator):
             case ir.Guard():
                 return self._protocol_lines(item)
             case ir.Intent(answer, collections):
-                written = ", ".join(map(self.collection, collections))
+                written = ", ".join(map(self.collection_text, collections))
                 return [f'{self.word("assume")}("{answer}", {written})']
             case ir.Assume("converged" | "ghost" as word, collection):
-                return [f"{self.word(word)}({self.collection(collection)})"]
+                return [f"{self.word(word)}({self.collection_text(collection)})"]
             case ir.Assume("watermark", collection, (below,)):
-                written = f'"ends", {self.collection(collection)}, below={self.value(below)}'
+                written = f'"ends", {self.collection_text(collection)}, below={self.value(below)}'
                 return [f"{self.word('assume')}({written})"]
             case ir.Assume(kind, collection, key, value):
-                written = f'"{kind}", {self.collection(collection)}'
+                written = f'"{kind}", {self.collection_text(collection)}'
                 written += f', key="{" ".join(key)}"' if key else ""
                 written += f', value="{" ".join(value)}"' if value else ""
                 return [f"{self.word('assume')}({written})"]
             case ir.Facts(collection, rows, at):
-                name = self.collection(collection)
+                name = self.collection_text(collection)
                 if at is not None:
                     name = f"{self.word('at')}({at}, {name})"
                 return _wrap_call(f"{name} <= [", [self.value(row) for row in rows], "]")
@@ -217,7 +217,9 @@ class _SourceFileWriter(NameAllocator):
         roles = {old: new for old, new in pairs if old != new or added}
         inside += [f"{old}={value_text(new)}" for old, new in roles.items()]
         for name, columns in dict(pair for module in modules for pair in module.columns).items():
-            types = ", ".join(f'"{column.name}": {self.type(column.type)}' for column in columns)
+            types = ", ".join(
+                f'"{column.name}": {self.format_type(column.type)}' for column in columns
+            )
             inside.append(f"{name}={{{types}}}")
         return _wrap_call(f"{path} = {self.word('use')}(", inside, ")")
 
@@ -247,7 +249,7 @@ class _SourceFileWriter(NameAllocator):
             inside.append(f"delete_if={value_text(collection.delete_if)}")
         if collection.skip_failing:
             inside.append("skip_failing=True")
-        target = self.collection(collection.name)
+        target = self.collection_text(collection.name)
         start, end = f"{target} = {self.word(collection.kind)}(", ")"
         wire = f"{owner}.{collection.name}" if collection.kind == "channel" else ""
         if target != collection.name or wire != collection.wire:
@@ -259,7 +261,7 @@ class _SourceFileWriter(NameAllocator):
 
     def _column_type(self, column: ir.Column) -> str:
         """Return a column's type as source text, including its name or default in older data."""
-        written = self.type(column.type)
+        written = self.format_type(column.type)
         if column.default:
             return f"{self.word('Default')}({written}, {self.value(column.default[0])})"
         if column.was:
@@ -271,10 +273,12 @@ class _SourceFileWriter(NameAllocator):
         for what in ("ordered", "regained", "extensible"):
             names = getattr(guard, what)
             if names:
-                several = ", ".join(map(self.collection, names))
+                several = ", ".join(map(self.collection_text, names))
                 inside.append(f"{what}=({several})" if len(names) > 1 else f"{what}={several}")
         if guard.sealed:
-            pairs = (f"{self.collection(a)}: {self.collection(b)}" for a, b in guard.sealed)
+            pairs = (
+                f"{self.collection_text(a)}: {self.collection_text(b)}" for a, b in guard.sealed
+            )
             inside.append(f"sealed={{{', '.join(pairs)}}}")
         inside += [f"path={value_text(guard.scope)}"] if guard.scope else []
         return _wrap_call(f"{self.word('protocol')}(", inside, ")")
@@ -284,14 +288,14 @@ class _SourceFileWriter(NameAllocator):
         line = self.rule(rule)
         if len(line) + 4 <= WIDTH:
             return [line]
-        written, op, literals = self.sides(rule)
-        first, *others = map(self.literal, literals)
+        written, op, literals = self.format_rule_parts(rule)
+        first, *others = map(self.format_literal, literals)
         body = [first, *(f"& {literal}" for literal in others)]
         head = f"{written} {op} ("
         if len(head) + 4 <= WIDTH or rule.sets or rule.status:
             return [head, *_fill_lines(body), ")"]
         args = _fill_lines(f"{self.expr(arg)}," for arg in rule.args)
-        start, end = f"{self.collection(rule.head)}(", f") {rule.op} "
+        start, end = f"{self.collection_text(rule.head)}(", f") {rule.op} "
         if len(end) + len(" ".join(body)) + 4 <= WIDTH:
             return [start, *args, end + " ".join(body)]
         return [start, *args, f"{end}(", *_fill_lines(body), ")"]

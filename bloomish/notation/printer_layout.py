@@ -18,7 +18,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.embedding import embedded_program, merge_programs
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import walk_expressions
 from bloomish.notation.elaborate import compiled
 
 INSERTED = "coordination"
@@ -297,7 +297,7 @@ def named_collections(statement: Statement) -> Iterator[str]:
         case ir.Rule():
             yield statement.head
             yield from (part.collection for part in statement.body if isinstance(part, ir.Atom))
-            for part in walk(statement):
+            for part in walk_expressions(statement):
                 if isinstance(part, ir.Size) and isinstance(part.of, str):
                     yield part.of
         case _:

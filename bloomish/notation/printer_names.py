@@ -8,9 +8,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 import bloomish
 from bloomish import ir
-from bloomish.ir.scalars import BY_NAME, module_of
+from bloomish.ir.scalars import BY_NAME, defining_module
 from bloomish.ir.text import TextWriter, plain_type_text, value_text
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import walk_expressions
 from bloomish.notation.printer_layout import ClassLayout, can_name_collection
 
 WIDTH = 100
@@ -49,7 +49,7 @@ class NameAllocator(TextWriter):
             self.taken.add(python)
             self.variables[name] = python
 
-    def variable(self, name: str) -> str:
+    def variable_text(self, name: str) -> str:
         """Name a variable."""
         return self.variables[name]
 
@@ -57,9 +57,9 @@ class NameAllocator(TextWriter):
         """Import a name of the language, or a user's lattice, and return its name in this file."""
         if name in bloomish.LANGUAGE or name in _INTERNAL:
             return self.imported(_INTERNAL.get(name, "bloomish"), name)
-        return self.function(name)
+        return self.function_text(name)
 
-    def function(self, name: str) -> str:
+    def function_text(self, name: str) -> str:
         """Import a user's function under its own name, even if the language has that name too."""
         module, _, qualified = self.sources[name].partition(":")
         self.imports.setdefault(module, {})[qualified.partition(".")[0]] = name
@@ -88,21 +88,21 @@ class NameAllocator(TextWriter):
             self.attributes[name] = known
         return self.attributes[name]
 
-    def type(self, type_: ir.Type) -> str:
+    def format_type(self, type_: ir.Type) -> str:
         """Return the text of a column's type; import what it names."""
         if isinstance(type_, ir.Plain):
             return self._plain_type_text(type_)
         if isinstance(type_, ir.TupleOf) and type_.record:
             return self._record_class_name(type_)
         if isinstance(type_, ir.TupleOf):
-            inside = ", ".join(map(self.type, type_.items))
+            inside = ", ".join(map(self.format_type, type_.items))
             return f"({inside}{',' if len(type_.items) == 1 else ''})"
         name = self.word(type_.name)
-        return f"{name}({', '.join(map(self.type, type_.args))})" if type_.args else name
+        return f"{name}({', '.join(map(self.format_type, type_.args))})" if type_.args else name
 
-    def python(self, name: str) -> str:
+    def python_name_text(self, name: str) -> str:
         """Import `Json`, `UTC` or a class of Python's library, and return its name in this file."""
-        return self.word(name) if name == "Json" else self.imported(module_of(name), name)
+        return self.word(name) if name == "Json" else self.imported(defining_module(name), name)
 
     def _plain_type_text(self, type_: ir.Plain) -> str:
         if type_.members:
@@ -113,7 +113,7 @@ class NameAllocator(TextWriter):
         if type_.choices:
             return self.imported("typing", "Literal") + text.removeprefix("Literal")
         if text in BY_NAME:
-            return self.python(text)
+            return self.python_name_text(text)
         return self.word(text) if type_.name in ("Address", "Any", "Json") else text
 
     def _record_class_name(self, type_: ir.TupleOf) -> str:
@@ -138,7 +138,7 @@ class NameAllocator(TextWriter):
     def _annotation_text(self, type_: ir.Type) -> str:
         if isinstance(type_, ir.TupleOf) and not type_.record:
             return f"tuple[{', '.join(map(self._annotation_text, type_.items))}]"
-        return self.type(type_)
+        return self.format_type(type_)
 
     def declared_records(self) -> list[str]:
         """Return the classes of the records that the file has named, inner ones first."""
@@ -177,7 +177,7 @@ def _reserved_names(layout: ClassLayout) -> Iterator[str]:
 
 
 def _variable_names(rules: Iterable[ir.Rule]) -> list[str]:
-    parts = (part for rule in rules for part in walk(rule))
+    parts = (part for rule in rules for part in walk_expressions(rule))
     return sorted({part.name for part in parts if isinstance(part, ir.Var)})
 
 
@@ -185,7 +185,7 @@ def _language_names_used(rules: Iterable[ir.Rule]) -> set[str]:
     """Return the names of the language, such as `field` or `count`, that these rules use."""
     words: set[str] = set()
     for rule in rules:
-        for part in walk(rule):
+        for part in walk_expressions(rule):
             match part:
                 case ir.Aggregate(name):
                     words.add(name)

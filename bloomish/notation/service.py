@@ -32,7 +32,7 @@ from bloomish.ir.service import (
     RUN,
     SECRET,
     Written,
-    is_scheduled,
+    is_timer_or_task,
     part_name,
 )
 from bloomish.notation import columns as columns_
@@ -130,7 +130,7 @@ class Operation(CompoundCollection):
         if operation.kind != "query":
             self._add_part(ID, "input", (ir.Column("id", _STR),))
             self._add_part(SECRET, "input", (ir.Column("secret", _STR),))
-        if is_scheduled(operation):
+        if is_timer_or_task(operation):
             due = self.columns[:-1] if operation.kind == "task" else self.columns
             if any(isinstance(column.type, ir.Lattice) for column in due):
                 fail(

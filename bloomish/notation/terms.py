@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from bloomish import ir
 from bloomish.ir.errors import Message
-from bloomish.ir.order import bare
-from bloomish.ir.scalars import scalar_of
+from bloomish.ir.order import to_plain_value
+from bloomish.ir.scalars import scalar_type_of
 from bloomish.ir.sets import set_of
 from bloomish.ir.text import expr_text
 from bloomish.notation import scope, syntax_errors
@@ -404,9 +404,9 @@ def lift(value: Any) -> Term:
         return term
     if isinstance(value, Enum):
         return lift(value.value)
-    if scalar := scalar_of(value):
+    if scalar := scalar_type_of(value):
         try:
-            return Expression(ir.Const(scalar.normal(value)))
+            return Expression(ir.Const(scalar.normalise(value)))
         except ValueError as fault:
             why = Message.of(fault)
             what = f"{value!r} cannot be a value of a row: {why.what}"
@@ -421,7 +421,7 @@ def lift(value: Any) -> Term:
             f'name each of them: `{names} = variables("{" ".join(map(repr, value))}")`',
         )
     if isinstance(value, (tuple, list)) or is_record(type(value)):
-        term = _combine_terms(bare(value), ir.TupleExpr, tuple)
+        term = _combine_terms(to_plain_value(value), ir.TupleExpr, tuple)
         if is_record(type(value)):
             return Expression(term._expr, term._uses | {RecordReference(term._expr, type(value))})
         return term

@@ -19,7 +19,7 @@ from bloomish.ir import transform
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.text import expr_text, type_text
 from bloomish.ir.variable_binding import UnboundVariables, evaluation_order, is_positive
-from bloomish.ir.walk import variables_of, walk
+from bloomish.ir.walk import variables_of, walk_expressions
 from bloomish.notation.columns import column_type
 
 Records = dict[ir.Expr, type]
@@ -33,7 +33,7 @@ def without_patterns(
 
     A tuple whose variables are all bound elsewhere is a value, and stays.
     """
-    if not any(isinstance(part, ir.TupleExpr) for part in walk(rule)):
+    if not any(isinstance(part, ir.TupleExpr) for part in walk_expressions(rule)):
         return rule
     names = (ir.Var(f"item_{number}") for number in count(1))
     fresh = (name for name in names if name.name not in variables_of(rule))
@@ -62,7 +62,7 @@ def without_patterns(
                 *_item_conditions(pattern, type_, whole, rule.span, records),
             ),
         )
-    for part in walk(rule):
+    for part in walk_expressions(rule):
         if isinstance(part, ir.TupleExpr) and ir.Wild() in part.items:
             raise ProgramError(
                 rule.span,

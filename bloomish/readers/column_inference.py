@@ -16,7 +16,7 @@ from bloomish import ir
 from bloomish.checks.expression_types import ExpressionChecker, TypeMismatch
 from bloomish.checks.type_relations import ADDRESS, ANY, FLOAT, INT, STR, type_of_constant
 from bloomish.ir.errors import ProgramError, pluralize
-from bloomish.ir.variable_binding import assignments, generated_variables
+from bloomish.ir.variable_binding import generated_variables, possible_assignments
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.values import Values, ValueTypeError
 
@@ -147,7 +147,7 @@ def _assigned_values(
     bound = frozenset().union(*map(generated_variables, rule.body))
     for literal in rule.body:
         if isinstance(literal, ir.Condition):
-            for name, value in assignments(literal.test):
+            for name, value in possible_assignments(literal.test):
                 if name not in bound:
                     yield (number, name), number, value
         elif isinstance(literal, ir.Each):

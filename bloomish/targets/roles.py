@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from bloomish import ir
-from bloomish.ir.diagnostics import Diagnostic, not_ignored
+from bloomish.ir.diagnostics import Diagnostic, filter_ignored_warnings
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.sink_collections import with_durable_sink_paths
@@ -219,4 +219,4 @@ def unfilled_roster_warnings(target: Target) -> tuple[str, ...]:
         "itself",
         f"add the line `cluster = Cluster({first.role}={name} * 3)`, with `cluster =`",
     )
-    return not_ignored([warning])
+    return filter_ignored_warnings([warning])

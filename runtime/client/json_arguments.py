@@ -7,7 +7,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.json_documents import DOCUMENT, has_json
-from bloomish.ir.order import bare
+from bloomish.ir.order import to_plain_value
 from bloomish.lattices.composed_types import expand, is_optional
 from bloomish.lattices.values import Values
 
@@ -39,7 +39,7 @@ def puts_dict_into_any(value: Any, type_: ir.Type) -> bool:
 
 def _items_with_types(value: Any, type_: ir.Type) -> list[tuple[Any, ir.Type]]:
     """Return the items of a tuple, a list or a record, each with its type; [] if they misfit."""
-    items = bare(value)
+    items = to_plain_value(value)
     if not isinstance(items, tuple):
         return []
     match expand(type_) if isinstance(type_, ir.Lattice) else type_:

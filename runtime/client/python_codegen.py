@@ -12,7 +12,7 @@ from keyword import iskeyword
 from unicodedata import normalize
 
 from bloomish import ir
-from bloomish.ir.scalars import BY_NAME, module_of
+from bloomish.ir.scalars import BY_NAME, defining_module
 from bloomish.ir.service import ANSWER, Written, part_name
 from bloomish.ir.text import plain_type_text, value_text
 from bloomish.ir.variable_binding import is_positive
@@ -388,7 +388,7 @@ class _TypeWriter:
         if type_.choices:
             self.imports.add(("typing", "Literal"))
         elif type_.name in BY_NAME:
-            self.imports.add((module_of(type_.name), type_.name))
+            self.imports.add((defining_module(type_.name), type_.name))
         return PLAIN.get(type_.name) or plain_type_text(type_, self.column_annotation)
 
     def _define_class(self, name: str, module: str, base: str, body: Iterable[str]) -> str:

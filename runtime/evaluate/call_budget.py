@@ -16,7 +16,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir.service import BUDGET, FIRST_RANKS, METERED, SERVING, holds_matches
+from bloomish.ir.service import BUDGET, FIRST_RANKS, METERED, SERVING, is_aggregate_match_collection
 from bloomish.runtime.evaluate.plan.top_k import rank_column, top_k_limits
 
 
@@ -49,7 +49,11 @@ def service_call_budget(program: ir.Program) -> CallBudget | None:
     if not isinstance(given, int):
         return None
     collections = {collection.name: collection for collection in program.collections}
-    metered = (name for name in collections if name.startswith(METERED) and not holds_matches(name))
+    metered = (
+        name
+        for name in collections
+        if name.startswith(METERED) and not is_aggregate_match_collection(name)
+    )
     tables = (
         collection.name
         for collection in program.collections

@@ -10,8 +10,8 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.json_documents import DOCUMENT, JSON, decode, is_document
-from bloomish.ir.order import bare, order_key
-from bloomish.ir.scalars import BY_NAME, scalar_of, to_tagged
+from bloomish.ir.order import order_key, to_plain_value
+from bloomish.ir.scalars import BY_NAME, scalar_type_of, to_tagged
 from bloomish.lattices.composed_types import ARITY, expand, is_optional
 from bloomish.lattices.values import INT_MAX, INT_MIN
 
@@ -71,7 +71,7 @@ def json_value(
     if type_ in (JSON, DOCUMENT) or (is_document(value) and type_ in (None, _ANY) and not tagged):
         if not isinstance(decoded := decode(value), bytes):
             return decoded
-    value = bare(value)
+    value = to_plain_value(value)
     kind, parts = json_shape(type_)
     if kind == "optional":
         return json_value(value, parts[0], strict, tagged)
@@ -81,7 +81,10 @@ def json_value(
         value = tuple(sorted(value, key=order_key))
     if isinstance(value, tuple):
         if kind == "object":
-            return {bare(key): json_value(item, parts[1], strict, tagged) for key, item in value}
+            return {
+                to_plain_value(key): json_value(item, parts[1], strict, tagged)
+                for key, item in value
+            }
         types = parts if kind == "tuple" else (parts or (_ANY,)) * len(value)
         items = [
             json_value(item, part, strict, tagged) for item, part in zip(value, types, strict=True)
@@ -94,7 +97,7 @@ def json_value(
         return "Infinity" if value > 0 else "-Infinity"
     if value is None or isinstance(value, (str, int, float)):
         return value
-    return scalar.text(value) if (scalar := scalar_of(value)) else value
+    return scalar.text(value) if (scalar := scalar_type_of(value)) else value
 
 
 def _tagged_json(value: Any) -> Any:

@@ -26,7 +26,7 @@ from typing import Any, cast
 
 import msgpack
 
-from bloomish.ir.order import bare, order_key
+from bloomish.ir.order import order_key, to_plain_value
 from bloomish.ir.scalars import BY_CLASS, from_extension, to_extension
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, MIB
 from bloomish.runtime.evaluate.evaluators import is_engine_built
@@ -88,7 +88,7 @@ def _encode_extension(value: object) -> object:
         return tuple.__new__(msgpack.ExtType, to_extension(value))
     if isinstance(value, (frozenset, set)):
         return sorted(value, key=order_key)
-    if (inside := bare(value)) is not value:
+    if (inside := to_plain_value(value)) is not value:
         return inside if isinstance(inside, (tuple, str, int)) else _encode_extension(inside)
     return msgpack.ExtType(*to_extension(value))
 

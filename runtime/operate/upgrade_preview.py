@@ -21,7 +21,7 @@ from zipfile import BadZipFile, ZipFile
 from bloomish import ir
 from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.ir.migrations import declared_names, new_migrations, retired_names
+from bloomish.ir.migrations import all_migration_names, new_migrations, retired_migration_names
 from bloomish.ir.operation_signatures import changed_signatures, unrecognised_retries
 from bloomish.ir.rollback_hidden_data import hidden_parts
 from bloomish.ir.service import DUE, SERVING, Written, part_name, source_services
@@ -31,7 +31,7 @@ from bloomish.ir.version_diff import (
     changed_tables,
     client_incompatibilities,
 )
-from bloomish.ir.walk import atoms_of, walk
+from bloomish.ir.walk import atoms_of, walk_expressions
 from bloomish.runtime.client.client import RequestFailed, connect
 from bloomish.runtime.client.store_download import fetch_store
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
@@ -275,7 +275,7 @@ def _compare_programs(
     if is_source:  # Without rows, assume that callers have given idempotency keys.
         _extend_unique(found.refused, unrecognised_retries(old, new))
         _extend_unique(found.missing_migrations, missing_migrations(old, new, {}))
-        for name in sorted(retired_names(new) - declared_names(old)):
+        for name in sorted(retired_migration_names(new) - all_migration_names(old)):
             note = f"a node refuses this version unless its rows have been through `{name}`"
             _extend_unique(found.notes, [note])
     try:
@@ -411,7 +411,9 @@ def _tasks_with_changed_rows(
         if task.function and name in services[1].operations:
             due = part_name(name, DUE)
             called = (
-                expr for rule in services[0].transitive_view_rules([due]) for expr in walk(rule)
+                expr
+                for rule in services[0].transitive_view_rules([due])
+                for expr in walk_expressions(rule)
             )
             if any(
                 isinstance(arg, ir.Call) and arg.function not in new.externals.functions

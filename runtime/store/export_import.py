@@ -21,7 +21,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import decode_value, encode_value
-from bloomish.ir.migrations import FINISHED, migrations_of
+from bloomish.ir.migrations import FINISHED, declared_migrations
 from bloomish.ir.rollback_hidden_data import hidden_parts
 from bloomish.ir.service import (
     FEATURE_TABLES,
@@ -130,7 +130,9 @@ def import_rows(
         )
     finished = {name for name, _ in rows.get(FINISHED, ())}
     lacking = [
-        migration.name for migration in migrations_of(program) if migration.name not in finished
+        migration.name
+        for migration in declared_migrations(program)
+        if migration.name not in finished
     ]
     if lacking and any(rows.values()):
         raise BadRows(

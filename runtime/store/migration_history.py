@@ -17,10 +17,10 @@ from bloomish.ir.migrations import (
     FINISHED,
     PAST,
     RETIRED,
-    declared_names,
+    all_migration_names,
+    declared_migrations,
     migration_digest,
-    migrations_of,
-    retired_names,
+    retired_migration_names,
     service_rules_digest,
 )
 from bloomish.runtime.evaluate.evaluator import Row
@@ -34,7 +34,7 @@ def applied_migrations(writer: ir.Program | None, tables: Tables) -> set[str]:
     A replica that has missed a migration has no row for it in `FINISHED` until it gets a snapshot.
     """
     finished = {str(row[0]) for row in tables.get(FINISHED, ())}
-    return finished | (declared_names(writer) if writer else set())
+    return finished | (all_migration_names(writer) if writer else set())
 
 
 def with_past_version(old: ir.Program, new: ir.Program, tables: Tables) -> dict[str, list[Row]]:
@@ -55,7 +55,7 @@ def misreading_reasons(writer: ir.Program | None, new: ir.Program, tables: Table
         return
     applied = applied_migrations(writer, tables)
     past: dict[Any, Any] = {row[0]: row[1] for row in tables.get(PAST, ())}
-    for name in sorted(applied.difference(declared_names(new), past.get(mark, applied))):
+    for name in sorted(applied.difference(all_migration_names(new), past.get(mark, applied))):
         yield Message(
             f"this version ran before the migration `{name}`, so the rows may mean something else "
             "to it",
@@ -63,15 +63,15 @@ def misreading_reasons(writer: ir.Program | None, new: ir.Program, tables: Table
             f'or add a migration that undoes `{name}`, and `retire_migrations("{name}")`. If these '
             "rules are right for the rows as they are, add only that line",
         )
-    for name in sorted(retired_names(new) - applied):
+    for name in sorted(retired_migration_names(new) - applied):
         yield Message(
             f"this version retires the migration `{name}`, which the rows have not been through",
             f"first use a version that has `{name}`. If these rows need no change, declare "
             f"`{name}` there with one of their tables, and without rules",
         )
     finished = {row[0]: row[1] for row in tables.get(FINISHED, ())}
-    for migration in migrations_of(new):
-        is_revived = writer is not None and migration.name in retired_names(writer)
+    for migration in declared_migrations(new):
+        is_revived = writer is not None and migration.name in retired_migration_names(writer)
         if is_revived and finished.get(migration.name, RETIRED) not in (
             RETIRED,
             migration_digest(migration),
@@ -83,4 +83,4 @@ def missing_migrations(writer: ir.Program, new: ir.Program, tables: Tables) -> l
     """Return the applied migrations that a version lacks, unless an operator has accepted that."""
     mark = service_rules_digest(new)
     accepted = (name for rules, name in tables.get(ACCEPTED, ()) if rules == mark)
-    return sorted(applied_migrations(writer, tables).difference(declared_names(new), accepted))
+    return sorted(applied_migrations(writer, tables).difference(all_migration_names(new), accepted))

@@ -20,8 +20,8 @@ from bloomish.ir.migrations import (
     OUTCOME,
     RETIRED,
     VOID,
+    declared_migrations,
     migration_digest,
-    migrations_of,
     new_migrations,
     old_tables,
     stored_name,
@@ -124,8 +124,8 @@ def edited_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
             if collection.kind == "table"
         }
 
-    known = {migration.name: migration for migration in migrations_of(old)}
-    for after in migrations_of(new):
+    known = {migration.name: migration for migration in declared_migrations(old)}
+    for after in declared_migrations(new):
         if after.name not in known:
             continue
         before = known[after.name]
@@ -157,10 +157,10 @@ def misleading_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
             if collection.kind == "table"
         }
 
-    ran = [migration.name for migration in migrations_of(old)]
+    ran = [migration.name for migration in declared_migrations(old)]
     order = [*ran, *(migration.name for migration in new_migrations(old, new))]
     for first, second in combinations(
-        (migration for migration in migrations_of(new) if migration.name in order), 2
+        (migration for migration in declared_migrations(new) if migration.name in order), 2
     ):
         if order.index(first.name) > order.index(second.name) and tables(first) & tables(second):
             yield Message(
@@ -169,7 +169,7 @@ def misleading_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
                 f"declare it after `{second.name}`",
             )
     added = durable_tables(new).keys() - durable_tables(old).keys()
-    for migration in migrations_of(new):
+    for migration in declared_migrations(new):
         if migration.name not in ran:
             continue
         for name in sorted(added & {stored_name(table.name) for table in old_tables(migration)}):

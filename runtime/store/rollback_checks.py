@@ -102,7 +102,9 @@ def _column_obstacles(
     kept = [(old.columns[place], column) for place, column in pairs if place is not None]
     yield from _type_changes(kept, "column", new.name)
     was, now = (service.key_size(table.name) for table, service in tables)
-    has_key = any(table.columns[0].key or service.merges(table.name) for table, service in tables)
+    has_key = any(
+        table.columns[0].key or service.has_lattice_columns(table.name) for table, service in tables
+    )
     if has_key and {*places[:now]} != {*range(was)}:
         yield f"{new.name} has another key"
     # The earlier version may have `Renamed`, too.  Then both must mean the same column.

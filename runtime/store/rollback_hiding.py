@@ -224,7 +224,7 @@ class _VersionSwitch:
             require_invariant(name not in result, "a moved table replaces no other table", name)
             shapes[name] = shape
             result[name] = rows
-        result[HIDDEN_SHAPES] = [(name, part.text) for name, part in self._parts.items()]
+        result[HIDDEN_SHAPES] = [(name, part.stored_text) for name, part in self._parts.items()]
         if self._new_cells or self._parts.keys() != before.keys():
             unchanged = self._parts.keys() - self._new_cells
             old_cells = [_hidden_rows_of(name, tables[HIDDEN_ROWS]) for name in unchanged]

@@ -357,7 +357,7 @@ def _earlier_signatures(
     has_keys = _has_idempotency_keys(tables)
     for name, change in changes:
         if change.has_recoverable_ids or has_keys:
-            found.append((name, number, time, change.text))
+            found.append((name, number, time, change.stored_text))
         else:  # no remembered call id needs the old signatures
             found = [row for row in found if row[0] != name]
     return found

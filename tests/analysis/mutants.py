@@ -18,7 +18,7 @@ from bloomish.checks.passes import check
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_relations import ANY
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import walk_expressions
 from bloomish.runtime.evaluate.evaluator import Row
 from tests.programs.micro.expected import EXPECTED
 from tests.programs.micro.shapes import SHAPES
@@ -72,7 +72,7 @@ def _calls_a_method_of_any(program: ir.Program) -> bool:
     return any(
         checker.type_of(part.receiver, checker.infer_variable_types(rule)) == ANY
         for rule in program.rules
-        for part in walk(rule)
+        for part in walk_expressions(rule)
         if isinstance(part, ir.Method)
     )
 

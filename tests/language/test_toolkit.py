@@ -13,7 +13,7 @@ from bloomish import ir
 from bloomish.ir import nodes, transform
 from bloomish.ir.text import expr_text
 from bloomish.ir.variable_binding import UnboundVariables, evaluation_order
-from bloomish.ir.walk import child_expressions, variables_of, walk
+from bloomish.ir.walk import child_expressions, variables_of, walk_expressions
 
 EXPRESSIONS = typing.get_args(ir.Expr)
 LITERALS = typing.get_args(ir.Literal)
@@ -48,7 +48,7 @@ def sample(kind: type) -> tuple[Any, set[str]]:
 def test_every_part_of_every_node_is_reached(kind: type) -> None:
     node, used = sample(kind)
     assert variables_of(node) == used
-    assert {part.name for part in walk(node) if isinstance(part, ir.Var)} == used
+    assert {part.name for part in walk_expressions(node) if isinstance(part, ir.Var)} == used
     if kind is not ir.Var:
         assert set(child_expressions(node)) == {ir.Var(name) for name in used}
 
@@ -75,7 +75,7 @@ def test_every_expression_can_be_written(kind: type) -> None:
 def test_expressions_are_walked_in_the_order_of_the_text() -> None:
     inner = ir.Binary("+", ir.Var("b"), ir.Var("c"))
     outer = ir.TupleExpr((ir.Var("a"), inner, ir.Var("d")))
-    assert [expr_text(part) for part in walk(outer)] == [
+    assert [expr_text(part) for part in walk_expressions(outer)] == [
         "(a, b + c, d)", "a", "b + c", "b", "c", "d",
     ]  # fmt: skip
 

@@ -18,7 +18,7 @@ from bloomish import Claims, Cluster, Program, coordinate
 from bloomish.analysis.checking import load_for_analysis
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.deprecated import MODULES
-from bloomish.ir.service import is_source
+from bloomish.ir.service import is_uncompiled_service
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "coordinate" / "decisions.txt"
 
@@ -86,7 +86,7 @@ def golden(file: Path = GOLDEN) -> dict[str, list[str]]:
 def _lines() -> Iterator[str]:
     for name, value in targets().items():
         if not any(
-            is_source(program) for program, _ in load_for_analysis(value).programs
+            is_uncompiled_service(program) for program, _ in load_for_analysis(value).programs
         ):  # it has classes
             yield from (name, *decisions(coordinate(value)))
 

@@ -17,7 +17,7 @@ from bloomish import ir
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.ir import transform
-from bloomish.ir.walk import atoms_of, variables_of, walk
+from bloomish.ir.walk import atoms_of, variables_of, walk_expressions
 
 RECEIVER = ir.Var("origin_")
 """In the rules of the other replicas, this variable holds the replica that a command is for."""
@@ -139,7 +139,7 @@ def may_fail_alone(program: ir.Program, trigger: str, sent: str) -> bool:
                 *(literal for literal in rule.body if not _is_atom_of(literal, source)),
             )
             for rule in rules
-            if may_conflict(rule, rules) or any(map(_is_partial, walk(rule)))
+            if may_conflict(rule, rules) or any(map(_is_partial, walk_expressions(rule)))
         }
 
     return bool(failing(trigger) - failing(sent))

@@ -20,7 +20,7 @@ from bloomish.analysis.properties.functional_dependencies import (
     FunctionalDependencies,
 )
 from bloomish.checks.ephemeral_collections import ephemeral_collections, is_volatile
-from bloomish.ir.variable_binding import assignments
+from bloomish.ir.variable_binding import possible_assignments
 from bloomish.ir.walk import child_expressions, conjuncts, mentions, variables_of
 
 SIGNS = {"==": "=", "!=": "<>", "<": "<", "<=": "<=", ">": ">", ">=": ">="}
@@ -160,7 +160,7 @@ class SymbolicMatch:
                 test for condition in self._unit.conditions for test in conjuncts(condition.test)
             )
             for test in tests:
-                for pair in assignments(test):
+                for pair in possible_assignments(test):
                     name, value = pair
                     if (term := self._expression_term(value)) is not None:
                         self._values.setdefault(name, term)

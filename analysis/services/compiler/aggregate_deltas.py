@@ -69,7 +69,7 @@ def key_arguments(service: Written, literal: ir.Atom) -> tuple[ir.Expr, ...]:
 def has_plain_key(service: Written, rule: ir.Rule, literal: ir.Atom) -> bool:
     """Return whether each match of a rule has one key for an atom, which needs no computation."""
     stored = frozenset[str]().union(*map(generated_variables, rule.body))
-    return not service.merges(literal.collection) and all(
+    return not service.has_lattice_columns(literal.collection) and all(
         isinstance(arg, ir.Const) or (isinstance(arg, ir.Var) and arg.name in stored)
         for arg in key_arguments(service, literal)
     )

@@ -90,7 +90,11 @@ def inline_into_aggregate(
 
 def _computing_rule(service: Written, views: ViewProperties, name: str) -> ir.Rule | None:
     """Return the only rule of a view that computes one row from each match over tables."""
-    if len(views.rules(name)) != 1 or service.merges(name) or views.view_never_fails(name):
+    if (
+        len(views.rules(name)) != 1
+        or service.has_lattice_columns(name)
+        or views.view_never_fails(name)
+    ):
         return None
     (rule,) = views.rules(name)
     plain = [arg for arg in rule.args if isinstance(arg, ir.Var)]
@@ -99,7 +103,9 @@ def _computing_rule(service: Written, views: ViewProperties, name: str) -> ir.Ru
     is_simple = not (
         aggregate_names(rule)
         or mentions(rule, ir.Now, ir.Field)  # an item of an optional tuple may be None
-        or any(views.is_view(read_name) or service.merges(read_name) for read_name in read)
+        or any(
+            views.is_view(read_name) or service.has_lattice_columns(read_name) for read_name in read
+        )
         or any(facts.collection == name for facts in service.program.facts)
         or may_fail_on_type(rule, service.collections, own_lattices)
     )

@@ -43,7 +43,7 @@ from bloomish.ir.service import (
     SECRET_KEY,
     part_name,
     sort_columns,
-    sort_places,
+    sort_positions_and_directions,
 )
 from bloomish.ir.walk import atoms_of
 from bloomish.programs.serving.functions import (
@@ -73,13 +73,13 @@ class CallCompiler:
         self._service = reader.service
         self._operation = self._service.operations[name]
         self._evaluation = evaluation
-        self._rules = self._service.rules_of(name)
+        self._rules = self._service.operation_rules(name)
         self._parameters = self._service.collections[name].columns
         self._scratches: dict[str, Scratch] = {}
         self._own = {
             rule.head: None
             for rule in self._rules
-            if self._service.write_of(rule) is None
+            if self._service.table_write_of_rule(rule) is None
             and rule.head not in (part_name(name, REFUSE), part_name(name, ANSWER))
         }
         self._stage = self._out.add_per_call_scratch(f"{reader.path}.call", self._parameters)
@@ -253,7 +253,9 @@ class CallCompiler:
         if not operation.first:
             out.add_rule(self._evaluation_atom("answer", CALL, ir.Const(0), whole), found)
             return
-        order = sort_places(sort_columns(operation), [column.name for column in declared.columns])
+        order = sort_positions_and_directions(
+            sort_columns(operation), [column.name for column in declared.columns]
+        )
         columns = (ir.Column("rank", INT), ir.Column("row", ANY))
         places = [out.add_per_call_scratch(f"{path}.places", columns) for _ in order]
         ranks = out.add_per_call_scratch(f"{path}.ranks", columns)
@@ -306,7 +308,7 @@ class CallCompiler:
         reader = self._reader
         by_table: dict[str, list[ir.Rule]] = {}
         for rule in self._rules:
-            if (written := service.write_of(rule)) is not None:
+            if (written := service.table_write_of_rule(rule)) is not None:
                 by_table.setdefault(written[0], []).append(rule)
         writes = [
             WriteCompiler(reader, table, rules, self._rewritten_body)

@@ -180,7 +180,7 @@ def _add_table(out: ProgramBuilder, service: Written, table: str) -> None:
     out.add_rule(before(ALL, *row), going(ALL, *key), make_atom(table, *row))
     out.add_rule(before(ALL, *row), coming(ALL, *key, *rest), make_atom(table, *row))
     out.add_rule(after(ALL, *row), coming(ALL, *row))
-    if service.merges(table):
+    if service.has_lattice_columns(table):
         out.add_rule(after(ALL, *row), before(ALL, *row), negated_atom(going(ALL, *key)))
 
 

@@ -33,7 +33,11 @@ def with_escrow(program: ir.Program, operations: AbstractSet[str]) -> ir.Program
 
 def escrowed_counters(service: Written, operations: AbstractSet[str]) -> frozenset[str]:
     """Return the counters to which replicas hold rights."""
-    writes = (service.write_of(rule) for name in operations for rule in service.rules_of(name))
+    writes = (
+        service.table_write_of_rule(rule)
+        for name in operations
+        for rule in service.operation_rules(name)
+    )
     return escrow_counters(service).intersection(table for table, _ in filter(None, writes))
 
 

@@ -18,7 +18,7 @@ from bloomish.ir import transform
 from bloomish.ir.early_termination import ordered_atom_indices
 from bloomish.ir.scalars import BY_NAME
 from bloomish.ir.service import Written
-from bloomish.ir.variable_binding import assignments, is_positive, ranges
+from bloomish.ir.variable_binding import is_positive, possible_assignments, ranges_over_rows
 from bloomish.ir.walk import atoms_of, group_by_columns, mentions, variables_of
 from bloomish.lattices.composed_types import is_optional
 
@@ -78,12 +78,12 @@ def _key_determined_variables(service: Written, rule: ir.Rule, given: Set[str]) 
     """Return the variables whose values follow, through keys, from the variables `given`."""
     declared = (
         literal
-        for literal in filter(ranges, rule.body)
+        for literal in filter(ranges_over_rows, rule.body)
         if not isinstance(literal, ir.Atom) or literal.collection in service.collections
     )
     body = [*declared, *(literal for literal in rule.body if isinstance(literal, ir.Condition))]
     known, _ = key_closure(
-        service, replace(rule, body=tuple(body)), {*given}, [*filter(ranges, body)]
+        service, replace(rule, body=tuple(body)), {*given}, [*filter(ranges_over_rows, body)]
     )
     return known
 
@@ -99,8 +99,8 @@ def _connected_variables(
     links = [
         variables_of(body_literal) - known
         for body_literal in rule.body
-        if ranges(body_literal)
-        or (isinstance(body_literal, ir.Condition) and any(assignments(body_literal.test)))
+        if ranges_over_rows(body_literal)
+        or (isinstance(body_literal, ir.Condition) and any(possible_assignments(body_literal.test)))
     ]
     tied = variables_of(literal) - known
     while (more := tied.union(*(link for link in links if link & tied))) != tied:
@@ -178,7 +178,7 @@ def _with_min_max_scan(
             pays = [aggregate.name for aggregate in aggregates] == [end] or bounding_variables(
                 rule, value
             )
-            if pays and not views.can_fail(rule) and not service.merges(rule.head):
+            if pays and not views.can_fail(rule) and not service.has_lattice_columns(rule.head):
                 advice = ir.InOrder(0, call_variables(rule, group), end == "max")
                 return _with_ordered_scan(
                     service, rule, value, advice, ir.StopAfter(rule.head, 1), given
@@ -284,7 +284,7 @@ def inline_view(
     The view may only select and join.  If `rule` counts its matches, each row of the view must also
     come from only one match.  Otherwise return None.
     """
-    adds = (service.write_of(rule) or ("", ""))[1] == "add"
+    adds = (service.table_write_of_rule(rule) or ("", ""))[1] == "add"
     counts = adds or bool(aggregate_names(rule) - {"min", "max"})
     literal = rule.body[place]
     if not is_positive(literal) or not _is_select_join_view(service, views, literal):
@@ -318,6 +318,6 @@ def _is_select_join_view(service: Written, views: ViewProperties, literal: ir.At
         and all(isinstance(arg, ir.Var) for arg in rule.args)
         and len({*rule.args}) == len(views.selectable_columns(name)) == len(rule.args)
         and views.view_never_fails(name)
-        and not service.merges(name)
+        and not service.has_lattice_columns(name)
         and all(facts.collection != name for facts in service.program.facts)
     )

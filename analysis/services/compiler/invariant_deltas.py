@@ -96,7 +96,9 @@ class _ViolationDeltas:
             if not isinstance(literal, ir.Atom) or not self._after.is_changed(literal.collection):
                 continue
             changes = self._after.changes.get(literal.collection)
-            is_whole = changes is not None and not self._service.merges(literal.collection)
+            is_whole = changes is not None and not self._service.has_lattice_columns(
+                literal.collection
+            )
             if gains and not literal.negated and changes is not None and is_whole:
                 # A new row is known to be in its table, so the atom that reads the table is left
                 # out.
@@ -136,7 +138,7 @@ class _ViolationDeltas:
         changes = self._after.changes[name]
         size = self._service.key_size(name)
         key = literal.args[:size]
-        merges = self._service.merges(name)
+        merges = self._service.has_lattice_columns(name)
         if WILD in key and not merges:  # a written key would not say which matches change
             if (rows := changes.rows if gains else self._removed_rows_scratch(name)) is not None:
                 yield rows(CALL, *literal.args)

@@ -54,7 +54,7 @@ from bloomish.ir import transform
 from bloomish.ir.early_termination import ordered_atom_indices
 from bloomish.ir.service import AFTER, DUE, FAILING, MATCHES, Written, part_name
 from bloomish.ir.variable_binding import binding_patterns, is_positive
-from bloomish.ir.walk import LEAVES, atoms_of, mentions, variables_of, walk
+from bloomish.ir.walk import LEAVES, atoms_of, mentions, variables_of, walk_expressions
 
 Own = Callable[[ir.Atom], Sequence[ir.Literal] | None]
 """Returns what replaces an atom that belongs to the call; None for an atom about the state."""
@@ -110,7 +110,7 @@ def _is_existence_test(
     rule: ir.Rule, literal: ir.Atom, places: Sequence[int], known: set[str]
 ) -> bool:
     """Return whether a rule only asks if an atom has a row with the values in some `places`."""
-    uses = Counter(expr for expr in walk(rule) if isinstance(expr, ir.Var))
+    uses = Counter(expr for expr in walk_expressions(rule) if isinstance(expr, ir.Var))
     return (literal.negated or not aggregate_names(rule)) and all(
         arg == WILD or (isinstance(arg, ir.Var) and uses[arg] == 1 and arg.name not in known)
         for place, arg in enumerate(literal.args)
@@ -293,7 +293,7 @@ class BodyRewriter:
         if views.is_view(name):
             return current_call_atom(self._compute_view_on_demand(name, wanted, places), literal)
         has_key = {*places} >= {*range(self.service.key_size(name))}
-        if is_test and not has_key and not self.service.merges(name):
+        if is_test and not has_key and not self.service.has_lattice_columns(name):
             args = (*(literal.args[place] for place in places), WILD)
             return current_call_atom(
                 self._present_values_scratch(name, wanted, places, rule),
@@ -352,7 +352,7 @@ class BodyRewriter:
         """
         name = literal.collection
         service = self.service
-        if literal.negated or name not in self.changes or service.merges(name):
+        if literal.negated or name not in self.changes or service.has_lattice_columns(name):
             return None
         if {*places} >= {*range(service.key_size(name))}:
             return None

@@ -124,8 +124,8 @@ def _edit_changes(reader: BodyRewriter, table: str, conflict: Scratch) -> Change
 
 def tables_used_by(service: Written, free: Iterable[str]) -> list[str]:
     """Return the tables that these operations read or write, also through an invariant."""
-    rules = [rule for name in free for rule in service.rules_of(name)]
-    written = {table for table, _ in filter(None, map(service.write_of, rules))}
+    rules = [rule for name in free for rule in service.operation_rules(name)]
+    written = {table for table, _ in filter(None, map(service.table_write_of_rule, rules))}
     read = (
         service.base_tables(body_atom.collection) for rule in rules for body_atom in atoms_of(rule)
     )

@@ -34,7 +34,13 @@ from bloomish.analysis.services.compiler.program_builder import (
 from bloomish.analysis.services.compiler.untyped_sets import may_have_sets, with_sets_as_tuples
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregate_names
 from bloomish.ir.early_termination import with_head
-from bloomish.ir.service import ANSWER, Written, part_name, sort_columns, sort_places
+from bloomish.ir.service import (
+    ANSWER,
+    Written,
+    part_name,
+    sort_columns,
+    sort_positions_and_directions,
+)
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, variables_of
 from bloomish.lattices.composed_types import has_any
@@ -98,7 +104,7 @@ def indexed_rules(
     service: Written, views: ViewProperties, operation: ir.Operation
 ) -> list[ir.Rule]:
     """Return the rules of an operation, and those of the windows and views that they need."""
-    rules = {rule.name: rule for rule in service.rules_of(operation.name)}
+    rules = {rule.name: rule for rule in service.operation_rules(operation.name)}
     if not operation.first:
         rules = {
             name: inline_into_aggregate(service, views, rule, operation.name)
@@ -140,7 +146,9 @@ def _limit_answer_rule(
         # reaches.  But a call in the log must fail at all replicas or at none.
         return
     columns = service.collections[rule.head].columns
-    order = sort_places(sort_columns(operation), [column.name for column in columns])
+    order = sort_positions_and_directions(
+        sort_columns(operation), [column.name for column in columns]
+    )
     # A page may begin at a value of `Any` whose type differs from that of the index.
     places = takewhile(
         lambda place: (
@@ -152,11 +160,12 @@ def _limit_answer_rule(
     if not (keys := [arg for place in places if isinstance(arg := rule.args[place], ir.Var)]):
         return
     by = keys[0]
-    if not aggregate_names(rule) and not service.merges(rule.head):
+    if not aggregate_names(rule) and not service.has_lattice_columns(rule.head):
         yield from _early_stopping_rules(service, views, operation, rule, keys, order)
         return
     reads_lattices = any(
-        service.merges(body_atom.collection) for body_atom in filter(is_positive, rule.body)
+        service.has_lattice_columns(body_atom.collection)
+        for body_atom in filter(is_positive, rule.body)
     )
     if aggregate_names(rule) - {"count", "sum", "collect"} or reads_lattices:
         return  # a group with matches may then have no row
@@ -206,7 +215,7 @@ def _with_or_zero_rules(
 
     Also return a rule that matches every group of these rules, including the empty groups.
     """
-    own = service.rules_of(operation.name)
+    own = service.operation_rules(operation.name)
     for zeros in own:
         *groups, last = zeros.body
         if zeros.head == rule.head and isinstance(last, ir.Atom) and last.negated:
@@ -262,7 +271,9 @@ def _add_page_boundary_rules(
     given = (ir.TupleExpr(row), LAST, ir.Const(place), ir.Const(query.descending))
     follows = ir.Call(page_row_is_beyond._decl.name, given)
     if query.then:
-        order = sort_places(sort_columns(query), [column.name for column in answer.columns])
+        order = sort_positions_and_directions(
+            sort_columns(query), [column.name for column in answer.columns]
+        )
         follows = ir.Call(page_row_is_after._decl.name, (*given[:2], ir.Const(order)))
     is_wanted = ir.Binary("or", ir.Binary("==", LAST, ir.Const(None)), follows)
     body = (

@@ -19,7 +19,7 @@ def skipped_tie_warnings(service: Written, operation: ir.Operation) -> Iterator[
     answer = part_name(operation.name, ANSWER)
     if not operation.first:
         return
-    for rule in service.rules_of(operation.name):
+    for rule in service.operation_rules(operation.name):
         if rule.head == answer and (test := _tie_skipping_test(service, operation, rule)):
             yield Diagnostic(
                 "skipped-ties",

@@ -49,7 +49,7 @@ from bloomish.analysis.services.compiler.view_materialization import ViewPropert
 from bloomish.checks.call_footprints import ARGUMENTS, CallValue
 from bloomish.checks.partitioning import CallKeys, Partitioning, RowSelection
 from bloomish.ir import transform
-from bloomish.ir.service import DUE, Write, Written, is_scheduled, part_name
+from bloomish.ir.service import DUE, Write, Written, is_timer_or_task, part_name
 from bloomish.lattices.values import Values
 from bloomish.notation.elaborate import Compiled
 from bloomish.programs.serving.partitions.keys import group_of_key
@@ -194,7 +194,7 @@ class _PartitionCompiler:
                 CallCompiler(self.body_rewriter(f"viewed.{name}", LOCAL), name, LOCAL, True)
             if reach.has_several_keys or operation.kind == "timer":
                 self.add_commit_rules(name, reach)
-            if is_scheduled(operation):
+            if is_timer_or_task(operation):
                 self.add_due_scan(name)
         for table, kinds in self.shipped.items():
             path = protocol_collection_name(f"admitting.{table}")
@@ -258,7 +258,9 @@ class _PartitionCompiler:
             self.body_rewriter(f"commit.{name}", LOGGED), state=_CommitState(copies), keeps=False
         )
         CallCompiler(reader, name, LOGGED, False, name + COMMIT)
-        for table, kind in filter(None, map(service.write_of, service.rules_of(name))):
+        for table, kind in filter(
+            None, map(service.table_write_of_rule, service.operation_rules(name))
+        ):
             self.shipped.setdefault(table, set()).add(kind)
 
     def add_gather_rules(self, name: str, rows: RowSelection) -> None:

@@ -36,7 +36,12 @@ from bloomish.ir.embedding import embedded_program
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.externals import Externals
 from bloomish.ir.json import to_json
-from bloomish.ir.migrations import RETIRED, declared_names, migration_digest, service_rules_digest
+from bloomish.ir.migrations import (
+    RETIRED,
+    all_migration_names,
+    migration_digest,
+    service_rules_digest,
+)
 from bloomish.ir.service import (
     ANSWER,
     BUDGET,
@@ -262,7 +267,9 @@ def add_facts(
         ),
     )
     out.state("finished_migration", *((name, RETIRED) for name in service.service.retired))
-    out.state("declared_migration", *((name,) for name in sorted(declared_names(service.program))))
+    out.state(
+        "declared_migration", *((name,) for name in sorted(all_migration_names(service.program)))
+    )
     out.state("rules_mark", (service_rules_digest(service.program),))
     out.state("lifetime", (True, service.service.hours * 3600))
     out.state("capacity", (service.service.ids,))

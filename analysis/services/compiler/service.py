@@ -47,7 +47,7 @@ from bloomish.ir.service import (
     SECRET_KEY,
     Write,
     Written,
-    is_scheduled,
+    is_timer_or_task,
     part_name,
 )
 from bloomish.ir.walk import atoms_of, mentions
@@ -142,7 +142,7 @@ def compile_calls(source: Compiled) -> Compiled:
         CallCompiler(
             compiler.body_rewriter(compiler.base, path, evaluation), name, evaluation, is_query
         )
-        if is_scheduled(operation):
+        if is_timer_or_task(operation):
             compiler.add_due_scan(name)
     protocol_binding.add_row_limit(out)  # it decides which rankings an ordered call may cut
     scratches = {
@@ -159,7 +159,7 @@ def compile_calls(source: Compiled) -> Compiled:
 
 def _refusals_of_arguments(service: Written, operation: str) -> list[ir.Rule]:
     """Return the `refuse` rules of an operation that read neither a table nor the time."""
-    own = service.rules_of(operation)
+    own = service.operation_rules(operation)
 
     def is_fixed(refusal: ir.Rule) -> bool:
         read = collections_read(own, [refusal])
@@ -192,7 +192,9 @@ class _ServiceCompiler:
         self.indexed_views = ViewProperties(self.indexed)
         self.pending: dict[str, set[Write]] = {}
         for name in sorted(free):
-            for table, kind in filter(None, map(service.write_of, service.rules_of(name))):
+            for table, kind in filter(
+                None, map(service.table_write_of_rule, service.operation_rules(name))
+            ):
                 self.pending.setdefault(table, set()).add(kind)
         self.base = StateCollections(out, self.indexed, self.indexed_views, {})
         self.view = StateCollections(out, self.indexed, self.indexed_views, self.pending, self.base)
@@ -231,7 +233,7 @@ class _ServiceCompiler:
                 )
             if operation.kind == "query" and self.reads_pending(name):
                 out.state("polling_query", (name,))
-            if is_scheduled(operation):
+            if is_timer_or_task(operation):
                 self.add_due_scan(name)
         add_conflict_key_rules(out, service)
         add_edits(self.body_rewriter(self.base, f"ordered.{EDIT}", LOGGED))
@@ -258,7 +260,7 @@ class _ServiceCompiler:
     def reads_pending(self, query: str) -> bool:
         return any(
             not self.service.base_tables(body_atom.collection).isdisjoint(self.pending)
-            for rule in self.service.rules_of(query)
+            for rule in self.service.operation_rules(query)
             for body_atom in atoms_of(rule)
         )
 

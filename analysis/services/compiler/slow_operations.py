@@ -16,12 +16,12 @@ from bloomish.ir.walk import atoms_of, mentions
 def may_take_long(service: Written, views: ViewProperties, name: str) -> bool:
     """Return whether a call has a function, a recursion, or a join that no key bounds."""
     operation = service.operations[name]
-    rules = service.rules_of(name)
+    rules = service.operation_rules(name)
     if operation.kind == "timer" and not service.service.seconds:
         return False  # the service has no time limit
     read = [atom.collection for rule in rules for atom in atoms_of(rule)]
     read += [part_name(name, DUE)] * (operation.kind == "timer")
-    written = {found[0] for found in map(service.write_of, rules) if found}
+    written = {found[0] for found in map(service.table_write_of_rule, rules) if found}
     invariants = (
         invariant for invariant in service.invariants if service.base_tables(invariant) & written
     )

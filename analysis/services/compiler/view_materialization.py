@@ -24,7 +24,7 @@ from bloomish.ir.walk import (
     group_by_columns,
     mentions,
     variables_of,
-    walk,
+    walk_expressions,
 )
 
 _ARITHMETIC = frozenset({"+", "-", "*", "/", "//", "div", "%", "|"})
@@ -42,7 +42,7 @@ def has_fallible_computation(node: Node) -> bool:
         or (isinstance(expr, ir.Unary) and expr.op == "-")
         or (isinstance(expr, ir.Binary) and expr.op in _ARITHMETIC)
         or (isinstance(expr, ir.Aggregate) and expr.name in ("sum", "avg"))
-        for expr in walk(node)
+        for expr in walk_expressions(node)
     )
 
 
@@ -146,7 +146,7 @@ class ViewProperties:
         if (
             len(self.rules(name)) != 1
             or self.recursive_component(name)
-            or self._service.merges(name)
+            or self._service.has_lattice_columns(name)
         ):
             return None
         (rule,) = self.rules(name)

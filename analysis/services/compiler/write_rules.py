@@ -111,7 +111,7 @@ class WriteCompiler:
         coming = [rule for rule in rules if rule.op != "<-"]
         self._has_one_value = len(coming) == 1 and _has_one_value(self._service, coming[0])
         for number, rule in enumerate(rules):
-            _, kind = self._service.write_of(rule) or ("", "put")
+            _, kind = self._service.table_write_of_rule(rule) or ("", "put")
             if kind == "drop":
                 self._compile_drop(rule)
             elif kind == "add":
@@ -148,7 +148,9 @@ class WriteCompiler:
         if blind is None and self._stored_row_atom(*row) not in body:
             # A value may have a narrower type than its column, such as an int for a Decimal.
             # Passing it through the head of a scratch converts it.
-            variant = ir.TupleExpr(row[self._size :] if self._service.merges(self.table) else ())
+            variant = ir.TupleExpr(
+                row[self._size :] if self._service.has_lattice_columns(self.table) else ()
+            )
             named = self._scratch("named", ir.Column("variant", ANY))
             self._out.add_rule(named(CALL, *row, variant), *body, source=rule)
             row = self._row
@@ -195,7 +197,7 @@ class WriteCompiler:
         row, body = self._row_and_body(rule)
         if kind == "merge":
             head = self._scratch("merge")(CALL, *row)
-        elif self._service.merges(self.table):
+        elif self._service.has_lattice_columns(self.table):
             # Two puts must not merge, so their values are also part of the key.
             variant = ir.TupleExpr(row[self._size :])
             head = self._scratch("variants", ir.Column("variant", ANY))(CALL, *row, variant)

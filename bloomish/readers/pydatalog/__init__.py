@@ -16,7 +16,7 @@ from bloomish import ir
 from bloomish.checks.passes import check
 from bloomish.ir import rename
 from bloomish.ir.externals import Externals
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import walk_expressions
 from bloomish.readers.column_inference import infer_collections
 from bloomish.readers.generated_names import name_rules_by_head, program_name, unique_name
 from bloomish.readers.pydatalog.exact_integers import with_column_types
@@ -47,7 +47,10 @@ def read(text: str, filename: str = "") -> Compiled:
         *add_demand_rules(source.rules, [*source.facts.values()])
     )
     called = dict.fromkeys(
-        expr.function for rule in rules for expr in walk(rule) if isinstance(expr, ir.Call)
+        expr.function
+        for rule in rules
+        for expr in walk_expressions(rule)
+        if isinstance(expr, ir.Call)
     )
     collections = _declare_collections(rules, facts)
     program = ir.Program(

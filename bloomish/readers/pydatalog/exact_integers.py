@@ -13,7 +13,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.checks.type_relations import ANY, FLOAT, INT
 from bloomish.ir import transform
-from bloomish.ir.walk import variables_of, walk
+from bloomish.ir.walk import variables_of, walk_expressions
 from bloomish.readers.column_inference import Place, Types, infer_columns
 from bloomish.readers.pydatalog.functions import whole
 
@@ -46,7 +46,7 @@ def with_column_types(program: ir.Program) -> ir.Program:
     computes = any(
         isinstance(expr, ir.Call) and expr.function == "whole"
         for rule in rules
-        for expr in walk(rule)
+        for expr in walk_expressions(rule)
     )
     functions = (*program.functions, *[whole._decl] * computes)
     program = replace(program, facts=tuple(facts), rules=rules, functions=functions)
@@ -83,7 +83,7 @@ def _needs_integers(program: ir.Program) -> bool:
             isinstance(literal, ir.Atom) and literal.collection == rule.head
             for literal in rule.body
         )
-        for part in walk(rule):
+        for part in walk_expressions(rule):
             match part:
                 case ir.Const(value):
                     values.append(value)

@@ -8,7 +8,7 @@ from difflib import get_close_matches
 
 from bloomish import ir
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import variables_of, walk
+from bloomish.ir.walk import variables_of, walk_expressions
 from bloomish.readers.pydatalog.aggregates import aggregate_name, aggregate_rules
 from bloomish.readers.pydatalog.literals import BodyTranslator, is_function, is_query, is_variable
 from bloomish.readers.pydatalog.parsing import ParsedText
@@ -191,7 +191,10 @@ class StatementReader:
         body.read(node.value)
         told = (literal for literal in body.literals if not getattr(literal, "negated", False))
         names = (
-            part.name for literal in told for part in walk(literal) if isinstance(part, ir.Var)
+            part.name
+            for literal in told
+            for part in walk_expressions(literal)
+            if isinstance(part, ir.Var)
         )
         row = tuple(ir.Var(name) for name in dict.fromkeys(names) if is_variable(name))
         self.queries += 1

@@ -17,7 +17,7 @@ from typing import Any
 from sqlglot import exp
 
 from bloomish import ir
-from bloomish.ir.walk import variables_of, walk
+from bloomish.ir.walk import variables_of, walk_expressions
 
 OTHERS = "*"
 """The column that stands for all columns of a table that nothing declares."""
@@ -116,7 +116,7 @@ class FromScope:
 
 def exceeds_size(expr: ir.Expr, parts: int) -> bool:
     """Return whether an expression has more than `parts` parts, without visiting all of them."""
-    return next(islice(walk(expr), parts, None), None) is not None
+    return next(islice(walk_expressions(expr), parts, None), None) is not None
 
 
 def variables_in(nodes: Iterable[ir.Literal | ir.HeadArg]) -> frozenset[str]:

@@ -14,7 +14,7 @@ from bloomish import ir
 from bloomish.ir import transform
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import child_expressions, variables_of, walk
+from bloomish.ir.walk import child_expressions, variables_of, walk_expressions
 from bloomish.readers.generated_names import unique_name
 from bloomish.readers.source_positions import sql_refusal as refusal
 from bloomish.readers.sql.clause_effects import (
@@ -180,7 +180,9 @@ class RuleBuilder:
         used = {literal.collection for literal in short[1] if isinstance(literal, ir.Atom)}
         notes = [self._describe_tie(number, args, body, used) for number in range(len(body))]
         args, body = short
-        notes += [self._volatile.get(part) for node in (*args, *body) for part in walk(node)]
+        notes += [
+            self._volatile.get(part) for node in (*args, *body) for part in walk_expressions(node)
+        ]
         self.notes[name] = tuple(dict.fromkeys(note for note in notes if note))
         if self.exact and not any(map(is_positive, body)):
             body = (ir.Atom(self._single_row_collection(), (ir.Const(1),)), *body)

@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.ir import transform
-from bloomish.ir.walk import conjuncts, variables_of, walk
+from bloomish.ir.walk import conjuncts, variables_of, walk_expressions
 
 Args = tuple[ir.HeadArg, ...]
 Body = tuple[ir.Literal, ...]
@@ -85,7 +85,10 @@ def _drop_unused_lookups(args: Args, body: list[ir.Literal], lookups: Set[str]) 
 
 def _wildcard_singleton_variables(args: Args, body: list[ir.Literal]) -> list[ir.Literal]:
     uses = Counter(
-        part.name for node in (*args, *body) for part in walk(node) if isinstance(part, ir.Var)
+        part.name
+        for node in (*args, *body)
+        for part in walk_expressions(node)
+        if isinstance(part, ir.Var)
     )
     result = []
     for literal in body:

@@ -17,7 +17,7 @@ from bloomish.ir.diagnostics import ProgramWarning
 from bloomish.ir.errors import Message, pluralize
 from bloomish.ir.json_documents import has_json
 from bloomish.ir.operation_signatures import EARLIER, CallVariant, Parameters, SignatureChange
-from bloomish.ir.order import bare, order_key
+from bloomish.ir.order import order_key, to_plain_value
 from bloomish.ir.service import ANSWER, REPLY, SERVING, page_input, part_name
 from bloomish.ir.type_compatibility import converts_ints
 from bloomish.lattices.composed_types import has_any
@@ -240,12 +240,12 @@ class Signature:
             calls = [
                 found
                 for spelling in calls
-                for found in spelling.variants_before(change, newer, _parameter_default)
+                for found in spelling.call_variants_before_change(change, newer, _parameter_default)
             ]
             newer = change.before
             names = [column.name for column in change.before.columns]
             for call in calls:
-                if call.is_possible:
+                if call.can_express_call:
                     yield self._hash(key, names, call.arguments, call.caller)
 
     def _convert_from_other_version(self, row: Sequence[Any]) -> Any:
@@ -323,7 +323,7 @@ def _normalize_value(value: Any, levels: int = limits.ARGUMENT) -> Any:
     Raise Misfit if it is nested deeper than `levels`.
     """
     if type(value) not in _COMPOUND:
-        value = bare(value)
+        value = to_plain_value(value)
         if not isinstance(value, _COMPOUND):
             return value
     if levels == 0:

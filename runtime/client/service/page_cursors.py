@@ -19,7 +19,12 @@ from typing import Any, NamedTuple
 
 from bloomish import ir
 from bloomish.ir.json_documents import with_documents_as_bytes
-from bloomish.ir.service import boundary_input, page_input, sort_places, sorted_input
+from bloomish.ir.service import (
+    boundary_input,
+    page_input,
+    sort_positions_and_directions,
+    sorted_input,
+)
 from bloomish.lattices.values import DEPTH, Values, truncated_repr
 from bloomish.programs.serving.functions import compared_places, page_prefix_in_order
 from bloomish.programs.serving.records import Boundary, Prefix
@@ -75,7 +80,7 @@ class PageCursors:
         if bounded := collections.get(self._input):
             assert isinstance(order := bounded.columns[-3].type, ir.Plain)
             self._order = str(order.choices[0])
-            self._sorted = sort_places(self._order.split(","), self._row.fields)
+            self._sorted = sort_positions_and_directions(self._order.split(","), self._row.fields)
             self._places = [
                 place for place, _ in compared_places(self._sorted, len(row.type.items))
             ]

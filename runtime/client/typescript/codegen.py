@@ -185,7 +185,7 @@ def _refusal_reason_types(service: Written, called: Sequence[ir.Operation]) -> l
 
     A reason that a rule computes may be any string.
     """
-    rules = [rule for operation in called for rule in service.rules_of(operation.name)]
+    rules = [rule for operation in called for rule in service.operation_rules(operation.name)]
     heads = {part_name(operation.name, REFUSE) for operation in called}
     stated = [rule.args[0] for rule in rules if rule.head in heads]
     texts = [arg.value for arg in stated if isinstance(arg, ir.Const)]

@@ -22,7 +22,7 @@ from bloomish.ir.service import (
     SCANNING,
     TIMED,
     Written,
-    is_source,
+    is_uncompiled_service,
 )
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions
@@ -159,7 +159,7 @@ def notes_on_program(program: ir.Program, externals: Externals | None) -> tuple[
     own = [rule for rule in program.rules if _is_user_rule(rule, program, inserted)]
     if not own or externals is None or program.notation == "dedalus":
         return ()
-    if is_source(program):
+    if is_uncompiled_service(program):
         return _ServiceCostNoteWriter(Compiled(program, externals), own).cost_notes()
     tables = table_facts(program)
     return _CostNoteWriter(
@@ -169,7 +169,7 @@ def notes_on_program(program: ir.Program, externals: Externals | None) -> tuple[
 
 def rules_that_run(source: Compiled) -> Compiled:
     """Return a program as it is.  For a service, return what its rules become at a replica."""
-    if not is_source(source.program):
+    if not is_uncompiled_service(source.program):
         return source
     # Imported late, so that the check of a program does not load the compiler.
     from bloomish.analysis.services.compiler.service import compile_calls
@@ -470,7 +470,8 @@ class _ServiceCostNoteWriter(_CostNoteWriter):
         cause = waste.relation if waste.driver is None else waste.driver
         changed = service.base_tables(self._user_facing_name(cause))
         writes = {
-            name: map(service.write_of, service.rules_of(name)) for name in service.operations
+            name: map(service.table_write_of_rule, service.operation_rules(name))
+            for name in service.operations
         }
         return tuple(
             name

@@ -16,7 +16,7 @@ from dataclasses import replace
 from itertools import takewhile
 
 from bloomish import ir
-from bloomish.ir.service import holds_matches
+from bloomish.ir.service import is_aggregate_match_collection
 from bloomish.runtime.evaluate.plan.plan_types import RelationPlan, RelationRule
 
 
@@ -26,7 +26,7 @@ def inline_match_scratches(
     """Return the rules, with each scratch of matches merged into the aggregate that reads it."""
     feeding: dict[int, list[RelationRule]] = {}
     for rule in rules:
-        if holds_matches(relations[rule.head].name):
+        if is_aggregate_match_collection(relations[rule.head].name):
             feeding.setdefault(rule.head, []).append(rule)
 
     def merged(rule: RelationRule) -> RelationRule:

@@ -22,11 +22,11 @@ from bloomish.ir.type_compatibility import without_none
 from bloomish.ir.variable_binding import (
     Names,
     as_assignment,
-    assignments,
     binding_patterns,
     binding_priority,
     generated_variables,
     is_positive,
+    possible_assignments,
 )
 from bloomish.ir.walk import conjuncts, variables_of
 from bloomish.runtime.evaluate.plan.expressions import has_exact_equality, is_lookup_argument
@@ -111,7 +111,7 @@ def equated_expression(
     for literal in planned.literals:
         if not isinstance(literal, ir.Condition):
             continue
-        for name, value in assignments(literal.test):
+        for name, value in possible_assignments(literal.test):
             if name == arg.name and is_lookup_argument(value, bound):
                 if expressions.type(value, types) == without_none(type_):
                     return value

@@ -25,9 +25,9 @@ from bloomish import ir
 from bloomish.ir.variable_binding import (
     Names,
     as_assignment,
-    assignments,
     generated_variables,
     is_positive,
+    possible_assignments,
 )
 from bloomish.ir.walk import LEAVES, mentions, variables_of
 from bloomish.runtime.evaluate.plan.aggregates import plan_grouping
@@ -215,7 +215,7 @@ def _assigns_identical_value(
 ) -> bool:
     """Return whether a variable is identical with a value in each match, and not just equal."""
     tests = (literal.test for literal, _ in rule.body if isinstance(literal, ir.Condition))
-    sources = sum(other == name for test in tests for other, _ in assignments(test))
+    sources = sum(other == name for test in tests for other, _ in possible_assignments(test))
     if sources == 1 and all(name not in generated_variables(literal) for literal, _ in rule.body):
         return True
     type_ = callbacks.expressions.type(value, rule.types)

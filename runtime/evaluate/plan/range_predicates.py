@@ -17,7 +17,12 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.ir import transform
 from bloomish.ir.type_compatibility import without_none
-from bloomish.ir.variable_binding import Names, assignments, generated_variables, is_positive
+from bloomish.ir.variable_binding import (
+    Names,
+    generated_variables,
+    is_positive,
+    possible_assignments,
+)
 from bloomish.ir.walk import LEAVES, mentions, variables_of
 from bloomish.runtime.evaluate.plan.expressions import ANY, MOMENTARY
 from bloomish.runtime.evaluate.plan.linear_comparisons import (
@@ -121,7 +126,7 @@ class PredicateFinder:
                 self._given.append(
                     (ShiftedComparison(test.right, REVERSED[test.op], test.left), place)
                 )
-        pairs = [pair for test in tests.values() for pair in assignments(test)]
+        pairs = [pair for test in tests.values() for pair in possible_assignments(test)]
         sources = Counter(name for name, _ in pairs)
         sources.update(name for literal in body for name in generated_variables(literal))
         self._assigned = {name: value for name, value in pairs if sources[name] == 1}

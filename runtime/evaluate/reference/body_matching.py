@@ -84,7 +84,7 @@ class BodyPlan:
         self._types = types
         self._expressions = expressions
         self._quick = quick
-        self._most = limits.tick_matches()
+        self._most = limits.python_match_limit()
         self._ranged = frozenset().union(*map(generated_variables, rule.body))
         self.layout = MatchLayout()
         self._deferred: list[Step] = []

@@ -32,7 +32,7 @@ from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
 from bloomish.ir.service import CALL_ID, TIMED
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import LEAVES, walk
+from bloomish.ir.walk import LEAVES, walk_expressions
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.call_budget import service_call_budget
 from bloomish.runtime.evaluate.call_timeouts import CallOverdue, CallWatchdog
@@ -80,7 +80,7 @@ def computes_new_values(rule: ir.Rule) -> bool:
     return any(
         not isinstance(part, (*LEAVES, ir.Here))
         and not (isinstance(part, ir.Binary) and part.op in TESTING)
-        for part in walk(rule)
+        for part in walk_expressions(rule)
     )
 
 
@@ -608,7 +608,7 @@ class TickRun:
     def _semi_naive_fixpoint(self, rules: list[RuleEvaluator]) -> None:
         """Go on semi-naively: each match of a round has a row that the last round added."""
         endless = {rule.name for rule in endless_rules(self._node.program)}
-        room = limits.tick_matches()
+        room = limits.python_match_limit()
         news = {rule.rule.head: self._writable_relation(rule.rule.head) for rule in rules}
         for rounds in count(NAIVE_ROUNDS):
             derived = [(rule.rule, rule.derive_from(news, self._lookup_relation)) for rule in rules]

@@ -45,7 +45,9 @@ NO_NUMBER = "failed"
 
 def too_many_matches_error(rule: ir.Rule) -> TickFailed:
     """Return the failure of a rule that exceeds the limit of a tick."""
-    message = limits.too_many_rows(limits.tick_matches(), "matches in the reference evaluator")
+    message = limits.too_many_rows(
+        limits.python_match_limit(), "matches in the reference evaluator"
+    )
     return TickFailed(rule.name, (), message, rule.span)
 
 

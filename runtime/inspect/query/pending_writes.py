@@ -24,8 +24,8 @@ UNLOGGED = Selection(f"{SERVING}.unlogged")
 
 def tables_of_free_operations(service: Written) -> set[str]:
     """Return the tables that free operations write."""
-    rules = (rule for name in service.service.free for rule in service.rules_of(name))
-    return {table for table, _ in filter(None, map(service.write_of, rules))}
+    rules = (rule for name in service.service.free for rule in service.operation_rules(name))
+    return {table for table, _ in filter(None, map(service.table_write_of_rule, rules))}
 
 
 def base_selection(service: Written, wanted: Selection, spare: int) -> Selection:
@@ -34,7 +34,11 @@ def base_selection(service: Written, wanted: Selection, spare: int) -> Selection
     A limit is raised by `spare`, because pending writes may delete that many rows.
     """
     table, tests, limit = wanted
-    if table in service.counters or service.merges(table) or service.set_columns(table):
+    if (
+        table in service.counters
+        or service.has_lattice_columns(table)
+        or service.set_columns(table)
+    ):
         tests = tuple(test for test in tests if test.column < service.key_size(table))
     return Selection(
         table, tests, None if limit is None or tests != wanted.tests else limit + spare

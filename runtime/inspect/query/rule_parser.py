@@ -23,7 +23,7 @@ from bloomish.checks.size_limits import check_rule_size
 from bloomish.ir.errors import BloomishError, ProgramError, pluralize
 from bloomish.ir.scalars import BY_NAME, NAMES
 from bloomish.ir.schema import Schema
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import walk_expressions
 from bloomish.notation import aggregates, builtins, helper_functions, json_type, or_zero, terms
 from bloomish.notation.class_body_records import StatedRule
 from bloomish.notation.collections import Collection
@@ -108,7 +108,12 @@ def _add_parsed_rule(program: ir.Program, tree: ast.expr) -> ir.Program:
     body = reduce(operator.and_, (as_body(reader.value(part)) for part in parts))
     literals = body._literals()
     if head is None:
-        found = (expr for literal in literals for expr in walk(literal) if isinstance(expr, ir.Var))
+        found = (
+            expr
+            for literal in literals
+            for expr in walk_expressions(literal)
+            if isinstance(expr, ir.Var)
+        )
         named = [
             (variable.name, variable)
             for variable in dict.fromkeys(found)

@@ -27,7 +27,7 @@ def encode_decimal(value: Any) -> bytes | None:
     """Return a number or its text as SQLite holds a Decimal.  Raise ValueError."""
     if value is None:
         return None
-    number = _DECIMAL.normal(value) if isinstance(value, Decimal) else _DECIMAL.read(str(value))
+    number = _DECIMAL.normalise(value) if isinstance(value, Decimal) else _DECIMAL.read(str(value))
     return _MARK + (int(EXACT.scaleb(number, PLACES)) + _OFFSET).to_bytes(_WIDTH)
 
 
@@ -40,7 +40,7 @@ def decode_decimal(cell: Any) -> Any:
 
 @lru_cache(1 << 16)
 def _decode_blob(cell: bytes) -> Any:
-    return _DECIMAL.normal(EXACT.scaleb(int.from_bytes(cell[len(_MARK) :]) - _OFFSET, -PLACES))
+    return _DECIMAL.normalise(EXACT.scaleb(int.from_bytes(cell[len(_MARK) :]) - _OFFSET, -PLACES))
 
 
 def _decimal_arithmetic(op: str, left: Decimal, right: Decimal) -> bytes | None:

@@ -18,7 +18,7 @@ from bloomish.checks.ephemeral_collections import SOURCES
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import atoms_of, conjuncts, group_by_columns, walk
+from bloomish.ir.walk import atoms_of, conjuncts, group_by_columns, walk_expressions
 from bloomish.lattices.composed_types import has_any
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import MIB, Row, TickFailed
@@ -111,7 +111,7 @@ class ViewPlan:
                 if compared == arg and isinstance(arg, (ir.Var, ir.Const))
             }
             yield atom.collection, set(filter(None, found))
-        for part in walk(rule):
+        for part in walk_expressions(rule):
             if isinstance(part, ir.Size) and isinstance(part.of, str):
                 yield part.of, set()
 
@@ -145,7 +145,10 @@ class ViewPlan:
                 )
         rules = [rule for rules in self._rules.values() for rule in rules]
         called = {
-            expr.function for rule in rules for expr in walk(rule) if isinstance(expr, ir.Call)
+            expr.function
+            for rule in rules
+            for expr in walk_expressions(rule)
+            if isinstance(expr, ir.Call)
         }
         program = ir.Program(
             self._program.name,

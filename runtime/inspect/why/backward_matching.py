@@ -23,7 +23,7 @@ from bloomish.ir.variable_binding import (
     binding_patterns,
     generated_variables,
     is_positive,
-    ranges,
+    ranges_over_rows,
 )
 from bloomish.ir.walk import atoms_of, group_by_columns, mentions, variables_of
 from bloomish.lattices.composed_types import has_any
@@ -217,7 +217,7 @@ class RuleMatcher:
         spans = {}
         start = len(self.variable_slots) + 1
         for place, literal in enumerate(self.rule.body):
-            if ranges(literal):
+            if ranges_over_rows(literal):
                 spans[place] = slice(start, start := start + len(_literal_arguments(literal)))
         return spans
 
@@ -399,7 +399,7 @@ class RuleMatcher:
         order = list[int]()
         waiting = [place for place in range(len(body)) if place not in without]
         while True:
-            ranging = [place for place in waiting if ranges(body[place])]
+            ranging = [place for place in waiting if ranges_over_rows(body[place])]
             ready = {
                 place: binds
                 for place in waiting
@@ -448,12 +448,12 @@ class RuleMatcher:
                 rows = state.read(literal, pattern)
             for row in rows:
                 more = self._extend_match(state, literal, pattern, row, match)
-                if more is not None and not ranges(literal):
+                if more is not None and not ranges_over_rows(literal):
                     return
                 if more is not None:
                     more[self._literal_slices[place]] = row
                     yield more
-            if not ranges(literal):
+            if not ranges_over_rows(literal):
                 yield match
         except EvaluationFailure as failure:
             failed = [match[0] or failure, *match[1:]]

@@ -35,7 +35,7 @@ def format_with_values(
         valued = writer.format_test(literal.test)
     else:
         written = literal_text(literal)
-        valued = writer.literal(literal)
+        valued = writer.format_literal(literal)
     return written if written == valued else f"{written}, here {valued}"
 
 
@@ -47,7 +47,7 @@ class _ValueSubstitutingWriter(TextWriter):
         self._matcher = matcher
         self._match = match
 
-    def variable(self, name: str) -> str:
+    def variable_text(self, name: str) -> str:
         value = self._match[self._matcher.variable_slots[name]]
         type_ = self._matcher.variable_types.get(name)
         return name if value is OPEN or isinstance(value, FailedValue) else cell_text(value, type_)

@@ -149,7 +149,7 @@ class WatchedQueries:
         """
         assert self._compiled is not None
         service = self._service()
-        rules = (rule for name in self._compiled.free for rule in service.rules_of(name))
+        rules = (rule for name in self._compiled.free for rule in service.operation_rules(name))
         replaces = any(rule.head == table and rule.op != "<+" for rule in rules)
         return service.key_size(table) if replaces or table in service.counters else None
 
@@ -182,6 +182,6 @@ class WatchedQueries:
 
 
 def _reads_clock(service: Written, query: str) -> bool:
-    rules = service.rules_of(query)
+    rules = service.operation_rules(query)
     read = (atom.collection for rule in rules for atom in atoms_of(rule))
     return any(mentions(rule, ir.Now) for rule in (*rules, *service.transitive_view_rules(read)))

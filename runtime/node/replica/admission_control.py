@@ -39,7 +39,7 @@ def growing_operations(service: Written, deletes: bool) -> list[str]:
     written = {*service.tables, *(part_name(name, ADD) for name in service.counters)}
     found = []
     for name, operation in service.operations.items():
-        rules = [rule for rule in service.rules_of(name) if rule.head in written]
+        rules = [rule for rule in service.operation_rules(name) if rule.head in written]
         if operation.kind != "operation" or operation.function:
             continue
         if deletes == any(rule.op == "<-" for rule in rules):

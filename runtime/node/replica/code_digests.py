@@ -16,7 +16,7 @@ from itertools import groupby
 from typing import Any
 
 from bloomish.ir.scalars import BY_CLASS
-from bloomish.ir.source_code import package_of, syntax_of
+from bloomish.ir.source_code import package_of, parse_definition
 
 PREFIX = "ast:"
 """The prefix that distinguishes these digests from the digests of `legacy_digests.py`."""
@@ -56,7 +56,7 @@ def _code_fragments(external: Any, seen: set[object]) -> Iterator[str]:
     if external in seen:
         return
     seen.add(external)
-    definition: Any = syntax_of(external)
+    definition: Any = parse_definition(external)
     definition.name = ""
     names: set[str] = set()
     yield _syntax_tree_text(definition, names)

@@ -19,7 +19,7 @@ from collections.abc import Iterator
 from itertools import accumulate, islice, permutations, product
 from typing import Any
 
-from bloomish.ir.source_code import package_of, syntax_of
+from bloomish.ir.source_code import package_of, parse_definition
 from bloomish.runtime.node.replica.code_digests import CONSTANTS, short_hash
 
 log = logging.getLogger("bloomish.store")
@@ -71,7 +71,7 @@ def _candidate_texts(external: Any, seen: set[str], as_in_3_11: bool) -> Iterato
     for method in filter(inspect.isfunction, functions):
         scope = inspect.getclosurevars(method).globals
         if as_in_3_11:
-            names = set(_python311_co_names(getattr(syntax_of(method), "body", []), method))
+            names = set(_python311_co_names(getattr(parse_definition(method), "body", []), method))
             scope = {name: used for name, used in method.__globals__.items() if name in names}
         for name, used in sorted(scope.items()):
             if name in seen:

@@ -14,7 +14,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.ir.walk import mentions, walk
+from bloomish.ir.walk import mentions, walk_expressions
 from bloomish.programs.log.interface import CONFIGURATION, FOUNDERS, MEMBERS
 from bloomish.runtime.node.replica.log_lookup import log_prefixes
 
@@ -31,7 +31,9 @@ def bind_rosters_to_members(program: ir.Program) -> ir.Program:
     founders = declared[log + FOUNDERS]
     protocols = tuple(f"{guard.scope}." for guard in program.guards if guard.scope)
     counting = (rule for rule in program.rules if mentions(rule, ir.Size))
-    sized = {part.of for rule in counting for part in walk(rule) if isinstance(part, ir.Size)}
+    sized = {
+        part.of for rule in counting for part in walk_expressions(rule) if isinstance(part, ir.Size)
+    }
     rosters = {
         collection.name
         for collection in program.collections

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from bloomish import ir
 from bloomish.ir.origins import OUTPUT_DEDUPLICATION
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import walk_expressions
 from bloomish.programs.log.interface import OFFERS
 from bloomish.runtime.node.replica.log_lookup import membership_inputs
 from bloomish.runtime.node.replica.peer_requests import ask_all
@@ -38,7 +38,10 @@ def _voiced_channels(program: ir.Program) -> set[object]:
     rules = [rule for rule in program.rules if rule.origin == OUTPUT_DEDUPLICATION]
     sending = [rule for rule in rules if rule.head.endswith((".say", ".reply"))]
     constants = [
-        part.value for rule in sending for part in walk(rule) if isinstance(part, ir.Const)
+        part.value
+        for rule in sending
+        for part in walk_expressions(rule)
+        if isinstance(part, ir.Const)
     ]
     return {value for value in constants if isinstance(value, str)}
 

@@ -25,7 +25,7 @@ from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.load import OPEN_NEED, load_target, load_with_stored_plan
 from bloomish.ir.origins import ATOMIC_COMMIT, ORDER
 from bloomish.ir.sink_collections import PIPES
-from bloomish.ir.walk import atoms_of, walk
+from bloomish.ir.walk import atoms_of, walk_expressions
 from bloomish.programs.log.interface import FOUNDERS, LOCAL_ORDER
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
@@ -264,7 +264,7 @@ def _commit_texts(program: ir.Program) -> set[str]:
 def _string_constants(rule: ir.Rule) -> set[str]:
     return {
         expr.value
-        for expr in walk(rule)
+        for expr in walk_expressions(rule)
         if isinstance(expr, ir.Const) and isinstance(expr.value, str)
     }
 

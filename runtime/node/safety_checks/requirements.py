@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 
 from bloomish import ir
 from bloomish.ir.inserted_waits import MODULES as STREAMS
-from bloomish.ir.walk import atoms_of, group_by_columns, variables_of, walk
+from bloomish.ir.walk import atoms_of, group_by_columns, variables_of, walk_expressions
 from bloomish.runtime.node.replica.log_lookup import log_prefixes
 from bloomish.targets.roles import Roles, TargetRole
 
@@ -127,7 +127,12 @@ def is_roster_ranked(program: ir.Program, role: str) -> bool:
     local = [rule for rule in program.rules if rule.head not in sent and rule.op != "<-"]
     while sum(map(views.extend, local)):
         continue
-    sized = (part.of for rule in program.rules for part in walk(rule) if isinstance(part, ir.Size))
+    sized = (
+        part.of
+        for rule in program.rules
+        for part in walk_expressions(rule)
+        if isinstance(part, ir.Size)
+    )
     return not rosters.isdisjoint(sized) or any(map(views.is_ranked_by, program.rules))
 
 

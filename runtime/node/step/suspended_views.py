@@ -49,7 +49,7 @@ from bloomish.ir.inserted_waits import (
 )
 from bloomish.ir.sink_collections import DROPPED
 from bloomish.ir.variable_binding import is_positive
-from bloomish.ir.walk import variables_of, walk
+from bloomish.ir.walk import variables_of, walk_expressions
 from bloomish.programs.log.interface import (
     BUSY,
     DELIVER,
@@ -350,7 +350,9 @@ class _DependencyGraph:
         return ir.Rule(f"{rule.name}{NEEDS}{view}", FAILING, (never,), "<=", body, span=rule.span)
 
     def _may_fail(self, rule: ir.Rule) -> bool:
-        if _can_conflict(rule, self.declared[rule.head]) or any(map(_is_computation, walk(rule))):
+        if _can_conflict(rule, self.declared[rule.head]) or any(
+            map(_is_computation, walk_expressions(rule))
+        ):
             return True
         # A log's rules pass commands on as `Any`, but their types are right, so the type check
         # cannot fail.

@@ -27,7 +27,7 @@ from bloomish.analysis.streams.wait_insertion import BOOL, WILD, YES, make_atom,
 from bloomish.analysis.streams.window_guards import COPY, original_views
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.ir.inserted_waits import MODULES, is_inserted, outermost_path
-from bloomish.ir.variable_binding import assignments, generated_variables, is_positive
+from bloomish.ir.variable_binding import generated_variables, is_positive, possible_assignments
 from bloomish.ir.walk import atoms_of, group_by_columns, mentions, variables_of
 from bloomish.runtime.evaluate.lenient_rules import LENIENT
 from bloomish.runtime.node.replica.log_lookup import log_prefixes
@@ -130,7 +130,8 @@ def _computing(rule: ir.Rule, names: set[str]) -> Iterator[ir.Literal]:
         if isinstance(literal, ir.Each) and generated_variables(literal) & names:
             yield literal
         elif (
-            isinstance(literal, ir.Condition) and computed & dict(assignments(literal.test)).keys()
+            isinstance(literal, ir.Condition)
+            and computed & dict(possible_assignments(literal.test)).keys()
         ):
             yield literal
 

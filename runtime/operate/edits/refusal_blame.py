@@ -51,7 +51,7 @@ def tables_that_may_resolve(service: Written, invariant: str) -> set[str]:
         for atom in atoms_of(rule)
         if atom.negated
         or any(isinstance(arg, ir.Aggregate) for arg in rule.args)
-        or service.merges(rule.head)
+        or service.has_lattice_columns(rule.head)
         for table in service.base_tables(atom.collection)
     }
 
@@ -70,7 +70,7 @@ def grouping_columns(service: Written, invariant: str) -> dict[str, tuple[int, .
             for atom in atoms_of(view_rule)
         }
         has_constant = any(isinstance(arg, ir.Const) for arg in rule.args)
-        if has_constant or service.merges(rule.head) or rule.head in read:
+        if has_constant or service.has_lattice_columns(rule.head) or rule.head in read:
             return {}  # `suspect_row_patterns` does not find all rows behind such a rule
     found = [*suspect_row_patterns(service, invariant, marks)]
     shared = [mark for mark in marks if all(mark in pattern.values() for _, pattern in found)]

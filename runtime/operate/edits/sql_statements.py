@@ -18,7 +18,7 @@ from sqlglot import exp
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.ir.order import bare
+from bloomish.ir.order import to_plain_value
 from bloomish.ir.text import value_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.cell_parsing import (
@@ -199,7 +199,7 @@ def _check_copied_values_keep_type(
                 continue
             kept = (*_IN_SQL, Decimal) if sql_type(column.type) == "Decimal" else _IN_SQL
             for row in rows:
-                if type(bare(row[at])) in kept:
+                if type(to_plain_value(row[at])) in kept:
                     continue
                 value = row[at]
                 raise BloomishError(

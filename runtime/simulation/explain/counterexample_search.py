@@ -15,7 +15,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.analysis.services.counterexamples import ROWS, ConflictExample, Invocation, Row
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import walk_expressions
 from bloomish.lattices.composed_types import item_of
 from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.reference.relation import KeyConflict
@@ -89,7 +89,7 @@ def _with_small_positive_ints(example: ConflictExample) -> ConflictExample:
 
 def _boundary_numbers(machine: Machine) -> list[int]:
     """Return the ints in the rules, and their neighbours."""
-    nodes = (node for rule in machine.program.rules for node in walk(rule))
+    nodes = (node for rule in machine.program.rules for node in walk_expressions(rule))
     found = (arg.value for arg in nodes if isinstance(arg, ir.Const))
     return sorted({number + step for number in found if type(number) is int for step in (-1, 0, 1)})
 

@@ -25,7 +25,7 @@ from bloomish.analysis.services.solver_budget import OutOfSteps, SolverBudget
 from bloomish.analysis.services.stale_reads import revocation_warnings, stale_writes
 from bloomish.analysis.services.task_keys import unstable_key_warnings
 from bloomish.checks.lattice_elements import ElementGenerator
-from bloomish.ir.diagnostics import not_ignored
+from bloomish.ir.diagnostics import filter_ignored_warnings
 from bloomish.ir.service import REFUSE, Written, part_name
 from bloomish.ir.walk import mentions
 from bloomish.notation.elaborate import Compiled
@@ -116,7 +116,9 @@ class ServiceExplainer:
             )
         warnings = (
             *self._warnings,
-            *not_ignored(revocation_warnings(written, self.plan.free | self.plan.escrow)),
+            *filter_ignored_warnings(
+                revocation_warnings(written, self.plan.free | self.plan.escrow)
+            ),
         )
         classes = Explained(written.program, tuple(found.values()), self.plan.file, warnings, costs)
         return _with_wrong_results(classes, written)
@@ -223,7 +225,7 @@ class ServiceExplainer:
         for table in stale_writes(prover.written, name):
             return replace(found, rule=prover.footprints.of(name).changes[table][0].rule)
         if prover.never_succeeds(name):
-            rules = prover.written.rules_of(name)
+            rules = prover.written.operation_rules(name)
             refusals = [rule for rule in rules if rule.head == part_name(name, REFUSE)]
             invariants = prover.footprints.of(name).invariants
             return replace(found, rules=tuple(refusals or rules), invariants=invariants)
@@ -306,7 +308,7 @@ def _with_wrong_results(service: Explained, written: Written) -> Explained:
     operations = []
     for explanation in service.operations:
         operation = explanation.operation
-        found = not_ignored(
+        found = filter_ignored_warnings(
             (*skipped_tie_warnings(written, operation), *unstable_key_warnings(written, operation))
         )
         warnings += found

@@ -14,7 +14,7 @@ from bloomish.checks.impure_functions import impure_warnings
 from bloomish.checks.lattice_laws import law_violations
 from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.externals import Externals
-from bloomish.ir.service import is_source
+from bloomish.ir.service import is_uncompiled_service
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.elaborate import Compiled
 from bloomish.targets.external_lookup import find_externals
@@ -66,23 +66,25 @@ def _impurity_warnings(service: Compiled) -> tuple[str, ...]:
 def split_target(target: Checkable) -> TargetParts | None:
     """Return the parts of a target; None if it has no service."""
     found = load_for_analysis(target)
-    if not any(is_source(program) for program, _ in found.programs):
+    if not any(is_uncompiled_service(program) for program, _ in found.programs):
         return None
     programs = [
         Compiled(program, externals or find_externals(program) or Externals())
         for program, externals in found.programs
     ]
     services = {
-        compiled.program.name: compiled for compiled in programs if is_source(compiled.program)
+        compiled.program.name: compiled
+        for compiled in programs
+        if is_uncompiled_service(compiled.program)
     }
     others = None
     if isinstance(found.data, ir.Deployment) and not all(
-        is_source(compiled.program) for compiled in programs
+        is_uncompiled_service(compiled.program) for compiled in programs
     ):
         kept = [
             (role, compiled)
             for role, compiled in zip(found.data.roles, programs, strict=True)
-            if not is_source(role.program)
+            if not is_uncompiled_service(role.program)
         ]
         deployment = replace(found.data, roles=tuple(role for role, _ in kept))
         cluster = CompiledCluster(

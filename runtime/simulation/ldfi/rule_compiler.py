@@ -22,7 +22,13 @@ from typing import Any, NamedTuple, Protocol, assert_never
 from bloomish import ir
 from bloomish.ir import limits
 from bloomish.ir.errors import Message, ProgramError
-from bloomish.ir.variable_binding import Names, as_assignment, evaluation_order, is_positive, ranges
+from bloomish.ir.variable_binding import (
+    Names,
+    as_assignment,
+    evaluation_order,
+    is_positive,
+    ranges_over_rows,
+)
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.values import INT_MAX, INT_MIN
 from bloomish.runtime.evaluate.reference.expressions import COMPARISONS
@@ -109,7 +115,7 @@ class _MatcherCodeWriter:
         node = location_expression(self.rule)
         checked = isinstance(node, ir.Wild)
         for literal in self.ordered_body():
-            if ranges(literal) and not checked and self.is_bound(node):
+            if ranges_over_rows(literal) and not checked and self.is_bound(node):
                 self.open_block(f"if {self.expression_code(node)} in running:")
                 checked = True
             self.emit_literal(literal)
@@ -304,7 +310,7 @@ class _MatcherCodeWriter:
 
 def max_matches() -> int:
     """Return the limit on a rule's matches.  It is low, because each match keeps its rows."""
-    return limits.tick_matches() // 4
+    return limits.python_match_limit() // 4
 
 
 def limit_error(rule: ir.Rule, message: str) -> ProgramError:

@@ -15,7 +15,7 @@ from functools import cache, partial
 from bloomish import ir
 from bloomish.ir.order import order_key
 from bloomish.ir.scalars import BY_CLASS, offset_value
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import walk_expressions
 from bloomish.lattices.values import INT_MAX, INT_MIN, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.services.reference_machine import (
@@ -197,7 +197,7 @@ def _compared_constants(machine: Machine, name: str) -> Iterator[object]:
     """Yield the constants that an operation's arguments may be compared with, and nearby values."""
     for rule in machine.program.rules:
         if rule.name in machine.operations[name].rules or rule.name not in machine.owned:
-            parts = (part for literal in rule.body for part in walk(literal))
+            parts = (part for literal in rule.body for part in walk_expressions(literal))
             for value in plain_values(
                 tuple(arg.value for arg in parts if isinstance(arg, ir.Const))
             ):

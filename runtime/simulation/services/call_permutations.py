@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from bloomish.ir.service import FAILED, is_scheduled, part_name
+from bloomish.ir.service import FAILED, is_timer_or_task, part_name
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.simulation.coverage import Coverage, add_operation_properties
 from bloomish.runtime.simulation.services.call_generator import CallGenerator
@@ -149,7 +149,7 @@ def _due_calls(
     machine: Machine, state: MachineState, results: dict[str, object]
 ) -> Iterator[MachineCall]:
     for name, operation in machine.operations.items():
-        if is_scheduled(operation):
+        if is_timer_or_task(operation):
             for row in machine.view(state, f"{name}.due", MUCH_LATER):
                 call_names = (name, part_name(name, FAILED)) if operation.attempts else (name,)
                 for called in call_names:

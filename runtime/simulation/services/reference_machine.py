@@ -22,7 +22,7 @@ from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
 from bloomish.ir.service import HASHED, REFUSED_STATUS
 from bloomish.ir.text import row_text
-from bloomish.ir.walk import mentions, walk
+from bloomish.ir.walk import mentions, walk_expressions
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.programs.serving.functions import edited_rows
 from bloomish.programs.serving.records import CHANGED, EDIT, DatedEdit, Edit
@@ -479,7 +479,7 @@ class Machine:
             args=rule.args[:size],
             body=tuple(literal for literal in rule.body if literal != fetch),
         )
-        elsewhere = set(walk(keys))
+        elsewhere = set(walk_expressions(keys))
         fetched = {arg for arg in rest if isinstance(arg, ir.Var)} - elsewhere
         if (
             fetch in rule.body

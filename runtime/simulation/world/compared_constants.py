@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from bloomish import ir
 from bloomish.analysis.shipped_programs import is_shipped
 from bloomish.ir.scalars import BY_CLASS, offset_value
-from bloomish.ir.walk import atoms_of, walk
+from bloomish.ir.walk import atoms_of, walk_expressions
 from bloomish.runtime.simulation.world.property_collections import property_collections
 
 Place = tuple[str, str, object]
@@ -118,7 +118,7 @@ class _ConstantCollector:
                     self._read_args(rule, literal.collection, literal.args)
                 elif isinstance(literal, ir.Each):
                     self._read_comparison(rule, [*literal.items, literal.source])
-            for part in walk(rule):
+            for part in walk_expressions(rule):
                 if isinstance(part, ir.Method):
                     self._read_comparison(rule, [part.receiver, *part.args])
                 elif isinstance(part, ir.Binary) and part.op in ("==", "!=", *BESIDE):
@@ -174,7 +174,7 @@ class _ConstantCollector:
             if arg.value is None or arg.name in ("count", "index"):
                 return
             arg = arg.value
-        for part in walk(arg):
+        for part in walk_expressions(arg):
             if isinstance(part, ir.Var):
                 yield self.program.name, f"rule {rule.name}", part.name
 

@@ -16,7 +16,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import walk_expressions
 from bloomish.readers.dedalus.translate import is_arrival_rule, is_clock_rule
 from bloomish.runtime.simulation.world.property_collections import POST, PRE, read_only_by
 
@@ -31,7 +31,7 @@ def check_nodes(program: ir.Program, nodes: Sequence[str]) -> None:
     """
     known = {value for facts in program.facts for row in facts.rows for value in row}
     for rule in program.rules:
-        known |= {part.value for part in walk(rule) if isinstance(part, ir.Const)}
+        known |= {part.value for part in walk_expressions(rule) if isinstance(part, ir.Const)}
     unknown = [node for node in nodes if node not in known]
     if unknown and program.facts:
         raise BloomishError(

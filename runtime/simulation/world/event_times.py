@@ -13,7 +13,7 @@ from decimal import Decimal
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import walk_expressions
 
 WINDOWS = 4
 """How many windows the times of a run span."""
@@ -31,7 +31,7 @@ class EventTimeGenerator:
             part.right.value
             for program in programs
             for rule in program.rules
-            for part in walk(rule)
+            for part in walk_expressions(rule)
             if isinstance(part, ir.Binary) and part.op in ("//", "%", "/", "div")
             if isinstance(part.right, ir.Const)
         }

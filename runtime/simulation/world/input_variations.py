@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.ir.scalars import BY_NAME
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import walk_expressions
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.value_generation import TURN, PlainValues, numbered_values
 from bloomish.runtime.simulation.world.workload import (
@@ -177,14 +177,17 @@ def _numeric_constants(programs: Sequence[ir.Program]) -> list[float]:
 
 def _uses_counting(programs: Sequence[ir.Program]) -> bool:
     return any(
-        _is_counting(part) for program in programs for rule in program.rules for part in walk(rule)
+        _is_counting(part)
+        for program in programs
+        for rule in program.rules
+        for part in walk_expressions(rule)
     )
 
 
 def numbers_in(rules: Iterable[ir.Rule]) -> Iterator[float]:
     """Yield the size of each number in some rules.  A duration counts in seconds."""
     for rule in rules:
-        for part in walk(rule):
+        for part in walk_expressions(rule):
             if not isinstance(part, ir.Const):
                 continue
             value = part.value.total_seconds() if isinstance(part.value, timedelta) else part.value

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import walk_expressions
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 
 NodeCollection = tuple[str, str]
@@ -87,7 +87,9 @@ def _collections_read(rule: ir.Rule) -> Iterator[str]:
     """Yield the names of the collections that a rule reads."""
     yield from (literal.collection for literal in rule.body if isinstance(literal, ir.Atom))
     yield from (
-        part.of for part in walk(rule) if isinstance(part, ir.Size) and isinstance(part.of, str)
+        part.of
+        for part in walk_expressions(rule)
+        if isinstance(part, ir.Size) and isinstance(part.of, str)
     )
 
 

@@ -13,7 +13,7 @@ from functools import cached_property
 
 from bloomish import ir
 from bloomish.analysis.shipped_programs import is_shipped
-from bloomish.ir.walk import atoms_of, mentions, variables_of, walk
+from bloomish.ir.walk import atoms_of, mentions, variables_of, walk_expressions
 from bloomish.runtime.simulation.world.compared_constants import (
     BESIDE,
     Place,
@@ -152,7 +152,7 @@ class ValueNames:
                 )
             elif isinstance(literal, ir.Condition) and isinstance(literal.test, ir.Call):
                 self._read_comparison(variables(literal.test), literal.test.args)
-        for part in walk(rule):
+        for part in walk_expressions(rule):
             if isinstance(part, ir.Method):
                 self._read_comparison(variables(part), [part])
             elif isinstance(part, ir.Field):
@@ -200,7 +200,10 @@ def _is_sum(part: ir.HeadArg) -> bool:
 
 
 def _has_string_constant(part: ir.Binary) -> bool:
-    return any(isinstance(expr, ir.Const) and isinstance(expr.value, str) for expr in walk(part))
+    return any(
+        isinstance(expr, ir.Const) and isinstance(expr.value, str)
+        for expr in walk_expressions(part)
+    )
 
 
 def _holds_text(type_: ir.Type) -> bool:

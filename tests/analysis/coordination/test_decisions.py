@@ -12,7 +12,7 @@ from bloomish.analysis.checking import load_for_analysis
 from bloomish.analysis.coordination.plan import InsertionRefusal
 from bloomish.analysis.findings import OrderFinding, RetractionOrigin
 from bloomish.analysis.result import Fix
-from bloomish.ir.service import is_source
+from bloomish.ir.service import is_uncompiled_service
 from tests.analysis.coordination.sample import sampled
 from tests.programs.decisions import decisions, golden, target, targets
 
@@ -49,7 +49,7 @@ def test_the_golden_file_has_all_programs() -> None:
     services = {
         n
         for n, v in targets().items()
-        if any(is_source(p) for p, _ in load_for_analysis(v).programs)
+        if any(is_uncompiled_service(p) for p, _ in load_for_analysis(v).programs)
     }
     assert GOLDEN.keys() == targets().keys() - services
 

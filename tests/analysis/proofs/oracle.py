@@ -12,7 +12,7 @@ from unittest.mock import patch
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.ir import limits
-from bloomish.ir.walk import mentions, walk
+from bloomish.ir.walk import mentions, walk_expressions
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
@@ -70,7 +70,10 @@ class World:
             if c.kind in ("input", "channel") and c.name not in sent
         ]
         known = [
-            part.value for r in self.program.rules for part in walk(r) if isinstance(part, ir.Const)
+            part.value
+            for r in self.program.rules
+            for part in walk_expressions(r)
+            if isinstance(part, ir.Const)
         ]
         known += [x for facts in self.program.facts for row in facts.rows for x in row]
         numbers = [x + d for x in known if type(x) is int for d in (-1, 0, 1)]

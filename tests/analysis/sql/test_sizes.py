@@ -8,7 +8,7 @@ import pytest
 from bloomish.analysis.sql.combined_program import SqlProject
 from bloomish.analysis.sql.text_report import render_sql_report
 from bloomish.analysis.sql.verdicts import check_sql
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import walk_expressions
 from bloomish.readers.sql import read_sql
 from bloomish.readers.sql.script_statements import read_script
 from bloomish.runtime.evaluate.evaluators import make_evaluator
@@ -39,7 +39,7 @@ SHAPES = {
 def test_the_program_grows_as_the_text_does(shape: str) -> None:
     def parts(size: int) -> int:
         rules = SqlProject([read_script(T + SHAPES[shape](size))]).builder.rules
-        return sum(1 for rule in rules for _ in walk(rule))
+        return sum(1 for rule in rules for _ in walk_expressions(rule))
 
     assert parts(40) < 3 * parts(20)
 

@@ -231,5 +231,5 @@ def test_the_widest_table_can_be_stored(tmp_path):
 def test_the_page_states_the_limits():
     page = (ROOT / "docs" / "reference" / "limits.md").read_text()
     numbers = [value for name, value in vars(limits).items() if type(value) is int]
-    for number in (*numbers, DEPTH, FRAME_MAXIMUM, limits.tick_matches()):
+    for number in (*numbers, DEPTH, FRAME_MAXIMUM, limits.python_match_limit()):
         assert f"| {number:,} " in page

@@ -113,7 +113,7 @@ def test_the_engine_loads_and_sums_scalars_sets_and_lists_without_python(tmp_pat
         store.commit()
     evaluator = make_evaluator(Typed.ir)
     with closing(Store(path, "a", Typed.ir, Values())) as store:
-        with patch.object(Scalar, "normal", side_effect=AssertionError):
+        with patch.object(Scalar, "normalise", side_effect=AssertionError):
             evaluator.load(store.rows())
     evaluator.tick(0.0)
     assert set(evaluator.contents("typed")) == set(rows)
