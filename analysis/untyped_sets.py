@@ -10,7 +10,7 @@ from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_relations import type_of_constant
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.walk import atoms_of, walk_expressions
-from bloomish.lattices.composed_types import expand, has_any, leaf_types
+from bloomish.lattices.composed_types import expand_named_lattice, has_any, leaf_types
 
 
 def may_store_set_in_any(
@@ -62,6 +62,6 @@ def set_flattening_sends(program: ir.Program) -> set[str]:
 def _count_set_types(type_: ir.Type) -> int:
     """Count the sets in a type."""
     if isinstance(type_, ir.Lattice):
-        core = expand(type_)
+        core = expand_named_lattice(type_)
         return (core.name in ("SetUnion", "Antichain")) + sum(map(_count_set_types, core.args))
     return sum(_count_set_types(leaf) for leaf in leaf_types(type_) if isinstance(leaf, ir.Lattice))

@@ -223,7 +223,7 @@ class _ModelDecoder:
                 column.declared in collection.columns for collection in part.collections.values()
             ):
                 assert isinstance(column.declared.type, ir.Lattice)
-                return lattices.operations(column.declared.type).bottom
+                return lattices.lattice_operations(column.declared.type).bottom
         return None
 
     def _decode_value(self, value: Value) -> Any:

@@ -42,7 +42,7 @@ from bloomish.analysis.logic.formulas import (
 from bloomish.checks.type_relations import ADDRESS, ANY, BOOL, BYTES, FLOAT, INT, STR
 from bloomish.checks.type_relations import type_of_constant as type_of
 from bloomish.ir.scalars import BY_CLASS
-from bloomish.lattices.composed_types import expand, takes_none
+from bloomish.lattices.composed_types import expand_named_lattice, takes_none
 
 INFINITY = 10**400
 """The number of the float `inf`: it is greater than every other float."""
@@ -107,7 +107,7 @@ def carrier(type_: ir.Type) -> ir.Type:
         return ir.TupleOf(tuple(map(_nested_carrier, type_.items)))
     if is_totally_ordered_lattice(type_):
         return carrier(type_.args[0]) if type_.args else BOOL
-    core = expand(type_)
+    core = expand_named_lattice(type_)
     return ir.Lattice(core.name, tuple(map(_nested_carrier, core.args)))
 
 

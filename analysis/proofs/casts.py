@@ -10,7 +10,7 @@ from __future__ import annotations
 from bloomish import ir
 from bloomish.analysis.logic.values import carrier
 from bloomish.checks.type_relations import ANY, DECIMAL, FLOAT, INT, plain_type
-from bloomish.lattices.composed_types import item_of
+from bloomish.lattices.composed_types import list_item_type
 
 
 def is_identity_cast(value: ir.Type, column: ir.Type) -> bool:
@@ -19,8 +19,8 @@ def is_identity_cast(value: ir.Type, column: ir.Type) -> bool:
     column = plain_type(column)
     if column == ANY or carrier(value) == carrier(column):
         return True
-    if (item := item_of(column)) is not None:
-        items = value.items if isinstance(value, ir.TupleOf) else [item_of(value)]
+    if (item := list_item_type(column)) is not None:
+        items = value.items if isinstance(value, ir.TupleOf) else [list_item_type(value)]
         return all(
             item_type is not None and is_identity_cast(item_type, item) for item_type in items
         )

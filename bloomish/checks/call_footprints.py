@@ -18,7 +18,7 @@ from bloomish.ir.scalars import BY_NAME, scalar_type_of
 from bloomish.ir.service import CALL_ID, ID, SECRET, Written, part_name
 from bloomish.ir.variable_binding import is_positive, possible_assignments
 from bloomish.ir.walk import atoms_of, group_by_columns
-from bloomish.lattices.composed_types import expand
+from bloomish.lattices.composed_types import expand_named_lattice
 from bloomish.lattices.plain_methods import ENUMERATED
 
 ARGUMENTS = ir.Var("arguments")
@@ -343,7 +343,11 @@ def _element_origins(literal: ir.Each, known: Mapping[str, Origins]) -> Origins:
         if isinstance(source.value, ir.TupleExpr) and isinstance(source.type, ir.TupleOf):
             found += map(CallValue, source.value.items, source.type.items, repeat(source.ranging))
             continue
-        match expand(source.type) if isinstance(source.type, ir.Lattice) else source.type:
+        match (
+            expand_named_lattice(source.type)
+            if isinstance(source.type, ir.Lattice)
+            else source.type
+        ):
             case ir.Lattice("SetUnion" | "MapUnion", (type_, *_)):
                 pass
             case ir.Plain("List", ir.Plain() | ir.TupleOf() as type_):

@@ -12,7 +12,7 @@ from bloomish.ir.errors import location_text
 from bloomish.ir.service import ADD, part_name
 from bloomish.ir.text import expr_text, literal_text
 from bloomish.ir.variable_binding import is_positive
-from bloomish.lattices.composed_types import item_of
+from bloomish.lattices.composed_types import list_item_type
 from bloomish.lattices.plain_methods import ENUMERATED
 
 
@@ -58,7 +58,7 @@ def _list_iterations(program: ir.Program, total: ir.Rule) -> Iterator[ir.Each]:
                 continue
             if not (isinstance(literal.source, ir.Method) and literal.source.name == ENUMERATED):
                 checker = RuleChecker(program)
-                if item_of(
+                if list_item_type(
                     plain_type(checker.type_of(literal.source, checker.infer_variable_types(rule)))
                 ):
                     yield literal

@@ -34,7 +34,13 @@ from bloomish.ir.json_documents import DOCUMENT, has_json, with_documents_as_byt
 from bloomish.ir.scalars import AMOUNTS, ARITHMETIC
 from bloomish.ir.schema import Schema, schema_of
 from bloomish.ir.text import expr_text, type_text, value_text
-from bloomish.lattices.composed_types import ARITY, expand, is_optional, item_of, leaf_types
+from bloomish.lattices.composed_types import (
+    ARITY,
+    expand_named_lattice,
+    is_optional,
+    leaf_types,
+    list_item_type,
+)
 from bloomish.lattices.methods import NoSuchMethod, method_of
 from bloomish.lattices.plain_methods import JSON_BUILDERS, OF_TEXT, plain_methods
 from bloomish.lattices.values import Values, ValueTypeError
@@ -206,8 +212,10 @@ class ExpressionChecker:
             return ir.Plain(result)
         if op == "+":
             for listed, other in ((side_type, two), (two, side_type)):
-                if item_of(listed) and item_types(other) is not None:
-                    return listed if set(item_types(other) or ()) <= {item_of(listed)} else ANY
+                if list_item_type(listed) and item_types(other) is not None:
+                    return (
+                        listed if set(item_types(other) or ()) <= {list_item_type(listed)} else ANY
+                    )
             if side_type in TEXTS and two in TEXTS:
                 return STR
             if side_type == BYTES and two == BYTES:
@@ -363,7 +371,7 @@ class ExpressionChecker:
     def _field_type(self, expr: ir.Field, variables: Mapping[str, ir.Type]) -> ir.Type:
         of = plain_type(self.type_of(expr.of, variables))
         text = expr_text(expr.of)
-        if of == ANY or item_of(of):
+        if of == ANY or list_item_type(of):
             return expr.type
         if not isinstance(of, ir.TupleOf):
             raise TypeMismatch(
@@ -401,7 +409,7 @@ class ExpressionChecker:
         if type_ in (ANY, BYTES, *TEXTS) or item_types(type_) is not None:
             return INT
         if isinstance(type_, ir.Lattice):
-            core = expand(type_)
+            core = expand_named_lattice(type_)
             if core.name in ("SetUnion", "MapUnion", "Antichain") or core.name not in ARITY:
                 return INT
         raise TypeMismatch(
@@ -419,9 +427,9 @@ class ExpressionChecker:
         if isinstance(expr, ir.Const):
             try:
                 # The engine encodes no JSON, so a constant must have its documents already.
-                self.values.lift(expr.value, column)
+                self.values.conform_value(expr.value, column)
                 if has_json(column):
-                    self.values.lift(expr.value, with_documents_as_bytes(column))
+                    self.values.conform_value(expr.value, with_documents_as_bytes(column))
             except ValueTypeError:
                 return "no value" if expr.value is None else type_text(type_of_constant(expr.value))
             return None
@@ -429,7 +437,7 @@ class ExpressionChecker:
             if isinstance(inner := plain_type(column), ir.TupleOf):
                 return self._mismatched_items_text(expr, expr.items, inner.items, variables)
         if isinstance(column, ir.Lattice):
-            core = expand(column)
+            core = expand_named_lattice(column)
             match core.name, expr:
                 case "SetUnion", ir.SetExpr(items):
                     return self._mismatched_items_text(
@@ -498,7 +506,7 @@ class ExpressionChecker:
         text = expr_text(each.source)
         items: tuple[ir.Type, ...]
         if isinstance(type_, ir.Lattice):
-            core = expand(type_)
+            core = expand_named_lattice(type_)
             if core.name in ("SetUnion", "MapUnion"):
                 items = core.args
             elif core.name == "Antichain":
@@ -509,7 +517,7 @@ class ExpressionChecker:
                 raise _not_iterable_error(text, type_)
         elif is_optional(type_):
             return self.element_types(plain_type(type_), each)
-        elif item := item_of(type_):
+        elif item := list_item_type(type_):
             pairs = len(each.items) == 2 and isinstance(item, ir.TupleOf)
             items = (item_types(item) or ()) if pairs else (item,)
         elif isinstance(type_, ir.TupleOf):

@@ -11,7 +11,7 @@ from bloomish import ir
 from bloomish.ir.json_documents import EXAMPLES
 from bloomish.ir.order import order_key
 from bloomish.ir.scalars import BY_NAME
-from bloomish.lattices.composed_types import ARITY, expand
+from bloomish.lattices.composed_types import ARITY, expand_named_lattice
 from bloomish.lattices.values import Values
 
 _SMALL: dict[str, tuple[Any, ...]] = {
@@ -62,9 +62,9 @@ class ElementGenerator:
         if type_.name not in ARITY:
             yield from self._user_lattice_elements(type_)
             return
-        operations = self._values.operations(type_)
+        operations = self._values.lattice_operations(type_)
         yield operations.bottom
-        core = expand(type_)
+        core = expand_named_lattice(type_)
         parts = [self.small_elements(arg) for arg in core.args]
         match core.name:
             case "Max" | "Min":
@@ -93,10 +93,10 @@ class ElementGenerator:
         return type_.choices or _SMALL[type_.name]
 
     def _user_lattice_elements(self, type_: ir.Lattice) -> Iterator[Any]:
-        operations = self._values.operations(type_)
+        operations = self._values.lattice_operations(type_)
         conform = self._values.conform(type_)
         listed = [conform(element) for element in self._values.lattice_class(type_.name).elements]
-        own = listed or self.small_elements(self._values.declaration(type_).carrier)
+        own = listed or self.small_elements(self._values.lattice_declaration(type_).carrier)
         yield operations.bottom
         yield from own
         for a, b in itertools.combinations(own, 2):
@@ -112,9 +112,9 @@ class ElementGenerator:
             return tuple(self.random_element(item, rng) for item in type_.items)
         if type_.name not in ARITY:
             return self._random_user_element(type_, rng)
-        core = expand(type_)
+        core = expand_named_lattice(type_)
         if rng.random() < 0.1:
-            return self._values.operations(type_).bottom
+            return self._values.lattice_operations(type_).bottom
         match core.name:
             case "Max" | "Min":
                 return self.random_element(core.args[0], rng)
@@ -129,9 +129,9 @@ class ElementGenerator:
                     tuple(self.random_element(arg, rng) for arg in core.args)
                     for _ in range(rng.randrange(5))
                 ]
-                return self._values.lift(pairs, type_)
+                return self._values.conform_value(pairs, type_)
             case _:
-                return self._values.lift(
+                return self._values.conform_value(
                     [self.random_element(arg, rng) for arg in core.args], type_
                 )
 
@@ -139,8 +139,10 @@ class ElementGenerator:
         known = self.small_elements(type_)
         cls = self._values.lattice_class(type_.name)
         if cls.elements or rng.random() < 0.3:
-            return self._values.operations(type_).merge(rng.choice(known), rng.choice(known))
-        return self.random_element(self._values.declaration(type_).carrier, rng)
+            return self._values.lattice_operations(type_).merge(
+                rng.choice(known), rng.choice(known)
+            )
+        return self.random_element(self._values.lattice_declaration(type_).carrier, rng)
 
 
 def _element_combinations(parts: Iterable[list[Any]], limit: int) -> Iterator[tuple[Any, ...]]:

@@ -61,9 +61,9 @@ def law_violations(
 
 def check_laws(type_: ir.Lattice, values: Values, seed: int = 0) -> list[LawViolation]:
     """Return the laws that one lattice breaks, each with the first elements that break it."""
-    span = ir.Span() if type_.name in ARITY else values.declaration(type_).span
+    span = ir.Span() if type_.name in ARITY else values.lattice_declaration(type_).span
     try:
-        operations = values.operations(type_)
+        operations = values.lattice_operations(type_)
         elements = ElementGenerator(values)
         elements.small_elements(type_)
         broken = list(_check_merge_laws(operations, elements, random.Random(seed), span))
@@ -75,7 +75,7 @@ def check_laws(type_: ir.Lattice, values: Values, seed: int = 0) -> list[LawViol
     if type_.name in ARITY:
         methods = methods_of(type_).values()
     else:
-        decl = values.declaration(type_)
+        decl = values.lattice_declaration(type_)
         methods = {
             name: method_of(values.declared, type_, name) for name, _ in decl.methods
         }.values()
@@ -177,7 +177,7 @@ def _check_method_laws(
     rng: random.Random,
     span: ir.Span,
 ) -> list[LawViolation]:
-    operations = values.operations(type_)
+    operations = values.lattice_operations(type_)
     parameters = method.parameters(type_)
     result = method.result(type_, parameters)
     span = _method_span(type_, method, values, span)
@@ -185,7 +185,7 @@ def _check_method_laws(
         what = f"{method.name} is marked @{method.kind}, but its result is not a lattice value"
         fix = f"name the lattice of the result: `@{method.kind}(Max(int))`"
         return [LawViolation(type_.name, method.kind, what, (), fix, span)]
-    into = values.operations(result)
+    into = values.lattice_operations(result)
     conform = values.conform(result)
     function = method.bind(values, type_)
 
@@ -269,7 +269,7 @@ def _check_argument_laws(
     for place, (sign, parameter) in enumerate(zip(method.polarity[1:], parameters, strict=False)):
         if sign == "0" or not isinstance(parameter, ir.Lattice):
             continue
-        inner = values.operations(parameter)
+        inner = values.lattice_operations(parameter)
         for args in tried:
             for a, more in itertools.product(
                 elements.small_elements(type_), elements.small_elements(parameter)

@@ -31,7 +31,7 @@ from bloomish.ir.variable_binding import (
     is_positive,
 )
 from bloomish.ir.walk import conjuncts, variables_of, walk_expressions
-from bloomish.lattices.composed_types import expand, has_any, is_chain
+from bloomish.lattices.composed_types import expand_named_lattice, has_any, is_chain
 from bloomish.lattices.expression_trends import (
     DOWN,
     FIXED,
@@ -228,7 +228,7 @@ class MonotonicityChecker:
         source = self._expression_trend(each.source)
         if source.cells:
             self._is_tested = True
-            name = expand(source.lattice).name if source.lattice else ""
+            name = expand_named_lattice(source.lattice).name if source.lattice else ""
             skips_values = len(each.items) == 2 and isinstance(each.items[1], ir.Wild)
             if name != "SetUnion" and not (name == "MapUnion" and (binds_a_value or skips_values)):
                 source = _derived_trend(source.way, None, [source], Uncertainty.TYPES)
@@ -302,7 +302,7 @@ class MonotonicityChecker:
             return ValueTrend()
         if not isinstance(type_, ir.Lattice):
             return self._unknown_trend(expr)
-        core = expand(type_)
+        core = expand_named_lattice(type_)
         if isinstance(expr, ir.MapExpr) and core.name == "MapUnion":
             parts = [self._trend_in_type(key, BOOL) for key, _ in expr.items]
             parts += (self._trend_in_type(value, core.args[1]) for _, value in expr.items)
@@ -554,7 +554,7 @@ def _growth_direction(lattice: ir.Lattice) -> Direction:
 
 def _map_value_lattice(lattice: ir.Lattice | None) -> ir.Lattice | None:
     """Return the lattice of the values of a map, or None for anything else."""
-    core = lattice and expand(lattice)
+    core = lattice and expand_named_lattice(lattice)
     value = core.args[1] if core and core.name == "MapUnion" else None
     return value if isinstance(value, ir.Lattice) else None
 
@@ -588,5 +588,5 @@ def _order_relevant_type(type_: ir.Type) -> ir.Type:
         )
     if isinstance(type_, ir.TupleOf):
         return ir.TupleOf(tuple(map(_order_relevant_type, type_.items)))
-    core = expand(type_)
+    core = expand_named_lattice(type_)
     return ir.Lattice(core.name, tuple(map(_order_relevant_type, core.args)))

@@ -23,7 +23,7 @@ from bloomish.checks.type_relations import (
 from bloomish.ir.schema import Schema
 from bloomish.ir.text import expr_text, type_text, value_text
 from bloomish.ir.variable_binding import as_assignment, evaluation_order, is_positive
-from bloomish.lattices.composed_types import expand
+from bloomish.lattices.composed_types import expand_named_lattice
 
 AssignType = Callable[[str, ir.Type, str], None]
 """Takes a variable, its type, and the place in the rule that gives it this type."""
@@ -185,7 +185,7 @@ def _head_fix(arg: ir.HeadArg, column: ir.Column, problem: str) -> str:
             "a function marked @function"
         )
     if isinstance(column.type, ir.Lattice):
-        core = expand(column.type)
+        core = expand_named_lattice(column.type)
         if core.name == "SetUnion" and arg == ir.MapExpr(()):
             return "write `set()`; in Python `{}` is an empty map"
         if core.name == "SetUnion" and not isinstance(arg, ir.SetExpr):

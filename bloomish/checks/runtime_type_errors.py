@@ -12,7 +12,7 @@ from bloomish import ir
 from bloomish.checks.type_relations import ANY, BOOL, plain_type
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import Node, child_expressions, variables_of, walk_expressions
-from bloomish.lattices.composed_types import is_optional, item_of
+from bloomish.lattices.composed_types import is_optional, list_item_type
 
 _Sources = Mapping[ir.HeadArg, set[ir.Type]]
 """For each variable of a rule: the types of the columns that bind it."""
@@ -49,7 +49,7 @@ def may_fail_on_type(
         if any(isinstance(type_, ir.Lattice) and type_.name in own for type_ in inside):
             return True
         if not _fits_without_conversion(arg, column.type, sources):
-            if any(map(item_of, inside)):
+            if any(map(list_item_type, inside)):
                 return True
             if any(isinstance(type_, ir.Lattice) for type_ in _variable_types(arg, sources)):
                 return True  # an empty `Max` is None, which a plain column or a tuple may refuse
@@ -82,7 +82,7 @@ def _fits_without_conversion(arg: ir.HeadArg | None, column: ir.Type, sources: _
         case ir.Const() | ir.Aggregate("count" | "index", ir.Var() | None):
             return True
         case ir.Aggregate("collect", ir.Var() as value):
-            item = item_of(column)
+            item = list_item_type(column)
             return item in sources.get(value, ()) and ANY not in _component_types(column)
         case ir.Aggregate(name, value) if name in _PICKING:
             return _fits_without_conversion(value, column, sources)

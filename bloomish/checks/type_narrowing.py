@@ -16,7 +16,7 @@ from bloomish.ir.schema import Schema
 from bloomish.ir.text import expr_text, type_text
 from bloomish.ir.variable_binding import is_positive, possible_assignments
 from bloomish.ir.walk import child_expressions, conjuncts
-from bloomish.lattices.composed_types import is_optional, item_of, takes_none
+from bloomish.lattices.composed_types import is_optional, list_item_type, takes_none
 from bloomish.lattices.plain_methods import plain_methods
 
 NonNullExpressions = frozenset[ir.Expr]
@@ -202,7 +202,7 @@ class _NarrowingChecker:
                     self.check_assignable(item, part, known, f"an item of {where}")
             case ir.TupleExpr(items) | ir.SetExpr(items):
                 is_set = isinstance(inner, ir.Lattice) and inner.name == "SetUnion"
-                if element := inner.args[0] if is_set else item_of(inner):  # type: ignore[union-attr]
+                if element := inner.args[0] if is_set else list_item_type(inner):  # type: ignore[union-attr]
                     for item in items:
                         self.check_assignable(item, element, known, f"an item of {where}")
             case _ if enum_choices(type_) and not self.is_none_or_among_values(

@@ -7,7 +7,7 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.ir.json_documents import DOCUMENT, is_document
 from bloomish.ir.scalars import BY_CLASS
-from bloomish.lattices.composed_types import expand, is_optional, item_of
+from bloomish.lattices.composed_types import expand_named_lattice, is_optional, list_item_type
 
 ANY = ir.Plain("Any")
 INT = ir.Plain("int")
@@ -53,7 +53,7 @@ def item_types(type_: ir.Type) -> tuple[ir.Type, ...] | None:
     """Return the types that the items of a tuple or list have; None for any other type."""
     if isinstance(type_, ir.TupleOf):
         return type_.items
-    item = item_of(type_)
+    item = list_item_type(type_)
     return (item,) if item else None
 
 
@@ -77,7 +77,7 @@ def meet_types(type_: ir.Type, two: ir.Type) -> ir.Type | None:
         apart = mine and theirs and set(mine).isdisjoint(theirs)
         return None if apart else meet_types(plain_type(type_), plain_type(two))
     for listed, other in ((type_, two), (two, type_)):
-        if (item := item_of(listed)) and (others := item_types(other)) is not None:
+        if (item := list_item_type(listed)) and (others := item_types(other)) is not None:
             return listed if all(meet_types(item, part) for part in others) else None
     if isinstance(type_, ir.TupleOf) and isinstance(two, ir.TupleOf):
         if len(type_.items) != len(two.items):
@@ -88,7 +88,7 @@ def meet_types(type_: ir.Type, two: ir.Type) -> ir.Type | None:
             replace(type_ if type_.record else two, items=met) if len(met) == len(items) else None
         )
     if isinstance(type_, ir.Lattice) and isinstance(two, ir.Lattice):
-        left, right = expand(type_), expand(two)
+        left, right = expand_named_lattice(type_), expand_named_lattice(two)
         if left.name == right.name and len(left.args) == len(right.args):
             if all(
                 meet_types(a, b) is not None for a, b in zip(left.args, right.args, strict=True)
@@ -141,7 +141,7 @@ def is_assignable(value: ir.Type, column: ir.Type) -> bool:
         return _can_lift_into(value, column)
     value = plain_type(value)
     column = plain_type(column)
-    if (item := item_of(column)) is not None:
+    if (item := list_item_type(column)) is not None:
         # Items of an unknown type, and those of a set or a map, are checked when the rule runs.
         if value == ANY or isinstance(value, ir.Lattice):
             return True
@@ -162,9 +162,9 @@ def is_assignable(value: ir.Type, column: ir.Type) -> bool:
 
 def _can_lift_into(value: ir.Type, lattice: ir.Lattice) -> bool:
     """Return whether a value is one of the lattice, or a plain value that becomes one."""
-    core = expand(lattice)
+    core = expand_named_lattice(lattice)
     if isinstance(value, ir.Lattice):
-        mine = expand(value)
+        mine = expand_named_lattice(value)
         if mine.name == core.name and len(mine.args) == len(core.args):
             return all(is_assignable(a, b) for a, b in zip(mine.args, core.args, strict=True))
         if core.name not in ("Max", "Min", "Bool"):

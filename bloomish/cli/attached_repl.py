@@ -117,7 +117,7 @@ class AttachedRepl:
         for column, given in match_arguments(node, name, call.args, named):
             try:
                 value = None if given is None else evaluate_constant(given, self._source.program)
-                values[column.name] = Values().lift(
+                values[column.name] = Values().conform_value(
                     json_to_typed_value(value, column.type), column.type
                 )
             except (ValueError, TypeError) as fault:

@@ -177,7 +177,7 @@ def _parse_argument(name: str, column: ir.Column, text: str | None) -> object:
         if text is None and column.default:
             return column.default[0]
         value = None if text is None else cell_parser(column, NumberParser())(text)
-        return Values().lift(value, column.type)
+        return Values().conform_value(value, column.type)
     except ValueError as fault:
         raise BloomishError(f"{name}: the argument `{column.name}`: {fault}") from None
 

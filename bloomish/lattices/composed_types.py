@@ -59,7 +59,7 @@ def takes_none(type_: ir.Type) -> bool:
     return isinstance(type_, ir.Lattice) or type_ == ANY or is_optional(type_)
 
 
-def item_of(type_: ir.Type) -> ir.Type | None:
+def list_item_type(type_: ir.Type) -> ir.Type | None:
     """Return the type of the items of a `list[T]` or `tuple[T, ...]`; None for any other type."""
     return type_.of if isinstance(type_, ir.Plain) and type_.name == "List" else None
 
@@ -83,7 +83,7 @@ def lattice_type(name: str, *args: ir.Type) -> ir.Lattice:
 COUNTS = lattice_type("MapUnion", ADDRESS, lattice_type("Max", INT))
 
 
-def expand(type_: ir.Lattice) -> ir.Lattice:
+def expand_named_lattice(type_: ir.Lattice) -> ir.Lattice:
     """Return what a named lattice is made of; return any other lattice unchanged."""
     match type_.name:
         case "VectorClock" | "GCounter":
@@ -104,7 +104,7 @@ def expand(type_: ir.Lattice) -> ir.Lattice:
 
 def expand_fully(type_: ir.Lattice) -> ir.Lattice:
     """Return a lattice type in which every part is primitive, or a user's lattice."""
-    outer = expand(type_)
+    outer = expand_named_lattice(type_)
     return ir.Lattice(outer.name, tuple(_expand_nested(arg) for arg in outer.args))
 
 

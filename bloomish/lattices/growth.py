@@ -34,8 +34,8 @@ def retracted_rows(
     def has_grown(old: Row) -> bool:
         new = successors.get(plain_part(old))
         return new is not None and all(
-            values.operations(type_).leq(
-                values.lift(old[place], type_), values.lift(new[place], type_)
+            values.lattice_operations(type_).leq(
+                values.conform_value(old[place], type_), values.conform_value(new[place], type_)
             )
             for place, type_ in lattices.items()
         )

@@ -32,11 +32,11 @@ from bloomish.lattices.composed_types import (
     BOOL,
     FLOAT,
     INT,
-    expand,
+    expand_named_lattice,
     lattice_type,
 )
 from bloomish.lattices.operations import LatticeOperations, is_greater, sorted_pairs
-from bloomish.lattices.records import with_records
+from bloomish.lattices.records import wrap_with_record_conversion
 
 Polarity = Literal["+", "-", "0"]
 Function = Callable[..., Any]
@@ -45,7 +45,7 @@ Function = Callable[..., Any]
 class Domain(Protocol):
     """The part of `Values` that implementations of methods use."""
 
-    def operations(self, type_: ir.Lattice) -> LatticeOperations: ...
+    def lattice_operations(self, type_: ir.Lattice) -> LatticeOperations: ...
 
     def lattice_class(self, name: str) -> type[Any]: ...
 
@@ -91,7 +91,7 @@ lattice's structure."""
 
 def methods_of(type_: ir.Lattice) -> dict[str, LatticeMethod]:
     """Return all methods of a built-in lattice."""
-    core = expand(type_)
+    core = expand_named_lattice(type_)
     inherited = {}
     if core != type_:
         inherited = {
@@ -123,10 +123,10 @@ def _adapt_to_composed_lattice(method: LatticeMethod) -> LatticeMethod:
         method.name,
         method.kind,
         method.polarity,
-        lambda type_: method.parameters(expand(type_)),
-        lambda type_, args: method.result(expand(type_), args),
-        lambda domain, type_: method.bind(domain, expand(type_)),
-        lambda type_: method.applies(expand(type_)),
+        lambda type_: method.parameters(expand_named_lattice(type_)),
+        lambda type_, args: method.result(expand_named_lattice(type_), args),
+        lambda domain, type_: method.bind(domain, expand_named_lattice(type_)),
+        lambda type_: method.applies(expand_named_lattice(type_)),
     )
 
 
@@ -137,7 +137,9 @@ def _declared_methods(decl: ir.LatticeDecl) -> dict[str, LatticeMethod]:
     def method(name: str, kind: ir.MethodClass) -> LatticeMethod:
         def bind(domain: Domain, type_: ir.Lattice) -> Function:
             function: Function = getattr(domain.lattice_class(type_.name), name)
-            return with_records(function, (type_, *parameters.get(name, ())), {decl.name: decl})
+            return wrap_with_record_conversion(
+                function, (type_, *parameters.get(name, ())), {decl.name: decl}
+            )
 
         return LatticeMethod(
             name,
@@ -501,19 +503,19 @@ COUNTER = lattice_type("GCounter")
 @_register_method("VectorClock", "dominates", "monotone", "+-", (CLOCK,), TRUTH)
 def _dominates(domain: Domain, type_: ir.Lattice) -> Function:
     """Return whether this clock has seen everything that the other has seen."""
-    leq = domain.operations(type_).leq
+    leq = domain.lattice_operations(type_).leq
     return lambda a, b: leq(b, a)
 
 
 @_register_method("VectorClock", "before", "plain", "-+", (CLOCK,), BOOL)
 def _before(domain: Domain, type_: ir.Lattice) -> Function:
-    leq = domain.operations(type_).leq
+    leq = domain.lattice_operations(type_).leq
     return lambda a, b: leq(a, b) and not leq(b, a)
 
 
 @_register_method("VectorClock", "concurrent", "plain", "00", (CLOCK,), BOOL)
 def _concurrent(domain: Domain, type_: ir.Lattice) -> Function:
-    leq = domain.operations(type_).leq
+    leq = domain.lattice_operations(type_).leq
     return lambda a, b: not leq(a, b) and not leq(b, a)
 
 
@@ -564,7 +566,7 @@ _register_method(
     lattice_type("Max", ir.TupleOf((ANY, ADDRESS))),
 )(_type_independent(lambda a: None if a is None else a[0]))
 _register_method("MVRegister", "clock", "morphism", "+", (), CLOCK)(
-    lambda domain, type_: _top(domain, expand(type_))
+    lambda domain, type_: _top(domain, expand_named_lattice(type_))
 )
 
 
@@ -595,6 +597,6 @@ _register_method("ORSet", "tags", "morphism", "+0", (_first_parameter_type,), _t
 
 
 def _component_operations(domain: Domain, type_: ir.Lattice, place: int) -> LatticeOperations:
-    part = expand(type_).args[place]
+    part = expand_named_lattice(type_).args[place]
     assert isinstance(part, ir.Lattice)
-    return domain.operations(part)
+    return domain.lattice_operations(part)

@@ -14,7 +14,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.order import order_key
 from bloomish.ir.sets import set_of, union
-from bloomish.lattices.composed_types import expand, has_any
+from bloomish.lattices.composed_types import expand_named_lattice, has_any
 
 Merge = Callable[[Any, Any], Any]
 Normalise = Callable[[Any], Any]
@@ -69,7 +69,7 @@ def identity(value: Any) -> Any:
 
 def primitive_operations(type_: ir.Lattice, parts: Parts) -> LatticeOperations:
     """Return the operations of a built-in lattice, given the operations of its parts."""
-    core = expand(type_)
+    core = expand_named_lattice(type_)
     build = _BUILDERS[core.name]
     bottom, merge, normalise = build(core, parts)
     return LatticeOperations(type_, bottom, merge, normalise)
@@ -157,7 +157,7 @@ def _lex_operations(type_: ir.Lattice, parts: Parts) -> _Built:
     """
     chain = _argument_operations(type_, 0, parts)
     inner = _argument_operations(type_, 1, parts)
-    if expand(chain.type).name not in ("Max", "Min"):
+    if expand_named_lattice(chain.type).name not in ("Max", "Min"):
         raise TypeError("Lex: the first argument must be a chain, Max or Min")
 
     def normalise(value: Any) -> Any:

@@ -12,7 +12,7 @@ from bloomish.ir.json_documents import DOCUMENT, JSON, TO_JSON, TO_JSON_OBJECT
 from bloomish.ir.order import order_key
 from bloomish.ir.scalars import BY_NAME, EPOCH, EXACT, SECOND
 from bloomish.lattices import json_methods
-from bloomish.lattices.composed_types import FLOAT, INT, item_of, leaf_types
+from bloomish.lattices.composed_types import FLOAT, INT, leaf_types, list_item_type
 
 _ANY = ir.Plain("Any")
 _BOOL = ir.Plain("bool")
@@ -140,14 +140,14 @@ def _common_item_type(type_: ir.Type) -> ir.Type:
     if isinstance(type_, ir.TupleOf) and len(set(type_.items)) == 1:
         is_plain = all(isinstance(part, ir.Plain) for part in leaf_types(type_))
         return type_.items[0] if is_plain else _ANY
-    return item_of(type_) or _ANY
+    return list_item_type(type_) or _ANY
 
 
 def plain_methods(type_: ir.Type) -> dict[str, PlainMethod]:
     """Return the methods of a type that is no lattice."""
     if type_ in (_STR, ir.Plain("Address")):
         return OF_TEXT
-    if isinstance(type_, ir.TupleOf) or type_ == _ANY or item_of(type_):
+    if isinstance(type_, ir.TupleOf) or type_ == _ANY or list_item_type(type_):
         pairs = ir.Plain("List", ir.TupleOf((INT, _common_item_type(type_))))
         enumerated = PlainMethod(_enumerated, (), pairs, total=type_ != _ANY)
         return {"contains": CONTAINS, ENUMERATED: enumerated, **JSON_BUILDERS}

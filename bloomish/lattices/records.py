@@ -16,7 +16,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.json_documents import DOCUMENT, decode
 from bloomish.ir.sets import set_of
-from bloomish.lattices.composed_types import ARITY, expand
+from bloomish.lattices.composed_types import ARITY, expand_named_lattice
 
 Naming = Callable[[Any], Any]
 
@@ -31,7 +31,7 @@ class _HashableList(list[Any]):
         return hash(tuple(self))
 
 
-def fields_of(cls: type[Any]) -> tuple[str, ...] | None:
+def record_fields(cls: type[Any]) -> tuple[str, ...] | None:
     """Return the fields of a NamedTuple or a dataclass; None for any other class."""
     if is_dataclass(cls):
         return tuple(field.name for field in fields(cls))
@@ -41,7 +41,7 @@ def fields_of(cls: type[Any]) -> tuple[str, ...] | None:
 def _member_names(cls: type[Any]) -> tuple[object, ...] | None:
     if issubclass(cls, Enum):
         return tuple((member.name, member.value) for member in cls)
-    return fields_of(cls)
+    return record_fields(cls)
 
 
 def register_class(cls: type[Any]) -> None:
@@ -128,7 +128,7 @@ def class_converter(
     if isinstance(type_, ir.Lattice) and type_.name not in ARITY:
         decl = lattices.get(type_.name)
         return class_converter(decl.carrier, lattices, near) if decl else None
-    core = expand(type_) if isinstance(type_, ir.Lattice) else type_
+    core = expand_named_lattice(type_) if isinstance(type_, ir.Lattice) else type_
     inner = core.args if isinstance(core, ir.Lattice) else core.items
     found = [class_converter(part, lattices, near) for part in inner]
     is_record = isinstance(core, ir.TupleOf) and bool(core.record)
@@ -161,7 +161,7 @@ def _identity(value: Any) -> Any:
     return value
 
 
-def with_records(
+def wrap_with_record_conversion(
     function: Callable[..., Any], params: Sequence[ir.Type], lattices: Mapping[str, ir.LatticeDecl]
 ) -> Callable[..., Any]:
     """Wrap a user's function so that its arguments arrive as their annotated classes."""

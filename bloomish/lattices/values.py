@@ -19,9 +19,9 @@ from bloomish.ir.order import order_key, to_plain_value
 from bloomish.ir.scalars import TABLE, Scalar, scalar_type_of
 from bloomish.ir.sets import set_of
 from bloomish.ir.text import type_text, value_text
-from bloomish.lattices.composed_types import ARITY, expand
+from bloomish.lattices.composed_types import ARITY, expand_named_lattice
 from bloomish.lattices.operations import LatticeOperations, primitive_operations
-from bloomish.lattices.records import with_records
+from bloomish.lattices.records import wrap_with_record_conversion
 
 INT_MIN, INT_MAX = -(1 << 63), (1 << 63) - 1
 MANY = 32
@@ -57,18 +57,18 @@ class Values:
         """Return a copy that also knows another version's lattices, but not their classes."""
         return Values((*declared, *self.declared.values()), self._classes)
 
-    def operations(self, type_: ir.Lattice) -> LatticeOperations:
+    def lattice_operations(self, type_: ir.Lattice) -> LatticeOperations:
         """Return merge, bottom and normal form of a lattice."""
         operations = self._operations.get(type_)
         if operations is None:
             if type_.name in ARITY:
-                operations = primitive_operations(type_, self.operations)
+                operations = primitive_operations(type_, self.lattice_operations)
             else:
                 operations = self._user_lattice_operations(type_)
             self._operations[type_] = operations
         return operations
 
-    def declaration(self, type_: ir.Lattice) -> ir.LatticeDecl:
+    def lattice_declaration(self, type_: ir.Lattice) -> ir.LatticeDecl:
         """Return the declaration of a user's lattice."""
         try:
             return self.declared[type_.name]
@@ -76,10 +76,10 @@ class Values:
             raise TypeError(f"no lattice {type_.name!r} is declared") from None
 
     def _user_lattice_operations(self, type_: ir.Lattice) -> LatticeOperations:
-        self.declaration(type_)
+        self.lattice_declaration(type_)
         cls = self.lattice_class(type_.name)
         conform = self.conform(type_)
-        merged = with_records(cls.merge, (type_, type_), self.declared)
+        merged = wrap_with_record_conversion(cls.merge, (type_, type_), self.declared)
 
         def merge(a: Any, b: Any) -> Any:
             try:
@@ -104,7 +104,7 @@ class Values:
             conform = self._conform[type_] = self._build_conformer(type_)
         return conform
 
-    def lift(self, value: object, type_: ir.Type) -> Any:
+    def conform_value(self, value: object, type_: ir.Type) -> Any:
         """Return one value in the form of `type_`; raise Misfit."""
         return self.conform(type_)(value)
 
@@ -116,7 +116,7 @@ class Values:
         if isinstance(type_, ir.TupleOf):
             return self._tuple_conformer(type_)
         if type_.name not in ARITY:
-            return self.conform(self.declaration(type_).carrier)
+            return self.conform(self.lattice_declaration(type_).carrier)
         return self._lattice_conformer(type_)
 
     def _container_conformer(self, type_: ir.Plain, inner: Conform) -> Conform:
@@ -144,9 +144,9 @@ class Values:
         return conform
 
     def _lattice_conformer(self, type_: ir.Lattice) -> Conform:
-        core = expand(type_)
+        core = expand_named_lattice(type_)
         parts = tuple(self.conform(arg) for arg in core.args)
-        normalise = self.operations(type_).normalise
+        normalise = self.lattice_operations(type_).normalise
 
         def conform_chain(value: object) -> Any:
             return None if value is None else parts[0](value)
@@ -278,7 +278,7 @@ def _conform_json(value: object) -> Any:
         raise ValueTypeError(f"a {type(value).__name__} is not of type Json: {fault}") from None
 
 
-def are_simple(values: Sequence[Any]) -> bool:
+def are_int64s_or_ascii(values: Sequence[Any]) -> bool:
     """Return whether all values are ints of 64 bits, or all are ASCII texts.  This is fast."""
     kinds = {*map(type, values)}
     if kinds == {int}:
@@ -303,7 +303,9 @@ def _conform_any(value: object, depth: int = 0) -> Any:
     if isinstance(value, (tuple, list)):
         if len(value) >= MANY and depth == 0 and (columns := _transpose_rows(value)):
             cells = (
-                column if are_simple(column) else [_conform_any(cell, depth + 2) for cell in column]
+                column
+                if are_int64s_or_ascii(column)
+                else [_conform_any(cell, depth + 2) for cell in column]
                 for column in columns
             )
             return tuple(zip(*cells, strict=True))

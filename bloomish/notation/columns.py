@@ -224,7 +224,7 @@ def annotated_type(written: Any) -> ir.Type:
 
 def is_record(written: Any) -> bool:
     """Return whether this is a NamedTuple class or a dataclass."""
-    return isinstance(written, type) and records.fields_of(written) is not None
+    return isinstance(written, type) and records.record_fields(written) is not None
 
 
 @cache  # cached: each `Line(...)` in a rule calls this
@@ -238,11 +238,11 @@ def _field_types(cls: Any) -> tuple[Any, ...]:
             f"the annotations of {cls.__name__} cannot be read: {error}",
             "declare the classes that they name at the top level of the module",
         )
-    return tuple(hints.get(name, Any) for name in records.fields_of(cls) or ())
+    return tuple(hints.get(name, Any) for name in records.record_fields(cls) or ())
 
 
 def _record_type(cls: Any) -> ir.TupleOf:
-    names = records.fields_of(cls)
+    names = records.record_fields(cls)
     if not issubclass(cls, tuple) and not cls.__dataclass_params__.frozen:
         fix = "write `@dataclass(frozen=True)`"
         fail("COL07", f"{cls.__name__} can change, and a row cannot", fix)
@@ -294,9 +294,11 @@ def parse_column(name: str, written: Any) -> ir.Column:
             f"write a value of this type, as in `{name}=Default(int, 0)`",
         )
     if default and has_json(type_) and _value_fits_type(default[0], type_):
-        default = (Values().lift(default[0], type_),)
+        default = (Values().conform_value(default[0], type_),)
     elif default and _value_fits_type(default[0], _ANY):
-        default = (Values().lift(default[0], _ANY),)  # an Enum's value, a dataclass as a tuple
+        default = (
+            Values().conform_value(default[0], _ANY),
+        )  # an Enum's value, a dataclass as a tuple
     return ir.Column(name, type_, key, default, was)
 
 

@@ -18,7 +18,7 @@ from bloomish.ir.embedding import embedded_program, merge_programs
 from bloomish.ir.errors import ProgramError, pluralize
 from bloomish.ir.externals import Externals
 from bloomish.ir.walk import walk_expressions
-from bloomish.lattices.composed_types import expand
+from bloomish.lattices.composed_types import expand_named_lattice
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.notation.builtins import LatticeReferences
 from bloomish.notation.class_body_records import (
@@ -332,7 +332,7 @@ def _lift_to_antichain(expr: ir.Expr, type_: ir.Type) -> ir.Expr:
     """
     if not isinstance(type_, ir.Lattice):
         return expr
-    core = expand(type_)
+    core = expand_named_lattice(type_)
     match core.name, expr:
         case "Antichain", ir.TupleExpr((_, _)):
             return ir.SetExpr((expr,))
@@ -402,7 +402,7 @@ def _conform_fact_row(
     found = []
     for column, value in zip(collection.columns, row, strict=True):
         try:
-            found.append(values.lift(value, column.type))
+            found.append(values.conform_value(value, column.type))
         except ValueTypeError as misfit:
             raise ProgramError(
                 span,

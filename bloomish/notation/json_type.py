@@ -13,7 +13,7 @@ from bloomish.checks.type_relations import NUMBERS, TEXTS, plain_type
 from bloomish.ir.json_documents import DOCUMENT, JSON, TO_JSON, TO_JSON_OBJECT, encode, has_json
 from bloomish.ir.text import expr_text, type_text
 from bloomish.lattices import json_methods
-from bloomish.lattices.composed_types import expand, is_optional, item_of
+from bloomish.lattices.composed_types import expand_named_lattice, is_optional, list_item_type
 from bloomish.lattices.plain_methods import ENUMERATED
 from bloomish.notation.terms import Expression, Term, require_value
 
@@ -79,7 +79,7 @@ def insert_json_conversions(expr: ir.Expr, wanted: ir.Type, type_of: TypeOf) -> 
     wanted = plain_type(wanted)
     if wanted == DOCUMENT:
         return expr if _is_json(type_of(expr)) else _to_json(expr)
-    core = expand(wanted) if isinstance(wanted, ir.Lattice) else wanted
+    core = expand_named_lattice(wanted) if isinstance(wanted, ir.Lattice) else wanted
     if isinstance(expr, ir.Const) and isinstance(expr.value, tuple) and expr.value:
         expr = ir.TupleExpr(tuple(map(ir.Const, expr.value)))
     match expr, core:
@@ -95,7 +95,7 @@ def insert_json_conversions(expr: ir.Expr, wanted: ir.Type, type_of: TypeOf) -> 
                 return ir.TupleExpr(
                     tuple(insert_json_conversions(item, part, type_of) for item, part in pairs)
                 )
-        case ir.TupleExpr(items), _ if item_type := item_of(core):
+        case ir.TupleExpr(items), _ if item_type := list_item_type(core):
             return ir.TupleExpr(
                 tuple(insert_json_conversions(item, item_type, type_of) for item in items)
             )

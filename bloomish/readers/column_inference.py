@@ -192,7 +192,7 @@ def _group_facts(
                 fix = "give it the same number of columns everywhere"
                 raise ProgramError(fact.span, f"{what} {len(row)}", fix, code="FAC04")
             try:
-                lifted = tuple(map(values.lift, row, types))
+                lifted = tuple(map(values.conform_value, row, types))
             except ValueTypeError as misfit:
                 raise ProgramError(fact.span, str(misfit), code="FAC05") from None
             rows.setdefault((fact.collection, fact.at), {}).setdefault(lifted, fact.span)

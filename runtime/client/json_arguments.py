@@ -8,7 +8,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.json_documents import DOCUMENT, has_json
 from bloomish.ir.order import to_plain_value
-from bloomish.lattices.composed_types import expand, is_optional
+from bloomish.lattices.composed_types import expand_named_lattice, is_optional
 from bloomish.lattices.values import Values
 
 _conform_json = Values().conform(DOCUMENT)
@@ -21,7 +21,7 @@ def with_encoded_json(value: Any, type_: ir.Type) -> Any:
     if type_ == DOCUMENT:
         return _conform_json(value)
     if isinstance(type_, ir.Lattice):
-        return Values().lift(value, type_)
+        return Values().conform_value(value, type_)
     if isinstance(type_, ir.Plain) and type_.of and is_optional(type_):
         return with_encoded_json(value, type_.of)
     parts = _items_with_types(value, type_)
@@ -42,7 +42,7 @@ def _items_with_types(value: Any, type_: ir.Type) -> list[tuple[Any, ir.Type]]:
     items = to_plain_value(value)
     if not isinstance(items, tuple):
         return []
-    match expand(type_) if isinstance(type_, ir.Lattice) else type_:
+    match expand_named_lattice(type_) if isinstance(type_, ir.Lattice) else type_:
         case ir.TupleOf(types) | ir.Lattice("Pair" | "Lex", types) if len(types) == len(items):
             return [*zip(items, types, strict=True)]
         case ir.Plain("List", item_type) if item_type:

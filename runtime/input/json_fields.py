@@ -42,7 +42,7 @@ def find_field_defaults(type_: ir.Type) -> dict[str, dict[str, Any]]:
         defaults = found[record_key(type_)] = {}
         for name, value in default_values(type_).items():
             with suppress(ValueError):  # such as `note: str = None`
-                defaults[name] = Values().lift(value, types[name])
+                defaults[name] = Values().conform_value(value, types[name])
     return found
 
 

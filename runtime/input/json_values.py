@@ -12,7 +12,7 @@ from bloomish import ir
 from bloomish.ir.json_documents import DOCUMENT, JSON, decode, is_document
 from bloomish.ir.order import order_key, to_plain_value
 from bloomish.ir.scalars import BY_NAME, scalar_type_of, to_tagged
-from bloomish.lattices.composed_types import ARITY, expand, is_optional
+from bloomish.lattices.composed_types import ARITY, expand_named_lattice, is_optional
 from bloomish.lattices.values import INT_MAX, INT_MIN
 
 _ANY = ir.Plain("Any")
@@ -42,7 +42,7 @@ def json_shape(type_: ir.Type | None) -> tuple[str, tuple[ir.Type, ...]]:
 
     It is an "optional" value, a "list", a "tuple", an "object" with any keys, or "plain".
     """
-    match expand(type_) if isinstance(type_, ir.Lattice) else type_:
+    match expand_named_lattice(type_) if isinstance(type_, ir.Lattice) else type_:
         case ir.Plain(name, of) if of is not None:
             return name.lower(), (of,)
         case ir.TupleOf(items) | ir.Lattice("Pair", items):

@@ -22,7 +22,7 @@ from typing import Any, Literal, NamedTuple
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, Message, pluralize
 from bloomish.ir.text import type_text
-from bloomish.lattices.values import Conform, Values, are_simple, truncated_repr
+from bloomish.lattices.values import Conform, Values, are_int64s_or_ascii, truncated_repr
 from bloomish.readers.text_decoding import lowercase_suffix, open_maybe_gzipped
 from bloomish.readers.text_decoding import stream_lines as text_lines
 from bloomish.runtime.evaluate.evaluator import Row
@@ -408,7 +408,7 @@ class _TableReader:
         if builtin and place != ABSENT and not may_be_empty(column):
             with suppress(ValueError):
                 values = [*map(builtin, cells)]
-                return values if are_simple(values) else [*map(conform, values)]
+                return values if are_int64s_or_ascii(values) else [*map(conform, values)]
         return [*map(conform, map(self._parsers[at], cells))]
 
     def _parse_row_by_row(

@@ -19,7 +19,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, Message, pluralize
-from bloomish.lattices.values import Values, are_simple
+from bloomish.lattices.values import Values, are_int64s_or_ascii
 from bloomish.runtime.evaluate.evaluator import MIB, Row
 from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.input.cell_parsing import (
@@ -150,7 +150,7 @@ class RecordReader:
             raise ValueError("the records have different forms")
         return [
             values
-            if type(values[0]) is _SIMPLE.get(column.type) and are_simple(values)
+            if type(values[0]) is _SIMPLE.get(column.type) and are_int64s_or_ascii(values)
             else [*map(conform, map(parse, values))]
             for column, values, parse, conform in zip(
                 self._columns, given, reader.from_json, reader.conform, strict=True

@@ -238,7 +238,7 @@ def _hidden_rows_of(name: str, hidden: Iterable[Row], limit: int | None = None) 
 
 def _with_stored_default(column: ir.Column, values: Values) -> ir.Column:
     """Return a column whose default has the form of stored values, so that they can be compared."""
-    return replace(column, default=(values.lift(column.default[0], column.type),))
+    return replace(column, default=(values.conform_value(column.default[0], column.type),))
 
 
 # -- from hidden rows to cells.  In each function, `hidden` has the hidden rows of all tables.

@@ -63,7 +63,9 @@ def initial_rows(program: ir.Program, table: ir.Collection, values: Values) -> l
     """Return the rows that a table has at a first start.  Facts with the same key merge."""
     key = row_key(table)
     merges = [
-        values.operations(column.type).merge if isinstance(column.type, ir.Lattice) else None
+        values.lattice_operations(column.type).merge
+        if isinstance(column.type, ir.Lattice)
+        else None
         for column in table.columns
     ]
     given = [

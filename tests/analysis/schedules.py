@@ -201,7 +201,7 @@ class Judge:
         values = Values(program.lattices, externals.lattices)
         self.columns: dict[str, list[tuple[int, LatticeOperations]]] = {
             c.name: [
-                (i, values.operations(column.type))
+                (i, values.lattice_operations(column.type))
                 for i, column in enumerate(c.columns)
                 if isinstance(column.type, ir.Lattice)
             ]

@@ -70,7 +70,7 @@ def test_merge_is_the_least_upper_bound_of_the_order_that_it_defines(
 ) -> None:
     rng = random.Random(seed)
     a, b, c = (ELEMENTS.random_element(type_, rng) for _ in range(3))
-    operations = VALUES.operations(type_)
+    operations = VALUES.lattice_operations(type_)
     merge, leq = operations.merge, operations.leq
     top = merge(a, b)
     assert leq(a, a)
@@ -83,7 +83,7 @@ def test_merge_is_the_least_upper_bound_of_the_order_that_it_defines(
     upper = merge(top, c)  # any upper bound of a and b; their merge is never above it
     assert leq(top, upper)
     # a carrier is a normal form: conform changes nothing, and merge gives conformed values
-    assert are_identical(VALUES.lift(top, type_), top)
+    assert are_identical(VALUES.conform_value(top, type_), top)
 
 
 @pytest.mark.parametrize("type_", SHIPPED, ids=str)
@@ -94,7 +94,8 @@ def test_named_lattices_are_their_structure(type_: ir.Lattice) -> None:
     for _ in range(30):
         a, b = ELEMENTS.random_element(type_, rng), ELEMENTS.random_element(type_, rng)
         assert are_identical(
-            VALUES.operations(type_).merge(a, b), VALUES.operations(core).merge(a, b)
+            VALUES.lattice_operations(type_).merge(a, b),
+            VALUES.lattice_operations(core).merge(a, b),
         )
 
 

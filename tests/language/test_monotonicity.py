@@ -93,7 +93,7 @@ def test_a_rule_without_a_doubt_derives_no_less_from_merged_values(count):
         if (found := judged(program)).objections:
             continue
         types = [column.type for column in program.collections[0].columns[1:]]
-        merges = [Values().operations(type_).merge for type_ in types]
+        merges = [Values().lattice_operations(type_).merge for type_ in types]
         for _ in range(5):
             one, two = ([rng.choice(VALUES[type_]) for type_ in types] for _ in range(2))
             both = [merge(x, y) for merge, x, y in zip(merges, one, two, strict=True)]

@@ -60,7 +60,7 @@ def test_strings_order_as_their_utf_8_bytes(a: str, b: str) -> None:
 
 @given(values)
 def test_conform_of_any_changes_nothing(value: Any) -> None:
-    found = VALUES.lift(value, ANY)
+    found = VALUES.conform_value(value, ANY)
     assert order_key(found) == order_key(value)
 
 
@@ -122,9 +122,9 @@ FORMS: list[tuple[ir.Type, Any, Any]] = [
 
 @pytest.mark.parametrize(("type_", "given_", "form"), FORMS, ids=map(str, range(len(FORMS))))
 def test_conform_brings_to_one_form(type_: ir.Type, given_: Any, form: Any) -> None:
-    found = VALUES.lift(given_, type_)
+    found = VALUES.conform_value(given_, type_)
     assert found == form and type(found) is type(form)
-    assert VALUES.lift(found, type_) == form, "a form is its own form"
+    assert VALUES.conform_value(found, type_) == form, "a form is its own form"
 
 
 MISFITS: list[tuple[ir.Type, Any, str]] = [
@@ -152,7 +152,7 @@ MISFITS: list[tuple[ir.Type, Any, str]] = [
 @pytest.mark.parametrize(("type_", "value", "message"), MISFITS, ids=lambda p: str(p)[:40])
 def test_a_misfit_says_what_is_wrong(type_: ir.Type, value: Any, message: str) -> None:
     with pytest.raises(ValueTypeError) as misfit:
-        VALUES.lift(value, type_)
+        VALUES.conform_value(value, type_)
     assert message in str(misfit.value)
 
 
@@ -160,14 +160,14 @@ def test_values_do_not_nest_without_end() -> None:
     deep: Any = 1
     for _ in range(DEPTH):
         deep = (deep,)
-    assert VALUES.lift(deep, ANY) == deep
+    assert VALUES.conform_value(deep, ANY) == deep
     with pytest.raises(ValueTypeError):
-        VALUES.lift((deep,), ANY)
+        VALUES.conform_value((deep,), ANY)
 
 
 def test_a_long_value_is_shown_short() -> None:
     with pytest.raises(ValueTypeError) as misfit:
-        VALUES.lift("x" * 100_000, INT)
+        VALUES.conform_value("x" * 100_000, INT)
     assert len(str(misfit.value)) < 300
 
 

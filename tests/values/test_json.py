@@ -232,10 +232,10 @@ def test_json_comes_back_from_other_types(written):
     for value in VALUES:
         by_type = {Json: value, list[Json]: [value], Note: ("a", value)}
         given = by_type.get(written, ((1, "a"), value))
-        held = Values().lift(given, type_)
+        held = Values().conform_value(given, type_)
         text = json.dumps(json_value(held, type_))
         parsed = cell_parsing.json_to_typed_value(cell_parsing.parse_json(text), type_)
-        assert Values().lift(parsed, type_) == held
+        assert Values().conform_value(parsed, type_) == held
 
 
 def test_a_store_keeps_values_and_refuses_another_type(tmp_path):

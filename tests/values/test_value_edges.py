@@ -124,7 +124,7 @@ def test_json_comes_back_and_fits_its_schema(written):
     for value in examples(written):
         text = json.dumps(json_value(value, type_), allow_nan=False)
         schema.validate(json.loads(text))
-        assert Values().lift(json_to_typed_value(parse_json(text), type_), type_) == value
+        assert Values().conform_value(json_to_typed_value(parse_json(text), type_), type_) == value
 
 
 @pytest.mark.parametrize(
@@ -155,7 +155,7 @@ def test_json_comes_back_and_fits_its_schema(written):
 def test_json_is_read_exactly_or_refused(written, text, value):
     type_ = column_type(written)
     try:
-        found = Values().lift(json_to_typed_value(parse_json(text), type_), type_)
+        found = Values().conform_value(json_to_typed_value(parse_json(text), type_), type_)
     except ValueError:
         found = None
     assert repr(found) == repr(value)
@@ -201,7 +201,10 @@ def stored(path, rows=(), gone=(), **columns):
 def test_a_store_keeps_values_as_keys_and_beside_them(tmp_path, written):
     values = examples(Line if written is Any else written)
     if written is Any:
-        values += [(Decimal("1.00"), date.min), Values().lift([[1], {1.5}], column_type(Any))]
+        values += [
+            (Decimal("1.00"), date.min),
+            Values().conform_value([[1], {1.5}], column_type(Any)),
+        ]
     is_lattice = hasattr(written, "__ir_type__")
     columns = {"key": Key(int if is_lattice else written), "value": written}
     rows = [(place if is_lattice else value, value) for place, value in enumerate(values)]
@@ -211,7 +214,7 @@ def test_a_store_keeps_values_as_keys_and_beside_them(tmp_path, written):
 
 
 def test_a_store_keeps_one_beside_its_equals(tmp_path):
-    both = Values().lift([1.0, 1, True], column_type(SetUnion(Any)))
+    both = Values().conform_value([1.0, 1, True], column_type(SetUnion(Any)))
     stored(tmp_path, [(both,)], all=SetUnion(Any))
     assert repr([*stored(tmp_path, all=SetUnion(Any))[0][0]]) == "[True, 1, 1.0]"
 

@@ -339,7 +339,9 @@ def _normalize_value(value: Any, levels: int = limits.ARGUMENT) -> Any:
 
 def _parameter_default(parameter: ir.Column) -> Any:
     """Return the default of a parameter in the form of an argument."""
-    return _normalize_value(Values().lift(_normalize_value(parameter.default[0]), parameter.type))
+    return _normalize_value(
+        Values().conform_value(_normalize_value(parameter.default[0]), parameter.type)
+    )
 
 
 class _IdempotencyKey(NamedTuple):

@@ -202,7 +202,11 @@ class EngineExpressionCompiler:
             case ir.Lattice("SetUnion" | "MapUnion"), "size":
                 return ("size", *parts)
             case ir.Lattice("MapUnion", (_, ir.Lattice() as inner)), "at":
-                return ("at", *parts, ("const", self._callbacks.values.operations(inner).bottom))
+                return (
+                    "at",
+                    *parts,
+                    ("const", self._callbacks.values.lattice_operations(inner).bottom),
+                )
             case ir.Lattice("MapUnion"), "contains_key":
                 return ("contains", *parts)
             case ir.Lattice("SetUnion", (element,)), "contains" if has_exact_equality(element):

@@ -64,7 +64,8 @@ class CallbackTable:
         }
         self.untyped: set[int] = set()  # relations that the planner added
         self.merges = [
-            values.operations(ir.Lattice(lattice.name)).merge for lattice in program.lattices
+            values.lattice_operations(ir.Lattice(lattice.name)).merge
+            for lattice in program.lattices
         ]
 
     def make_functions(self) -> list[Function]:

@@ -33,9 +33,9 @@ def type_data(values: Values, type_: ir.Type) -> tuple[Any, ...]:
     if isinstance(type_, ir.TupleOf):
         return ("tuple", *(type_data(values, item) for item in type_.items))
     if type_.name not in ARITY:
-        decl = values.declaration(type_)
+        decl = values.lattice_declaration(type_)
         number = list(values.declared).index(decl.name)
-        bottom = values.operations(type_).bottom
+        bottom = values.lattice_operations(type_).bottom
         return ("user", number, bottom, type_data(values, decl.carrier))
     core = expand_fully(type_)
     return (core.name, *(type_data(values, arg) for arg in core.args))

@@ -29,7 +29,7 @@ from bloomish.ir.text import expr_text, type_text
 from bloomish.lattices.composed_types import is_optional
 from bloomish.lattices.methods import method_of
 from bloomish.lattices.plain_methods import PlainMethod, plain_methods
-from bloomish.lattices.records import with_records
+from bloomish.lattices.records import wrap_with_record_conversion
 from bloomish.lattices.values import INT_MAX, INT_MIN, Values, ValueTypeError, truncated_repr
 from bloomish.runtime.evaluate.machine_faults import ERRORS, WATCH, CallUnfinished, FaultCause
 
@@ -203,7 +203,7 @@ class ExpressionCompiler:
         lattice = self.lattice_of(expr, types)
         if lattice is None:
             return _apply(_union, left, right)
-        operations = self.values.operations(lattice)
+        operations = self.values.lattice_operations(lattice)
         conform = self.values.conform(lattice)
         return _apply(
             lambda a, b: _call_user_function("merge", operations.merge, conform(a), conform(b)),
@@ -309,7 +309,9 @@ class ExpressionCompiler:
 
     def _compile_function(self, name: str, rule: str) -> Callable[..., Any]:
         params = self._functions[name].params
-        function = with_records(self.externals.functions[name], params, self.values.declared)
+        function = wrap_with_record_conversion(
+            self.externals.functions[name], params, self.values.declared
+        )
         result = self.values.conform(self._functions[name].result)
         module = getattr(self.externals.functions[name], "__module__", None) or ""
         is_watched = not (module.startswith("bloomish.") or rule.startswith((TIMED, SCANNING)))

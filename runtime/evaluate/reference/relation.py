@@ -40,7 +40,7 @@ class CollectionSchema:
         self.types = tuple(column.type for column in collection.columns)
         self._conform = tuple(values.conform(type_) for type_ in self.types)
         self.merged = tuple(
-            (place, values.operations(type_).merge)
+            (place, values.lattice_operations(type_).merge)
             for place, type_ in enumerate(self.types)
             if isinstance(type_, ir.Lattice)
         )

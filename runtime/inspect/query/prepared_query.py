@@ -226,7 +226,7 @@ class PreparedQuery:
         yield QueryResult.from_rows(collection.columns, [])
         async for cells in watch:
             row: Row = tuple(
-                map(values.lift, cells, (column.type for column in collection.columns))
+                map(values.conform_value, cells, (column.type for column in collection.columns))
             )
             if all(test.holds(row) for test in selection.tests):
                 if left == 0:

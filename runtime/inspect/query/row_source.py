@@ -158,7 +158,9 @@ class RowSource:
         """Return the comparison of a column with a value, or raise BloomishError."""
         place, declared = self.find_column(collection, column)
         try:
-            return Comparison(place, op, Values(self.program.lattices).lift(value, declared.type))
+            return Comparison(
+                place, op, Values(self.program.lattices).conform_value(value, declared.type)
+            )
         except ValueTypeError as misfit:
             raise BloomishError(f"{collection}.{column}: {misfit}") from None
 

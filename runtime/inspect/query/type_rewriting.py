@@ -430,7 +430,7 @@ class TypeRewriter(ScopeWalker[ExpressionType | None]):
             for zone in ("Z", "T00:00Z"):
                 with suppress(ValueError):
                     return parse(text + zone)
-        return self._values.lift(parse(text), type_)
+        return self._values.conform_value(parse(text), type_)
 
     # ------------------------------------------------------------- arithmetic
 

@@ -259,7 +259,7 @@ def comparison_to_filter(
     if column.type.name == "Any" and (op != "==" or not isinstance(value, str)):
         return None  # 1 and 1.0 compare as equal, but are different values
     try:
-        lifted = values.lift(value, column.type)
+        lifted = values.conform_value(value, column.type)
     except ValueTypeError:
         return None
     return Comparison(place, op, lifted) if lifted == value else None

@@ -142,7 +142,7 @@ def _parse_value(name: str, column: ir.Column, node: ast.expr | None, rules: Sou
     if node is None or (isinstance(node, ast.Name) and node.id == "_"):
         return OPEN
     try:
-        return rules.values.lift(
+        return rules.values.conform_value(
             json_to_typed_value(parse_constant(node), column.type), column.type
         )
     except (ValueError, TypeError, ArithmeticError) as error:

@@ -96,9 +96,9 @@ def _parse_comparison(test: object, collection: ir.Collection, values: Values) -
             column = collection.columns[place]
             try:
                 if op in HOLDS:
-                    return Comparison(place, op, values.lift(value, column.type))
+                    return Comparison(place, op, values.conform_value(value, column.type))
                 if op == AMONG and isinstance(value, tuple) and not has_any(column.type):
-                    items = frozenset(values.lift(item, column.type) for item in value)
+                    items = frozenset(values.conform_value(item, column.type) for item in value)
                     return Comparison(place, op, items)
             except ValueTypeError as misfit:
                 raise RequestError(f"{collection.name}.{column.name}: {misfit}") from None

@@ -201,7 +201,7 @@ class RangeRequests:
             raise RequestError(f"{view} has no ranges: it is no output with a name and a key")
         name, key = (column.type for column in declared.columns[:2])
         try:
-            lift = self._values.lift
+            lift = self._values.conform_value
             sides = (None if value is None else lift(value, key) for value in values[1:])
             return RequestedRange(view, lift(values[0], name), *sides)
         except ValueTypeError as misfit:

@@ -43,7 +43,7 @@ class EditDraft:
         """Return a value in the form of its column, or raise BloomishError."""
         column = self._service.collections[table].columns[place]
         try:
-            return self.values.lift(value, column.type)
+            return self.values.conform_value(value, column.type)
         except ValueTypeError as misfit:
             raise BloomishError(f"{table}.{column.name}: {misfit}") from None
 

@@ -14,8 +14,8 @@ from bloomish.ir.json_documents import EXAMPLES
 from bloomish.ir.scalars import TABLE
 from bloomish.ir.text import value_text
 from bloomish.ir.walk import atoms_of
-from bloomish.lattices.composed_types import expand
-from bloomish.lattices.records import with_records
+from bloomish.lattices.composed_types import expand_named_lattice
+from bloomish.lattices.records import wrap_with_record_conversion
 from bloomish.lattices.values import Values
 from bloomish.notation.claims import CompiledClaims
 from bloomish.notation.guidance import ContractedFunction
@@ -137,7 +137,7 @@ def _generate_calls(
     declared = called.declared
     chance = Random(seed)
     rows = []
-    function = with_records(called.python, declared.params, values.declared)
+    function = wrap_with_record_conversion(called.python, declared.params, values.declared)
     for _ in range(min(seed, max(1, seed * 10 // ROUNDS - 4))):
         try:
             drawn = (
@@ -148,8 +148,10 @@ def _generate_calls(
                 if called.examples is None
                 else called.examples(chance)
             )
-            arguments = [values.lift(*pair) for pair in zip(drawn, declared.params, strict=True)]
-            rows.append((*arguments, values.lift(function(*arguments), declared.result)))
+            arguments = [
+                values.conform_value(*pair) for pair in zip(drawn, declared.params, strict=True)
+            ]
+            rows.append((*arguments, values.conform_value(function(*arguments), declared.result)))
         except Exception:  # a failed call stops its tick, so contracts ignore it
             continue
     return rows
@@ -182,7 +184,7 @@ def _generate_value(
     assert isinstance(type_, ir.Lattice)
     if type_.name in values.declared:
         return example(values.declared[type_.name].carrier)
-    core = expand(type_)
+    core = expand_named_lattice(type_)
     if core.name == "Bool":
         return example(ir.Plain("bool"))
     inner = core.args[0] if len(core.args) == 1 else ir.TupleOf(core.args)

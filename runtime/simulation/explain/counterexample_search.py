@@ -16,7 +16,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.analysis.services.counterexamples import ROWS, ConflictExample, Invocation, Row
 from bloomish.ir.walk import walk_expressions
-from bloomish.lattices.composed_types import item_of
+from bloomish.lattices.composed_types import list_item_type
 from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.reference.relation import KeyConflict
 from bloomish.runtime.simulation.explain.reachable_states import rows_by_table
@@ -68,7 +68,9 @@ def _with_empty_lists(machine: Machine, example: ConflictExample) -> ConflictExa
 
     def emptied(call: Invocation) -> Invocation:
         args = zip(call.args, machine.schemas[call.operation].types, strict=True)
-        return replace(call, args=tuple(() if item_of(type_) else arg for arg, type_ in args))
+        return replace(
+            call, args=tuple(() if list_item_type(type_) else arg for arg, type_ in args)
+        )
 
     return replace(example, f=emptied(example.f), g=emptied(example.g))
 

@@ -493,7 +493,7 @@ class ExploredNode:
         """Merge the rows that differ only in their lattice columns."""
         values = Values(self.member.program.lattices, self.member.externals.lattices)
         merges = {
-            place: values.operations(column.type).merge
+            place: values.lattice_operations(column.type).merge
             for place, column in enumerate(self.columns[collection])
             if isinstance(column.type, ir.Lattice)
         }

@@ -12,7 +12,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.lattices.composed_types import ARITY, expand
+from bloomish.lattices.composed_types import ARITY, expand_named_lattice
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.cell_parsing import from_json
 from bloomish.runtime.trace.trace import plain_value
@@ -81,7 +81,7 @@ class BodyCodec:
         if isinstance(type_, ir.Lattice):
             if type_.name not in ARITY:
                 return self._to_json(value, self._carriers[type_.name])
-            core = expand(type_)
+            core = expand_named_lattice(type_)
             if core.name == "MapUnion":
                 return {str(key): self._to_json(item, core.args[1]) for key, item in value}
             if core.name == "SetUnion":

@@ -122,10 +122,11 @@ class CallGenerator:
 
         values = self._machine.values
         first, second = (
-            values.lift(generate_value(type_, plain, self._carriers), type_) for _ in range(2)
+            values.conform_value(generate_value(type_, plain, self._carriers), type_)
+            for _ in range(2)
         )
         if isinstance(type_, ir.Lattice) and self._chance.random() < 0.3:
-            return values.operations(type_).merge(first, second)
+            return values.lattice_operations(type_).merge(first, second)
         return first
 
     def _names_of_kinds(self, kinds: list[str]) -> list[str]:

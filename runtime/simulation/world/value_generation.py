@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from bloomish import ir
 from bloomish.ir.json_documents import DOCUMENT, EXAMPLES, encode
 from bloomish.ir.scalars import BY_NAME, TABLE
-from bloomish.lattices.composed_types import expand
+from bloomish.lattices.composed_types import expand_named_lattice
 
 STRINGS = ("x", "y", "z")
 """The texts of a value that belongs to no column."""
@@ -54,7 +54,7 @@ def generate_value(kind: ir.Type, plain: PlainValues, carriers: Mapping[str, ir.
         return tuple(map(part, kind.items))
     if kind.name in carriers:
         return part(carriers[kind.name])
-    lattice = expand(kind)
+    lattice = expand_named_lattice(kind)
     if lattice.name == "Bool":
         return plain("bool")
     values = tuple(map(part, lattice.args))

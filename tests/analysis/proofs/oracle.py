@@ -99,7 +99,7 @@ class World:
                 return some(type_.args[0]) if rng.random() < 0.8 else None
             if type_.name == "SetUnion":
                 return frozenset(some(type_.args[0]) for _ in range(rng.randrange(3)))
-            return self.values.operations(type_).bottom
+            return self.values.lattice_operations(type_).bottom
 
         rows = {}
         for _ in range(rng.randrange(2, 7) if outside else 0):
@@ -205,7 +205,9 @@ class World:
     def merged(self, name, rows):
         """Return the cells of each row, by its plain columns, with all cells merged."""
         types = [column.type for column in self.collections[name].columns]
-        merges = [self.values.operations(t).merge for t in types if isinstance(t, ir.Lattice)]
+        merges = [
+            self.values.lattice_operations(t).merge for t in types if isinstance(t, ir.Lattice)
+        ]
         found = {}
         for row in rows:
             plain = repr(

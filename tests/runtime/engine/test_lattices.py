@@ -52,7 +52,7 @@ def test_any_two_values_merge_alike(type_: ir.Lattice) -> None:
     )
     chance, elements = random.Random(1), ElementGenerator(VALUES)
     several = [
-        VALUES.operations(type_).bottom,
+        VALUES.lattice_operations(type_).bottom,
         *(elements.random_element(type_, chance) for _ in range(12)),
     ]
     pairs = list(itertools.product(several, repeat=2))

@@ -115,7 +115,7 @@ def tables(draw):
     types = draw(st.lists(st.sampled_from(TYPES), min_size=1, max_size=4))
     drawn = draw(st.lists(st.tuples(*map(values_of, types)), min_size=1, max_size=3))
     try:
-        return types, [tuple(map(Values().lift, row, types)) for row in drawn]
+        return types, [tuple(map(Values().conform_value, row, types)) for row in drawn]
     except ValueTypeError:
         assume(False)
 
