@@ -152,7 +152,7 @@ class ClusterModel:
                 {
                     observed.sources[role.name]: observed
                     for observed in claims.observed
-                    if role.name in observed.sources and not observed.is_twin
+                    if role.name in observed.sources and not observed.is_second_view
                 },
                 claims.guidance.arbitrary[role.name],
             )

@@ -321,7 +321,7 @@ class InductionProver:
         inputs = [
             observed.name
             for observed in claims.inputs
-            if observed.name in read and not observed.is_twin
+            if observed.name in read and not observed.is_second_view
         ]
         for name in ("", *inputs):
             if not self._assumptions_are_satisfiable(name):

@@ -62,7 +62,7 @@ def step_kinds(system: ClusterModel) -> list[StepKind]:
     return [
         StepKind("start"),
         *(StepKind("crash", role) for role in system.roles),
-        *(StepKind("wipe", role) for role in system.roles if system.claims.loses_disks(role)),
+        *(StepKind("wipe", role) for role in system.roles if system.claims.covers_disk_loss(role)),
         *(StepKind("tick", role) for role in system.roles),
     ]
 
@@ -313,7 +313,7 @@ class Transition:
                 if part.can_change_in_tick(name) or part.exposes_staged_rows(name)
                 else None
             )
-        if (synced := self.system.claims.twin(observed, "synced")) is not None:
+        if (synced := self.system.claims.other_view(observed, "synced")) is not None:
             return self.before[synced.name].rows_at_node(self.here)
         if name in regained_tables(part.source.program):
             gap = TranslationGap(name, collection.span, "a table that a crash may cut short")

@@ -19,7 +19,7 @@ from bloomish.deprecated.notation import sealed_as_third
 from bloomish.notation import scope
 from bloomish.notation.class_body_records import StatedAnnotation
 from bloomish.notation.collections import Collection
-from bloomish.notation.source_locations import fail, span_at, user_frame
+from bloomish.notation.source_locations import fail, span_of_frame, user_frame
 
 KINDS = ("fd", "sealed", "injective", "ends", "changes")
 OF_TABLES = ("copies", "varies", "decides")
@@ -57,7 +57,7 @@ def protocol(
     open_ = _as_collection_tuple("extensible", extensible, "a collection")
     pairs = _sealed_pairs(sealed)
     names = tuple((rows.name, complete.name) for rows, complete in pairs)
-    span = span_at(user_frame())
+    span = span_of_frame(user_frame())
     guard = ir.Guard(
         path,
         guards,
@@ -191,7 +191,7 @@ def assume(
         )
     if kind == "sealed" and values:
         fail("PRO05", '`assume("sealed", ...)` takes a key but no value', "leave out `value`")
-    span = span_at(user_frame())
+    span = span_of_frame(user_frame())
     assumption = ir.Assume(kind, collection.name, keys, values, span)
     inside.statements.boundaries.append(StatedAnnotation(assumption, frozenset({collection}), span))
 
@@ -214,7 +214,7 @@ def _make_intent(kind: Any, named: list[Any], below: str) -> ir.Intent:
             text = f'`assume("{kind}", ...)` takes {what}, but `{column.name}` is no {kinds[0]}'
             fail("PRO05", text, example)
     return ir.Intent(
-        kind, tuple(dict.fromkeys(column.name for column in named)), span_at(user_frame())
+        kind, tuple(dict.fromkeys(column.name for column in named)), span_of_frame(user_frame())
     )
 
 
@@ -273,7 +273,7 @@ def _record_assumption(kind: Literal["converged", "ghost"], collections: tuple[A
     inside = scope.require_scope(f"`{kind}`")
     if not collections:
         fail("PRO02", f"`{kind}()` names no collection", f"write `{kind}(link)`")
-    span = span_at(user_frame())
+    span = span_of_frame(user_frame())
     for collection in collections:
         if not isinstance(collection, Collection):
             fail("PRO02", f"`{collection!r}` is not a collection", f"write `{kind}(link)`")

@@ -19,7 +19,7 @@ from bloomish.ir.walk import atoms_of, mentions
 from bloomish.notation import scope
 from bloomish.notation.collections import Collection
 from bloomish.notation.declarations import invariant
-from bloomish.notation.elaborate import Compiled, compiled, scope_of
+from bloomish.notation.elaborate import Compiled, class_scope, compiled
 from bloomish.notation.guidance import Claims as Claims
 from bloomish.notation.guidance import (
     ProofHints,
@@ -29,7 +29,7 @@ from bloomish.notation.guidance import (
     unmerged_column_type,
 )
 from bloomish.notation.program import Program
-from bloomish.notation.source_locations import comment_at, fail, span_at, user_frame
+from bloomish.notation.source_locations import fail, span_of_frame, trailing_comment, user_frame
 
 OBSERVABLE = ("table", "channel", "input", "output", "invariant")
 OWN = ("table", "scratch", "const", "roster", "invariant")
@@ -105,7 +105,9 @@ def across(
         keyed = any(column.key or isinstance(column.type, ir.Lattice) for column in columns)
         columns = (ir.Column(name, ir.Plain("Address"), keyed), *columns)
     frame = user_frame()
-    data = ir.Collection("", "input", columns, doc=comment_at(frame), span=span_at(frame))
+    data = ir.Collection(
+        "", "input", columns, doc=trailing_comment(frame), span=span_of_frame(frame)
+    )
     shown = Across(data, lattices=collection._lattices)
     shown._source = collection
     shown._view = views[0] if views else ""
@@ -136,7 +138,7 @@ class ObservedCollection:
     """Whether the collection's rows come from outside the cluster."""
 
     @property
-    def is_twin(self) -> bool:
+    def is_second_view(self) -> bool:
         """Whether this is a second view of a collection that the claims also show unchanged."""
         return self.view not in ("", "staged")
 
@@ -163,14 +165,16 @@ class CompiledClaims:
         """The observed collections whose rows come from outside the cluster."""
         return [observed for observed in self.observed if observed.is_input]
 
-    def twin(self, observed: ObservedCollection, view: View = "") -> ObservedCollection | None:
+    def other_view(
+        self, observed: ObservedCollection, view: View = ""
+    ) -> ObservedCollection | None:
         """Return another view of the same collection, if the claims have it."""
         same = (
             collection for collection in self.observed if collection.sources == observed.sources
         )
         return next((collection for collection in same if collection.view == view), None)
 
-    def loses_disks(self, role: str) -> bool:
+    def covers_disk_loss(self, role: str) -> bool:
         """Return whether the claims cover the loss of a disk in a role."""
         return any(
             observed.view == "lost" and role in observed.sources for observed in self.observed
@@ -221,14 +225,16 @@ def compile_claims(
     for error in _claim_errors(result, roles):
         raise error
     for error in proof_hint_errors(
-        guidance, source.program, invariants, partial(_dependencies_of, source.program)
+        guidance, source.program, invariants, partial(_collection_dependencies, source.program)
     ):
         raise error
     return result
 
 
 def _class_scopes(program: type) -> list[scope.Scope]:
-    return [scope_of(base) for base in reversed(program.__mro__) if "_bloomish_scope" in vars(base)]
+    return [
+        class_scope(base) for base in reversed(program.__mro__) if "_bloomish_scope" in vars(base)
+    ]
 
 
 def _resolve_observed(shown: Across, roles: Mapping[str, type[Program]]) -> ObservedCollection:
@@ -275,23 +281,23 @@ def _claim_errors(claims: CompiledClaims, roles: Mapping[str, Any]) -> Iterator[
     collections = {collection.name: collection for collection in program.collections}
     observed = {collection.name: collection for collection in claims.observed}
 
-    def error(code: str, name: str, what: str, fix: str) -> ProgramError:
+    def claim_error(code: str, name: str, what: str, fix: str) -> ProgramError:
         return ProgramError(collections[name].span, what, fix, code=code)
 
     for name, observed_collection in observed.items():
         twins = [other for other in claims.observed if other.sources == observed_collection.sources]
         views = [other.view for other in twins]
-        if [other.is_twin for other in twins].count(False) != 1 or views.count("synced") > 1:
+        if [other.is_second_view for other in twins].count(False) != 1 or views.count("synced") > 1:
             option = next(filter(None, views), "repeated")
             what = f"the collection behind `{name}` must be shown once without `{option}`"
-            yield error("CLA03", name, what, "keep one line `name = across(...)` for it")
+            yield claim_error("CLA03", name, what, "keep one line `name = across(...)` for it")
     for name, collection in collections.items():
         if name not in (*observed, *claims.guidance.calls) and collection.kind not in OWN:
             what = f"claims run on no node, so they cannot have the {collection.kind} `{name}`"
-            yield error("CLA04", name, what, "show that of a node with `across(...)`")
+            yield claim_error("CLA04", name, what, "show that of a node with `across(...)`")
         if collection.kind == "roster" and collection.role not in roles:
             what = f"the cluster has no role `{collection.role}`"
-            yield error("CLA03", name, what, f"name one of its roles: {', '.join(roles)}")
+            yield claim_error("CLA03", name, what, f"name one of its roles: {', '.join(roles)}")
     for rule in program.rules:
         if mentions(rule, ir.Here, ir.Now, ir.TickNumber, ir.Random):
             what = "claims run on no node, so they have no `here`, no clock and no `random()`"
@@ -306,21 +312,25 @@ def _claim_errors(claims: CompiledClaims, roles: Mapping[str, Any]) -> Iterator[
     for name in (*claims.statements, *claims.guidance.contracts):
         if all(rule.head != name for rule in program.rules):
             what = f"no rule derives `{name}`, so it says nothing"
-            yield error("CLA05", name, what, f"write when it is violated: `{name}(...) <= ...`")
+            yield claim_error(
+                "CLA05", name, what, f"write when it is violated: `{name}(...) <= ...`"
+            )
     if not claims.invariants:
         what = f"{program.name} has no invariant"
         fix = "declare `name = invariant(...)`"
         yield ProgramError(program.span, what, fix, code="CLA05")
     for name in claims.assumptions:
         read = [
-            observed[source] for source in _dependencies_of(program, name) if source in observed
+            observed[source]
+            for source in _collection_dependencies(program, name)
+            if source in observed
         ]
         if read and not any(collection.is_input for collection in read):
             what = f"`{name}` assumes what the nodes do, but only inputs and rosters are given"
-            yield error("CLA06", name, what, "make it an `invariant`, so that it is proved")
+            yield claim_error("CLA06", name, what, "make it an `invariant`, so that it is proved")
 
 
-def _dependencies_of(program: ir.Program, name: str) -> list[str]:
+def _collection_dependencies(program: ir.Program, name: str) -> list[str]:
     """Return the collection `name`, and all collections from which it is derived."""
     found = [name]
     for head in found:

@@ -17,7 +17,7 @@ from bloomish.notation.claims import Claims, CompiledClaims, compile_claims
 from bloomish.notation.elaborate import compiled
 from bloomish.notation.lint import lint_declarations
 from bloomish.notation.program import ProgramMeta, RoleNodes
-from bloomish.notation.source_locations import fail, span_at, user_frame
+from bloomish.notation.source_locations import fail, span_of_frame, user_frame
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -66,7 +66,7 @@ class Cluster(Displayed):
     """
 
     def __init__(self, *args: Any, **roles: Any) -> None:
-        self.span = span_at(user_frame())
+        self.span = span_of_frame(user_frame())
         if args or not roles:
             self._raise_error(
                 "NET05",

@@ -32,7 +32,7 @@ from bloomish.notation.literals import (
     rule_operator,
 )
 from bloomish.notation.partial_heads import can_omit_columns_after, reject_column_count
-from bloomish.notation.source_locations import fail, span_at, user_frame
+from bloomish.notation.source_locations import fail, span_of_frame, user_frame
 from bloomish.notation.terms import Term, lift
 
 P = TypeVar("P", bound="type[Any]")
@@ -292,7 +292,9 @@ class Collection(DeclaredCollection, Operand):
                         "facts are constants; to use variables write a rule with a body",
                     )
         inside = scope.require_scope("a fact")
-        inside.statements.facts.append(StatedFacts(self, tuple(listed), at, span_at(user_frame())))
+        inside.statements.facts.append(
+            StatedFacts(self, tuple(listed), at, span_of_frame(user_frame()))
+        )
         return RecordedRule()
 
     def _record_copy_rule(self, op: ir.Operator, source: Collection) -> RecordedRule:
@@ -306,7 +308,7 @@ class Collection(DeclaredCollection, Operand):
                 f"name the columns: `{self.name}(...) {op} {signature_text(source)}`",
             )
         inside = scope.require_scope("a rule")
-        span = span_at(user_frame())
+        span = span_of_frame(user_frame())
         args = tuple(ir.Var(column.name) for column in self.columns)
         body = ir.Atom(source.name, args, span=span)
         inside.statements.rules.append(

@@ -8,10 +8,10 @@ from bloomish import ir
 from bloomish.ir.text import type_text
 from bloomish.notation import columns as columns_
 from bloomish.notation.collections import Collection
-from bloomish.notation.source_locations import comment_at, fail, span_at, user_frame
+from bloomish.notation.source_locations import fail, span_of_frame, trailing_comment, user_frame
 
 
-def _declare(
+def _declare_collection(
     kind: ir.Kind, args: tuple[Any, ...], columns: dict[str, Any], **options: Any
 ) -> Collection:
     frame = user_frame()
@@ -73,7 +73,9 @@ def _declare(
     lattices = frozenset(
         lattice for written in columns.values() for lattice in columns_.lattice_classes(written)
     )
-    data = ir.Collection("", kind, declared, doc=comment_at(frame), span=span_at(frame), **options)
+    data = ir.Collection(
+        "", kind, declared, doc=trailing_comment(frame), span=span_of_frame(frame), **options
+    )
     return Collection(data, lattices=lattices)
 
 
@@ -101,12 +103,12 @@ def table(*args: Any, **columns: Any) -> Collection:
 
     `renamed="old"` takes over the rows of the table that had this name.
     """
-    return _declare("table", args, columns)
+    return _declare_collection("table", args, columns)
 
 
 def scratch(*args: Any, **columns: Any) -> Collection:
     """Declare a view: the rows that its rules derive in this tick."""
-    return _declare("scratch", args, columns)
+    return _declare_collection("scratch", args, columns)
 
 
 def channel(*args: Any, **columns: Any) -> Collection:
@@ -119,7 +121,7 @@ def channel(*args: Any, **columns: Any) -> Collection:
     if columns.get(first_name) is columns_.Address:
         if any(isinstance(written, columns_.Key) for written in columns.values()):
             columns[first_name] = columns_.Key(columns_.Address)  # each receiver has its own rows
-    collection = _declare("channel", args, columns)
+    collection = _declare_collection("channel", args, columns)
     first = collection.columns[0]
     if first.type != ir.Plain("Address"):
         fail(
@@ -133,7 +135,7 @@ def channel(*args: Any, **columns: Any) -> Collection:
 
 def input(*args: Any, **columns: Any) -> Collection:
     """Declare rows that clients insert; they are there for one tick."""
-    return _declare("input", args, columns)
+    return _declare_collection("input", args, columns)
 
 
 def output(*args: Any, **columns: Any) -> Collection:
@@ -146,22 +148,22 @@ def output(*args: Any, **columns: Any) -> Collection:
     `delete_if="gone"`, a result whose `gone` is true deletes that row.  With `skip_failing=True`, a
     window closes without the groups on which its rule fails.
     """
-    return _declare("output", args, columns)
+    return _declare_collection("output", args, columns)
 
 
 def const(*args: Any, **columns: Any) -> Collection:
     """Declare facts that never change."""
-    return _declare("const", args, columns)
+    return _declare_collection("const", args, columns)
 
 
 def invariant(*args: Any, **columns: Any) -> Collection:
     """Declare what must never happen: every row is a violation."""
-    return _declare("invariant", args, columns)
+    return _declare_collection("invariant", args, columns)
 
 
 def eventually(*args: Any, **columns: Any) -> Collection:
     """Declare what must happen: if there is no row at the end of a run, that is a violation."""
-    return _declare("eventually", args, columns)
+    return _declare_collection("eventually", args, columns)
 
 
 def periodic(seconds: Any = None, **columns: Any) -> Collection:
@@ -174,7 +176,7 @@ def periodic(seconds: Any = None, **columns: Any) -> Collection:
             f"`periodic({seconds!r})`: this is not an interval",
             "write the interval in seconds: `periodic(0.5)`",
         )
-    return _declare("periodic", (), {"number": int}, period=float(seconds))
+    return _declare_collection("periodic", (), {"number": int}, period=float(seconds))
 
 
 def roster(role: Any = None, **columns: Any) -> Collection:
@@ -185,4 +187,4 @@ def roster(role: Any = None, **columns: Any) -> Collection:
             f"`roster({role!r})`: this is not the name of a role",
             'write `roster("server")`',
         )
-    return _declare("roster", (), {"address": columns_.Address}, role=role)
+    return _declare_collection("roster", (), {"address": columns_.Address}, role=role)

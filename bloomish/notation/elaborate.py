@@ -60,7 +60,7 @@ def _class_metadata(cls: type[Any]) -> ir.Class:
         class_path(cls),
         tuple(map(class_path, _program_bases(cls))),
         _class_docstring(cls),
-        scope_of(cls).span,
+        class_scope(cls).span,
     )
 
 
@@ -90,7 +90,7 @@ def _calls_caller(rule: ir.Rule, owner: type[Any]) -> bool:
 
 def _with_protocol_owner(owner: type[Any], statements: Sequence[Statement]) -> Sequence[Statement]:
     """If `owner` declares a protocol, record that class in the span of each statement."""
-    scope = scope_of(owner)
+    scope = class_scope(owner)
     if not any(isinstance(boundary.value, ir.Guard) for boundary in scope.statements.boundaries):
         return statements
     name = f"{class_path(owner)}:{scope.span.line}"
@@ -112,7 +112,7 @@ class _Elaborator:
     def __init__(self, cls: type[Any]) -> None:
         self.cls = cls
         self.classes = [base for base in reversed(cls.__mro__) if "_bloomish_scope" in vars(base)]
-        self.scopes = {scope_of(base) for base in self.classes}
+        self.scopes = {class_scope(base) for base in self.classes}
         self.collections: dict[str, ir.Collection] = {}
         self.rules: list[ir.Rule] = []
         self.new: list[ir.Rule] = []
@@ -128,13 +128,13 @@ class _Elaborator:
 
     def build_program(self) -> Compiled:
         for base in self.classes:
-            for declared in scope_of(base).statements.declared:
+            for declared in class_scope(base).statements.declared:
                 if isinstance(declared, Embedding):
                     self.embed_program(declared, base)
                 else:
                     self.declare_collection(declared, base)
         for base in self.classes:
-            statements = scope_of(base).statements
+            statements = class_scope(base).statements
             for stated in statements.rules:
                 self.add_rule(stated, base)
                 if (zeros := expand_or_zero(stated, self.collections)) is not None:
@@ -151,7 +151,7 @@ class _Elaborator:
         values = Values((decl for decl, _ in self.lattices.values()), classes)
         for decl, cls in self.lattices.values():
             _check_bottom(decl, cls, values)
-        own = scope_of(self.cls)
+        own = class_scope(self.cls)
         program = ir.Program(
             name=self.cls.__name__,
             collections=tuple(self.collections.values()),
@@ -176,7 +176,7 @@ class _Elaborator:
         known = self.collections.get(collection.name)
         if known is not None:
             raise ProgramError(
-                scope_of(self.cls).span,
+                class_scope(self.cls).span,
                 f"two base classes declare `{collection.name}`: at {known.span.file}:"
                 f"{known.span.line} and at {collection.span.file}:{collection.span.line}",
                 "declare it once, in a class that both inherit from",
@@ -433,7 +433,7 @@ def _foreign_collection_error(span: ir.Span, used: Collection, cls: type[Any]) -
     )
 
 
-def scope_of(cls: type[Any]) -> Scope:
+def class_scope(cls: type[Any]) -> Scope:
     """Return the recorded body of the class itself, without its bases."""
     found = vars(cls)["_bloomish_scope"]
     assert isinstance(found, Scope)
@@ -461,7 +461,7 @@ def inherited_names(bases: tuple[type, ...]) -> Mapping[str, str]:
     for base in bases:
         for cls in base.__mro__:
             if "_bloomish_scope" in vars(cls):
-                for declared in scope_of(cls).statements.declared:
+                for declared in class_scope(cls).statements.declared:
                     name = declared._name if isinstance(declared, Embedding) else declared.name
                     found.setdefault(name, cls.__name__)
     return found

@@ -11,7 +11,7 @@ from bloomish.ir.embedding import rename_clashing_columns
 from bloomish.notation import columns as columns_
 from bloomish.notation import scope
 from bloomish.notation.collections import Collection
-from bloomish.notation.source_locations import fail, span_at, user_frame
+from bloomish.notation.source_locations import fail, span_of_frame, user_frame
 
 P = TypeVar("P", bound="type[Any]")
 Columns = Mapping[str, tuple[ir.Column, ...]]
@@ -196,7 +196,7 @@ def use(*programs: type[Any], **replaced: Any) -> Any:
     }
     for name in replaced:
         _check_replaced(programs, name, roles.get(name), columns.get(name, ()))
-    return Embedding(programs, span_at(user_frame()), roles, columns)
+    return Embedding(programs, span_of_frame(user_frame()), roles, columns)
 
 
 def _program_list_text(programs: tuple[type[Any], ...]) -> str:

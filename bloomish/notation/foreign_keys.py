@@ -22,7 +22,7 @@ from bloomish.lattices.composed_types import is_optional
 from bloomish.notation.class_body_records import StatedRule
 from bloomish.notation.collections import Collection
 from bloomish.notation.partial_heads import key_size
-from bloomish.notation.source_locations import comment_at, fail, span_at, user_frame
+from bloomish.notation.source_locations import fail, span_of_frame, trailing_comment, user_frame
 
 _EXAMPLE = 'write `of_issue = reference(comments, "issue", to=issues)`'
 
@@ -38,7 +38,9 @@ class ForeignKey(Collection):
         frame = user_frame()
         columns = tuple(ir.Column(source.columns[i].name, source.columns[i].type) for i in places)
         super().__init__(
-            ir.Collection("", "invariant", columns, doc=comment_at(frame), span=span_at(frame))
+            ir.Collection(
+                "", "invariant", columns, doc=trailing_comment(frame), span=span_of_frame(frame)
+            )
         )
         self._source = source
         self._places = places

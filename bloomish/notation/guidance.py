@@ -22,7 +22,7 @@ from bloomish.notation.columns import column_type
 from bloomish.notation.declarations import invariant
 from bloomish.notation.functions import Function
 from bloomish.notation.program import Program
-from bloomish.notation.source_locations import comment_at, fail, span_at, user_frame
+from bloomish.notation.source_locations import fail, span_of_frame, trailing_comment, user_frame
 
 Examples = Callable[[Random], Sequence[Any]]
 """Returns random arguments for one call of a function."""
@@ -150,7 +150,9 @@ def calls(function: Any, *, examples: Examples | None = None) -> Collection:
     names = (*(f"argument_{place}" for place in range(len(declared.params))), "result")
     types = map(unmerged_column_type, (*declared.params, declared.result))
     columns = tuple(map(ir.Column, names, types))
-    shown = Calls(ir.Collection("", "input", columns, doc=comment_at(frame), span=span_at(frame)))
+    shown = Calls(
+        ir.Collection("", "input", columns, doc=trailing_comment(frame), span=span_of_frame(frame))
+    )
     shown._function = function
     shown._examples = examples
     return shown

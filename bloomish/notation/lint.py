@@ -27,7 +27,7 @@ from bloomish.ir.diagnostics import Diagnostic, emit_warnings, filter_ignored_wa
 from bloomish.ir.service import Written
 from bloomish.notation.class_body_records import DeclaredCollection
 from bloomish.notation.class_source import ClassSource
-from bloomish.notation.elaborate import compiled, scope_of
+from bloomish.notation.elaborate import class_scope, compiled
 from bloomish.notation.embedding import Embedding
 from bloomish.notation.idle_statements import method_warnings, stray_condition_warnings
 from bloomish.notation.import_time_calls import import_time_calls
@@ -49,7 +49,7 @@ def lint_source(cls: type[Any], frame: FrameType) -> None:
     """Warn of the mistakes in the text of the class statement that a frame runs."""
     definition = None if cls.__module__.startswith(OURS) else statement_of_frame(frame)
     if isinstance(definition, ast.ClassDef):
-        source = ClassSource(frame, definition, scope_of(cls))
+        source = ClassSource(frame, definition, class_scope(cls))
         _record_warnings(cls, (warning for check in SOURCE_CHECKS for warning in check(source)))
 
 
@@ -68,7 +68,7 @@ def lint_rules(
         *merged_list_item_warnings(program, rewritten),
         *lost_duplicate_warnings(program, rewritten),
     ]
-    own_spans = {rule.span for rule in scope_of(cls).statements.rules}
+    own_spans = {rule.span for rule in class_scope(cls).statements.rules}
     own = [rule for rule in new if rule.span in own_spans]
     found += crossed_column_warnings(stated, own)
     found += dicts_in_any(stated, own)
@@ -82,7 +82,7 @@ def lint_rules(
 
 def lint_declarations(cls: type[Any]) -> None:
     """Warn, once, of the rules that a class lacks.  Call this before the class is used."""
-    scope = scope_of(cls)
+    scope = class_scope(cls)
     if scope.declaration_warnings is None:
         scope.declaration_warnings = filter_ignored_warnings(_whole_class_warnings(cls))
         emit_warnings(scope.declaration_warnings)
@@ -90,7 +90,7 @@ def lint_declarations(cls: type[Any]) -> None:
 
 def class_warnings(cls: type[Any]) -> tuple[Diagnostic, ...]:
     """Return all warnings about a class that is used as it is, in the order of their lines."""
-    lacking = scope_of(cls).declaration_warnings
+    lacking = class_scope(cls).declaration_warnings
     if lacking is None:
         lacking = filter_ignored_warnings(_whole_class_warnings(cls))
     distinct = dict.fromkeys((*_statement_warnings(cls), *lacking))
@@ -108,7 +108,7 @@ def warnings_by_program(classes: Iterable[type[Any]]) -> dict[str, tuple[Diagnos
 def _faulty_update_warnings(cls: type[Any], program: ir.Program) -> Iterator[Diagnostic]:
     """Yield the warnings about the updates that a class states itself."""
     collections = {collection.name: collection for collection in program.collections}
-    for statement in scope_of(cls).statements.rules:
+    for statement in class_scope(cls).statements.rules:
         rule = statement.rule
         if rule is not None and (table := collections.get(rule.head)):
             yield from reset_column_warnings(rule, table, statement.omitted)
@@ -117,7 +117,7 @@ def _faulty_update_warnings(cls: type[Any], program: ir.Program) -> Iterator[Dia
 
 def _record_warnings(cls: type[Any], found: Iterable[Diagnostic]) -> None:
     diagnostics = filter_ignored_warnings(found)
-    scope_of(cls).statement_warnings += diagnostics
+    class_scope(cls).statement_warnings += diagnostics
     emit_warnings(diagnostics)
 
 
@@ -125,8 +125,8 @@ def _statement_warnings(cls: type[Any]) -> Iterator[Diagnostic]:
     """Yield the warnings about the statements of a class, of its bases and of what they embed."""
     for base in cls.__mro__:
         if "_bloomish_scope" in vars(base) and not base.__module__.startswith(OURS):
-            yield from scope_of(base).statement_warnings
-            for declared in scope_of(base).statements.declared:
+            yield from class_scope(base).statement_warnings
+            for declared in class_scope(base).statements.declared:
                 if isinstance(declared, Embedding):
                     for embedded in declared._programs:
                         yield from _statement_warnings(embedded)
@@ -141,7 +141,7 @@ def _whole_class_warnings(cls: type[Any]) -> Iterable[Diagnostic]:
     if program.service is not None:
         found = [*unused_in_service(Written(program))]
     else:
-        declared = scope_of(cls).statements.declared
+        declared = class_scope(cls).statements.declared
         own_names = (own.name for own in declared if isinstance(own, DeclaredCollection))
         found = [*unused_input_warnings(program, own_names)]
     return [*found, *conflicting_insert_warnings(program), *unknown_code_warnings(program)]

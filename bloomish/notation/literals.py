@@ -23,7 +23,7 @@ from bloomish.notation.source_locations import (
     enclosing_node,
     expression_span,
     fail,
-    span_at,
+    span_of_frame,
     statement_of_frame,
     user_frame,
 )
@@ -400,7 +400,7 @@ def record_rule(head: Atom, op: str, body_value: Any) -> RecordedRule:
     body._mark_used()
     uses = head._uses | body._uses
     literals = body._literals()
-    span = span_at(frame)
+    span = span_of_frame(frame)
     inside.statements.rules.append(
         StatedRule(
             head._collection,

@@ -20,7 +20,7 @@ from bloomish.notation.printer_layout import (
     Item,
     PrintedClass,
     import_program,
-    lay_out,
+    lay_out_program,
     outermost_use_path,
     python_module,
 )
@@ -63,25 +63,25 @@ class _SourceFileWriter(NameAllocator):
         self.sources: dict[str, str] = {}
         """Maps the name of each function or lattice to the place from which it is imported."""
         for program in programs:
-            self._lay_out(program)
+            self._choose_classes(program)
         super().__init__(list(self.layouts.values()), self.sources)
         # The class that is being written, and how it refers to others.
         self.layout = ClassLayout({}, {})
         self.here = ""
-        self.references = _ClassReferences(self.imported)
+        self.references = _ClassReferences(self.import_name)
 
-    def _lay_out(self, program: ir.Program) -> None:
+    def _choose_classes(self, program: ir.Program) -> None:
         """Decide which classes to write for a program, and for its modules in this file."""
         if program in self.layouts:
             return
-        self.layouts[program] = layout = lay_out(program, self.own)
+        self.layouts[program] = layout = lay_out_program(program, self.own)
         self.sources |= {decl.name: decl.path for decl in program.functions}
         self.sources |= {decl.name: decl.path for decl in program.lattices}
         for module in _embedded_modules(layout):
             if python_module(module.source) in self.own:
                 inner = import_program(module.source)
                 assert inner is not None, "the layout refers to what can be imported"
-                self._lay_out(inner)
+                self._choose_classes(inner)
 
     # ---------------------------------------------------------------- names
 
@@ -96,7 +96,7 @@ class _SourceFileWriter(NameAllocator):
             steps = [path, *([rest] if written else rest.split("."))]
         else:
             steps = [name]
-        text = ".".join(map(self.attribute, steps))
+        text = ".".join(map(self.attribute_name, steps))
         return text if owner == self.here else f"{self.references[owner]}.{text}"
 
     # -------------------------------------------------------------- the whole
@@ -118,7 +118,7 @@ class _SourceFileWriter(NameAllocator):
         """Write the classes of a program, and return the name of the program's own class."""
         layout = self.layouts[program]
         self.options = ['notation="dedalus"'] if program.notation == "dedalus" else []
-        references = _ClassReferences(self.imported)
+        references = _ClassReferences(self.import_name)
         for module in _embedded_modules(layout):
             if python_module(module.source) in self.own:
                 inner = import_program(module.source)

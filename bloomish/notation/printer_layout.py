@@ -84,7 +84,7 @@ def import_program(source: str) -> ir.Program | None:
     return compiled(found).program if is_program else None
 
 
-def lay_out(program: ir.Program, own: frozenset[str]) -> ClassLayout:
+def lay_out_program(program: ir.Program, own: frozenset[str]) -> ClassLayout:
     """Return the layout of a program; classes of the Python modules `own` are always written."""
     known = _program_items(program)
     rosters = {

@@ -56,7 +56,7 @@ class NameAllocator(TextWriter):
     def word(self, name: str) -> str:
         """Import a name of the language, or a user's lattice, and return its name in this file."""
         if name in bloomish.LANGUAGE or name in _INTERNAL:
-            return self.imported(_INTERNAL.get(name, "bloomish"), name)
+            return self.import_name(_INTERNAL.get(name, "bloomish"), name)
         return self.function_text(name)
 
     def function_text(self, name: str) -> str:
@@ -65,7 +65,7 @@ class NameAllocator(TextWriter):
         self.imports.setdefault(module, {})[qualified.partition(".")[0]] = name
         return name
 
-    def imported(self, module: str, name: str) -> str:
+    def import_name(self, module: str, name: str) -> str:
         """Import a name, under an alias if the name is taken in this file."""
         names = self.imports.setdefault(module, {})
         if name not in names:
@@ -76,7 +76,7 @@ class NameAllocator(TextWriter):
             names[name] = known
         return names[name]
 
-    def attribute(self, name: str) -> str:
+    def attribute_name(self, name: str) -> str:
         """Return the attribute that a collection of this name is assigned to."""
         if name not in self.attributes:
             known = name
@@ -102,16 +102,16 @@ class NameAllocator(TextWriter):
 
     def python_name_text(self, name: str) -> str:
         """Import `Json`, `UTC` or a class of Python's library, and return its name in this file."""
-        return self.word(name) if name == "Json" else self.imported(defining_module(name), name)
+        return self.word(name) if name == "Json" else self.import_name(defining_module(name), name)
 
     def _plain_type_text(self, type_: ir.Plain) -> str:
         if type_.members:
             members = zip(type_.members, map(value_text, type_.choices), strict=True)
             body = "".join(f"\n    {name} = {value}" for name, value in members)
-            return self._declare_class(type_.python, self.imported("enum", "Enum"), body)
+            return self._declare_class(type_.python, self.import_name("enum", "Enum"), body)
         text = plain_type_text(type_, self._annotation_text)
         if type_.choices:
-            return self.imported("typing", "Literal") + text.removeprefix("Literal")
+            return self.import_name("typing", "Literal") + text.removeprefix("Literal")
         if text in BY_NAME:
             return self.python_name_text(text)
         return self.word(text) if type_.name in ("Address", "Any", "Json") else text
@@ -119,7 +119,7 @@ class NameAllocator(TextWriter):
     def _record_class_name(self, type_: ir.TupleOf) -> str:
         fields = zip(type_.fields, map(self._annotation_text, type_.items), strict=True)
         body = "".join(f"\n    {name}: {written}" for name, written in fields)
-        return self._declare_class(type_.record, self.imported("typing", "NamedTuple"), body)
+        return self._declare_class(type_.record, self.import_name("typing", "NamedTuple"), body)
 
     def _declare_class(self, name: str, base: str, body: str) -> str:
         """Return the class name for a record or an Enum.

@@ -33,7 +33,7 @@ from bloomish.notation.source_locations import (
     fail,
     invalidate_if_changed,
     is_annotated,
-    span_at,
+    span_of_frame,
     statement_of_frame,
     user_frame,
 )
@@ -223,7 +223,7 @@ class ProgramMeta(type):
         invalidate_if_changed(frame.f_code.co_filename)
         if options not in ({}, DEDALUS):
             fail("DEC10", f"`class {name}` takes no options", f"write `class {name}(Program):`")
-        return ClassBody(name, bases, span_at(frame))
+        return ClassBody(name, bases, span_of_frame(frame))
 
     def __new__(
         metacls, name: str, bases: tuple[type, ...], namespace: dict[str, Any], /, **options: Any

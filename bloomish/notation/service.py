@@ -38,11 +38,11 @@ from bloomish.ir.service import (
 from bloomish.notation import columns as columns_
 from bloomish.notation import scope
 from bloomish.notation.collections import Collection
-from bloomish.notation.elaborate import Compiled, compiled, scope_of
+from bloomish.notation.elaborate import Compiled, class_scope, compiled
 from bloomish.notation.embedding import Embedding
 from bloomish.notation.foreign_keys import ForeignKey
 from bloomish.notation.refusal_statuses import Refusals
-from bloomish.notation.source_locations import comment_at, fail, span_at, user_frame
+from bloomish.notation.source_locations import fail, span_of_frame, trailing_comment, user_frame
 
 RESERVED = ("late", "ordered", "idempotency_key", "session", "latest", "timeout", "request")
 """Options of a declaration or of a call, which therefore cannot name parameters."""
@@ -74,7 +74,9 @@ class CompoundCollection(Collection):
 
     def __init__(self, kind: ir.Kind, columns: tuple[ir.Column, ...], written: Any) -> None:
         frame = user_frame()
-        data = ir.Collection("", kind, columns, doc=comment_at(frame), span=span_at(frame))
+        data = ir.Collection(
+            "", kind, columns, doc=trailing_comment(frame), span=span_of_frame(frame)
+        )
         super().__init__(data, lattices=columns_.lattice_classes(tuple(written)))
         self._parts: dict[str, Collection] = {}
 
@@ -379,7 +381,10 @@ def retire_migrations(*names: str) -> None:
             "`retire_migrations` takes the names of migrations",
             'delete the migration and its rules, and write `retire_migrations("to_cents")`',
         )
-    inside[_RETIRED] = {**inside.get(_RETIRED, {}), **dict.fromkeys(names, span_at(user_frame()))}
+    inside[_RETIRED] = {
+        **inside.get(_RETIRED, {}),
+        **dict.fromkeys(names, span_of_frame(user_frame())),
+    }
 
 
 def _retired_migrations(cls: type[Any]) -> dict[str, ir.Span]:
@@ -438,7 +443,7 @@ def change_feed(*tables: Collection, hours: float = 24) -> None:
     for table in tables:
         table._require_name()
     names = tuple(sorted({table.name for table in tables}))
-    inside[_FEED] = (names, float(hours), span_at(user_frame()))
+    inside[_FEED] = (names, float(hours), span_of_frame(user_frame()))
 
 
 def partition(*, by: str, groups: int) -> None:
@@ -456,7 +461,7 @@ def partition(*, by: str, groups: int) -> None:
         )
     if _PARTITION in inside:
         fail("SRV07", "a service is partitioned only once", "remove one `partition`")
-    inside[_PARTITION] = (ir.Partition(by, groups), span_at(user_frame()))
+    inside[_PARTITION] = (ir.Partition(by, groups), span_of_frame(user_frame()))
 
 
 def _class_declarations(cls: type[Any]) -> list[Any]:
@@ -464,7 +469,7 @@ def _class_declarations(cls: type[Any]) -> list[Any]:
         declaration
         for base in reversed(cls.__mro__)
         if "_bloomish_scope" in vars(base)
-        for declaration in scope_of(base).statements.declared
+        for declaration in class_scope(base).statements.declared
     ]
 
 

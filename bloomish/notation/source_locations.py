@@ -147,7 +147,7 @@ def expression_span(frame: FrameType) -> Span:
     return Span(frame.f_code.co_filename, line, column + 1)
 
 
-def span_at(frame: FrameType) -> Span:
+def span_of_frame(frame: FrameType) -> Span:
     """Return the place and text of the statement that a frame evaluates."""
     file = _statement_index_for(frame)
     at = _positions.at(frame)
@@ -176,7 +176,7 @@ def statement_span(file: str, lines: list[str], node: ast.stmt) -> Span:
     return Span(file, node.lineno, len(indent) + 1, "\n".join(taken))
 
 
-def comment_at(frame: FrameType) -> str:
+def trailing_comment(frame: FrameType) -> str:
     """Return the comment at the end of the statement's last line, or ""."""
     file = _statement_index_for(frame)
     node = file.find_statement(_positions.at(frame))
@@ -198,7 +198,7 @@ def definition_span(code: CodeType) -> Span:
 
 def fail(code: str, what: str, fix: str = "") -> NoReturn:
     """Refuse the statement that the user's program is executing."""
-    raise ProgramError(span_at(user_frame()), what, fix, code=code)
+    raise ProgramError(span_of_frame(user_frame()), what, fix, code=code)
 
 
 def enclosing_node(

@@ -21,7 +21,7 @@ from bloomish.notation.class_body_records import StatedRule
 from bloomish.notation.collections import Collection
 from bloomish.notation.partial_heads import key_size
 from bloomish.notation.scope import require_scope
-from bloomish.notation.source_locations import comment_at, fail, span_at, user_frame
+from bloomish.notation.source_locations import fail, span_of_frame, trailing_comment, user_frame
 
 _EXAMPLE = 'write `email_taken = unique(users, "email")`'
 
@@ -41,7 +41,9 @@ class UniqueConstraint(Collection):
         frame = user_frame()
         own = tuple(ir.Column(column.name, column.type) for column in (*within, *columns))
         super().__init__(
-            ir.Collection("", "invariant", own, doc=comment_at(frame), span=span_at(frame))
+            ir.Collection(
+                "", "invariant", own, doc=trailing_comment(frame), span=span_of_frame(frame)
+            )
         )
         self._table = table
         self._required = [column.name for column in columns if takes_none(column.type)]

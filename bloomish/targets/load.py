@@ -19,7 +19,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.limits import EXPRESSION
 from bloomish.notation.cluster import Cluster, CompiledCluster
-from bloomish.notation.elaborate import Compiled, compiled, scope_of
+from bloomish.notation.elaborate import Compiled, class_scope, compiled
 from bloomish.notation.embedding import Embedding
 from bloomish.notation.lint import lint_declarations, warnings_by_program
 from bloomish.notation.program import Program, ProgramMeta, RoleNodes
@@ -205,7 +205,7 @@ def _top_level_programs(programs: dict[str, Any]) -> list[Any]:
     inner: set[Any] = set()
     for cls in programs.values():
         inner.update(cls.__mro__[1:])
-        for declared in scope_of(cls).statements.declared:
+        for declared in class_scope(cls).statements.declared:
             if isinstance(declared, Embedding):
                 inner.update(declared._programs)
     return list(dict.fromkeys(cls for cls in programs.values() if cls not in inner))

@@ -13,7 +13,7 @@ from bloomish import ir
 from bloomish.notation import scope
 from bloomish.notation.class_body_records import StatedFacts, StatedRule
 from bloomish.notation.collections import Collection
-from bloomish.notation.source_locations import fail, span_at, user_frame
+from bloomish.notation.source_locations import fail, span_of_frame, user_frame
 
 
 def sql(text: Any, outputs: str | Iterable[str] = (), dialect: str = "") -> None:
@@ -22,7 +22,7 @@ def sql(text: Any, outputs: str | Iterable[str] = (), dialect: str = "") -> None
     Each view becomes a scratch of its name, or an output if `outputs` names it. The rules below may
     use it like any other collection.
     """
-    span = span_at(user_frame())
+    span = span_of_frame(user_frame())
     here = scope.require_scope("`sql`")
     if not isinstance(text, str):
         fail("TYP14", "`sql` takes a text", 'write `sql("CREATE VIEW ...")`')

@@ -128,7 +128,7 @@ class ClaimChecker:
             if observed.kind == "table":
                 rows[name] = new.union(row for row in before[name] if row[0] != step.node)
                 continue
-            if observed.view == "repeated" and (twin := self.claims.twin(observed)):
+            if observed.view == "repeated" and (twin := self.claims.other_view(observed)):
                 new &= before[twin.name]
             if not new <= before[name]:
                 rows[name] = before[name] | new
@@ -153,7 +153,7 @@ class ClaimChecker:
             if name and observed.kind == "table" and (crash.disk_lost or name not in durable):
                 yield observed.name, self._initial_rows(observed, role)
             elif name and (observed.kind == "table" or observed.view == "lost" and crash.disk_lost):
-                twin = self.claims.twin(observed, "" if crash.disk_lost else "synced")
+                twin = self.claims.other_view(observed, "" if crash.disk_lost else "synced")
                 if twin is not None:
                     yield (
                         observed.name,

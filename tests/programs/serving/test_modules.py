@@ -14,7 +14,7 @@ from bloomish.checks.recoverable_tables import regained_tables
 from bloomish.ir.service import FEATURE_TABLES, Written
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.notation.collections import Collection
-from bloomish.notation.elaborate import scope_of
+from bloomish.notation.elaborate import class_scope
 from bloomish.notation.embedding import Embedding
 from bloomish.programs.log.port import LogPort, RelayPort
 from bloomish.programs.serving import assembly
@@ -94,7 +94,7 @@ def test_each_collection_is_a_noun_and_says_what_one_row_means(cls):
 
 @pytest.mark.parametrize("cls", INTERFACES, ids=title)
 def test_an_interface_has_no_rules_and_says_who_derives_what(cls):
-    assert cls.__bases__ == (Program,) and not scope_of(cls).statements.rules
+    assert cls.__bases__ == (Program,) and not class_scope(cls).statements.rules
     assert {section for _, _, section in declarations(cls)} <= {"provides", "accepts"}
 
 
@@ -109,7 +109,7 @@ def test_a_module_uses_other_modules_and_the_log_only_through_their_interfaces(c
     writable = private.union(*own, *(names(one, "accepts") for one in bases))
     readable = private.union(*(names(one, "provides", "accepts") for one in bases))
     rules = rules_of(cls)
-    assert len(rules) >= len(scope_of(cls).statements.rules) > 0
+    assert len(rules) >= len(class_scope(cls).statements.rules) > 0
     assert {rule.head for rule in rules} - writable == set()
     assert {atom.collection for rule in rules for atom in atoms_of(rule)} - readable == set()
     assert not re.search(r"Port\.order\b|\bfield\(", inspect.getsource(cls))
