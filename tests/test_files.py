@@ -12,7 +12,7 @@ from bloomish.cli.main import run
 from bloomish.cli.terminal_escaping import filter_streams, unfiltered_stream
 from bloomish.runtime.operate import file_input
 from bloomish.targets.load import load
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import target_roles
 
 SHOP = """from bloomish import Cluster, Key, Program, input, output, table, variables
 n, item = variables("n item")
@@ -136,7 +136,7 @@ def test_a_large_feed_is_checked_with_progress_and_read_again(folder, monkeypatc
     monkeypatch.setattr(file_input, "KEPT", 100)
     (file := folder / "big.CSV").write_text("".join(f"{n},tea\n" for n in range(600)))
     shown = []
-    feed = file_input.parse_feed("put=big.CSV", roles(load("shop.py")), shown.append)
+    feed = file_input.parse_feed("put=big.CSV", target_roles(load("shop.py")), shown.append)
     assert shown[-1] == "big.CSV: 512 rows checked"
     file.write_text("1,milk\n")
     assert list(feed.rows) == [(1, "milk")]

@@ -30,7 +30,7 @@ from bloomish.runtime.operate.continuous.backup_folder import require_unreserved
 from bloomish.runtime.operate.continuous.follow_loop import run_continuous_backup
 from bloomish.runtime.operate.overwrite_guard import require_replaceable
 from bloomish.runtime.store.errors import StoreError
-from bloomish.targets.roles import Roles, roles
+from bloomish.targets.roles import Roles, target_roles
 
 EVERY = "1h"
 KEEP = "3d"
@@ -143,7 +143,7 @@ def backup(
     require_replaceable(target, "backup", is_backup)
     require_unreserved_file_name(resolve_links(target))
     file = ClusterFile.read(cluster_file)
-    declared = roles(load_target(file.spec), tuple(file.nodes))
+    declared = target_roles(load_target(file.spec), tuple(file.nodes))
     if all_nodes or not has_one_log(declared):
         return _back_up_all_nodes(file, declared, target, chosen)
     replicas = BackupReplicas.from_cluster_file(file)
@@ -151,7 +151,9 @@ def backup(
     _write_backup(target, partial(take_backup, file, replicas, target, doubts.append, chosen))
     if replicas.left_out:
         click.echo(f"not included: the own tables of {', '.join(replicas.left_out)}", err=True)
-        if any(depends_on_own_disk(declared.of(name).program) for name in replicas.left_out):
+        if any(
+            depends_on_own_disk(declared.role_of_node(name).program) for name in replicas.left_out
+        ):
             click.echo("  help: `--all-nodes` includes them", err=True)
     for doubt in doubts:
         print_warning(doubt)

@@ -61,9 +61,9 @@ def _node_names(cluster: str) -> Sequence[str]:
     if file.nodes:
         return [*file.nodes]
     from bloomish.analysis.load import load_target  # takes long to import
-    from bloomish.targets.roles import roles
+    from bloomish.targets.roles import target_roles
 
-    return roles(load_target(file.spec)).processes
+    return target_roles(load_target(file.spec)).process_names
 
 
 def _check_expiry(folder: Path, names: Sequence[str]) -> None:

@@ -10,7 +10,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.python_codegen import generate_python_client
 from bloomish.runtime.client.typescript.codegen import generate_typescript
 from bloomish.targets.load import load
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import target_roles
 
 
 @click.command()
@@ -37,7 +37,8 @@ def client(target: str, role: str | None, blocking: bool, language: str) -> int:
     if blocking and language != "python":
         raise click.UsageError("--blocking is for Python.")
     found = {
-        declared_role.name: declared_role.program for declared_role in roles(load(target)).roles
+        declared_role.name: declared_role.program
+        for declared_role in target_roles(load(target)).roles
     }
     with_inputs = [name for name, program in found.items() if _has_inputs(program)]
     names = [role] if role is not None else with_inputs

@@ -29,7 +29,7 @@ from bloomish.runtime.operate.export.kubernetes import (
 from bloomish.runtime.operate.export.machine_placement import assign_addresses, colocation_warnings
 from bloomish.runtime.operate.export.systemd import systemd_units
 from bloomish.runtime.operate.overwrite_guard import file_prefix_test, require_replaceable
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import target_roles
 from bloomish.version import __version__
 
 
@@ -208,7 +208,7 @@ def _systemd_unit_files(cluster: Path, file: ClusterFile, machines: str | None) 
             f"{cluster} lists nodes already, and a node that moved would lose its data",
             cure="leave out `--machines`; for a new cluster, delete the lines below `[nodes]`",
         )
-    declared = expand_groups(roles(load_target(file.spec), tuple(file.nodes)))
+    declared = expand_groups(target_roles(load_target(file.spec), tuple(file.nodes)))
     if machines is not None:
         file = replace(
             file,

@@ -90,7 +90,7 @@ def parse_input_line(line: str, declared: Roles) -> tuple[Sequence[str], str, Ro
     to = parse_collection_target(
         ":".join(filter(None, (found["who"], found["name"]))), declared, ["input"], "input"
     )
-    role = declared.of(to.nodes[0])
+    role = declared.role_of_node(to.nodes[0])
     (collection,) = (
         declaration for declaration in role.program.collections if declaration.name == to.collection
     )

@@ -19,7 +19,7 @@ from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.inspect.query.row_source import RowSource, target_externals
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.targets.load import Target, load
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import target_roles
 
 CLUSTER = click.option("--cluster", "cluster_file", metavar="FILE", help="The cluster file.")
 NODE = click.option(
@@ -124,7 +124,7 @@ class ReadTarget:
     def _rosters(self, node: str) -> Mapping[str, Sequence[str]]:
         if self._parsed_cluster_file is None or self._target is None:
             return {}
-        return roles(self._target, tuple(self._parsed_cluster_file.nodes)).rosters
+        return target_roles(self._target, tuple(self._parsed_cluster_file.nodes)).rosters
 
     def _with_source_positions(self, source: RowSource) -> RowSource:
         """Return a store whose rules have source positions.

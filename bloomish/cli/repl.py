@@ -28,7 +28,7 @@ from bloomish.readers.text_decoding import input_lines
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, RowRefused, Tick, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.targets.load import load
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import target_roles
 
 HELP = """\
 link("a", "b")        insert a row into an input, a channel, a periodic or a table at the next tick
@@ -85,7 +85,7 @@ def repl(target: str | None, evaluator: str, seed: int, place: ReadTarget) -> in
         raise BloomishError(
             f"{target} is a cluster, but the repl runs one node", cure=f"write {choices}"
         )
-    declared = roles(loaded)
+    declared = target_roles(loaded)
     (role,) = declared.roles
     session = ReplSession(
         role.program,

@@ -37,7 +37,7 @@ from bloomish.runtime.operate.continuous.restore_points import (
     time_text,
 )
 from bloomish.runtime.store.errors import StoreError
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import target_roles
 
 PATIENCE = 600.0
 """Seconds that replicas may take to start, and to load their stores."""
@@ -204,7 +204,7 @@ def restore(
 
 
 def _restore_all_nodes(backup: Path, file: ClusterFile, data: str | None) -> int:
-    declared = roles(load_target(file.spec), tuple(file.nodes))
+    declared = target_roles(load_target(file.spec), tuple(file.nodes))
     try:
         with ProgressLine() as line:
             if data is None:

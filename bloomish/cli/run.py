@@ -550,7 +550,7 @@ class _ClusterRun:
                     nodes[name] = nodes.get(name) or await cluster.connect(name)
                     await nodes[name].insert(collection, [row])
                     ends.record(name, collection, [row])
-                    roles.add(self.declared.of(name).name)
+                    roles.add(self.declared.role_of_node(name).name)
                 self.output.count_inserted(
                     CollectionTarget(collection, tuple(names), every_node=True), 1
                 )
@@ -583,7 +583,10 @@ class _ClusterRun:
 
     def _fed_nodes(self) -> list[str]:
         """Return all nodes of the roles that a file feeds."""
-        fed = {self.declared.of(input_file.selection.nodes[0]).name for input_file in self.feeds}
+        fed = {
+            self.declared.role_of_node(input_file.selection.nodes[0]).name
+            for input_file in self.feeds
+        }
         return [node for role in self.declared.roles if role.name in fed for node in role.nodes]
 
     # -- ending

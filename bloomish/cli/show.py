@@ -9,7 +9,7 @@ from bloomish.cli.options import TARGET
 from bloomish.ir.json import to_json
 from bloomish.notation.printer import deployment_text, program_text
 from bloomish.targets.load import load
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import target_roles
 
 
 @click.command()
@@ -51,7 +51,7 @@ def show(target: str, form: str, rule: str | None) -> None:
     if form == "plan":
         from bloomish.runtime.evaluate.plan.plan_printer import plans_text
 
-        click.echo(plans_text(roles(loaded), rule or ""), nl=False)
+        click.echo(plans_text(target_roles(loaded), rule or ""), nl=False)
         return
     data = loaded.cluster.deployment if loaded.cluster is not None else loaded.programs[0].program
     click.echo(f"{to_json(data, indent=2)}\n" if form == "json" else as_source_text(data), nl=False)

@@ -41,7 +41,7 @@ from bloomish.runtime.simulation.torture.run import (
     run_torture,
 )
 from bloomish.runtime.simulation.world.fault_schedule import format_schedule, parse_schedule
-from bloomish.targets.roles import Roles, roles
+from bloomish.targets.roles import Roles, target_roles
 from bloomish.targets.spec import TargetSpec
 
 KINDS = process_faults.KINDS
@@ -150,7 +150,7 @@ def torture(
     Exit status: 0 if every history is linearizable and every client got an answer after the last
     fault, 1 if not, 3 if a check reached its limit first, or if an operation was never answered.
     """
-    declared = resize_cluster(roles(load_target(target)), dict(map(_parse_role_size, sizes)))
+    declared = resize_cluster(target_roles(load_target(target)), dict(map(_parse_role_size, sizes)))
     _check_folders(data, histories)
     wanted = None
     if schedule is not None:

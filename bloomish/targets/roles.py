@@ -34,7 +34,7 @@ class TargetRole:
     """If the role is `replicated`: the members of each node, such as `shard-0-1` for `shard-0`."""
 
     @property
-    def processes(self) -> tuple[str, ...]:
+    def process_names(self) -> tuple[str, ...]:
         """The names under which a cluster file lists the role's nodes, or their members."""
         return tuple(process for node in self.nodes for process in self.groups.get(node, (node,)))
 
@@ -66,7 +66,7 @@ class Roles:
         known = ", ".join(role.name for role in self.roles)
         raise NoSuchRole(f"{self.name} has no role {name!r}; it has: {known}")
 
-    def of(self, node: str) -> TargetRole:
+    def role_of_node(self, node: str) -> TargetRole:
         """Return the role that a node runs."""
         for role in self.roles:
             if node in role.nodes:
@@ -79,23 +79,23 @@ class Roles:
         return tuple(node for role in self.roles for node in role.nodes)
 
     @property
-    def processes(self) -> tuple[str, ...]:
+    def process_names(self) -> tuple[str, ...]:
         """The names under which a cluster file lists all nodes, or their members."""
-        return tuple(process for role in self.roles for process in role.processes)
+        return tuple(process for role in self.roles for process in role.process_names)
 
     @property
     def groups(self) -> dict[str, tuple[str, ...]]:
         """The members of each replicated node."""
         return {node: members for role in self.roles for node, members in role.groups.items()}
 
-    def node_of(self, process: str) -> str:
+    def node_of_process(self, process: str) -> str:
         """Return the node that a process runs, alone or as a member of its group."""
         return next(
             (node for node, processes in self.groups.items() if process in processes), process
         )
 
 
-def roles(target: Target, nodes: Sequence[str] = ()) -> Roles:
+def target_roles(target: Target, nodes: Sequence[str] = ()) -> Roles:
     """Return the roles of a loaded target.
 
     `nodes` replaces the nodes that the target declares, for example by those of a cluster file. A

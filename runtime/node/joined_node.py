@@ -50,7 +50,7 @@ class JoinedNode(RemoteNode):
         # Load the program in this thread, because the user's file may set signal handlers, or this
         # thread may be in the middle of importing it.
         program = load_node_program(self._file, self._name, options.data)
-        if (group := program[0].node_of(self._name)) != self._name:
+        if (group := program[0].node_of_process(self._name)) != self._name:
             raise BloomishError(
                 f"{self._name} is a member of the group {group}, which may run its node elsewhere",
                 cure=f"start it with `bloomish node`, and use `connect({group!r}, cluster=...)`",

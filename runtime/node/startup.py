@@ -107,7 +107,7 @@ from bloomish.runtime.store.store import Store
 from bloomish.runtime.trace.secret_keys import new_key, redact_log_record
 from bloomish.runtime.trace.trace import TraceFile
 from bloomish.targets.load import load
-from bloomish.targets.roles import Roles, roles
+from bloomish.targets.roles import Roles, target_roles
 
 if TYPE_CHECKING:
     from bloomish.runtime.node.status.http_endpoints import HttpServer
@@ -330,8 +330,8 @@ def load_node_program(
             timers = TimerPlan(target)
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
-    declared = roles(timers.target, tuple(file.nodes))
-    role = declared.of(declared.node_of(name))
+    declared = target_roles(timers.target, tuple(file.nodes))
+    role = declared.role_of_node(declared.node_of_process(name))
     newest = replace(version_of(role.program, role.externals), remark=timers.remark)
     for declared_role in declared.roles:
         require_replicable(declared_role)
@@ -561,7 +561,7 @@ async def run_until_stopped(
     logs = [
         tuple(role.nodes) for role in declared.roles if role.nodes and log_prefixes(role.program)
     ]
-    role = declared.of(group := declared.node_of(name))
+    role = declared.role_of_node(group := declared.node_of_process(name))
     needs = SafetyRequirements(
         depends_on_own_disk(role.program), fixed_rosters(declared, role), frozenset(declared.groups)
     )
@@ -574,7 +574,7 @@ async def run_until_stopped(
             check_rosters(options.data / f"{group}.sqlite", needs.rosters)
             require_compatible_rows(store, hosted_version(declared, role))
         else:
-            require_no_group(options.data, name, declared.processes)
+            require_no_group(options.data, name, declared.process_names)
     handover = UpgradeHandover()
     stopped = asyncio.Event()
     begun: Callable[[], object] = tuple
@@ -657,7 +657,7 @@ def _hosting_callbacks(
     needs: SafetyRequirements,
 ) -> HostingCallbacks:
     """Return how a member that runs `keeper` runs the replicated node `name`."""
-    role = declared.of(name)
+    role = declared.role_of_node(name)
     version = hosted_program(keeper, hosted_version(declared, role))
     loaded = dict(declared.rosters), version
 
@@ -716,7 +716,7 @@ async def _run_node(
         ]
         working.append(loop.create_task(compare_periodically(node)))
         if gains_one_voice(node.program, newest.program):
-            replicas = declared.of(declared.node_of(node.address)).nodes
+            replicas = declared.role_of_node(declared.node_of_process(node.address)).nodes
             others = [name for name in declared.nodes if name not in replicas]
             offering = offer_when_receivers_are_updated(node, others, newest.name)
             working.append(loop.create_task(offering))

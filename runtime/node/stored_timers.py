@@ -27,7 +27,7 @@ from bloomish.runtime.node.replica.stored_plan import dropped_coordination, plan
 from bloomish.runtime.store.schema_compatibility import durable_tables
 from bloomish.runtime.store.upgrade import saved_program
 from bloomish.targets.load import Target, load
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import target_roles
 
 log = logging.getLogger("bloomish.coordination")
 
@@ -96,8 +96,8 @@ def _candidate_plans(newest: Target, file: ClusterFile) -> Iterator[TimerPlan]:
 
 
 def _program_of(target: Target, file: ClusterFile, name: str) -> ir.Program:
-    declared = roles(target, tuple(file.nodes))
-    return declared.of(declared.node_of(name)).program
+    declared = target_roles(target, tuple(file.nodes))
+    return declared.role_of_node(declared.node_of_process(name)).program
 
 
 def _remark(role: str, tables: str) -> str:

@@ -52,7 +52,7 @@ from bloomish.runtime.operate.repartitioning import SETBACKS
 from bloomish.runtime.store.database import CLOSED, YES
 from bloomish.runtime.store.online_copy import NOT_ALL_ROWS, require_self_contained
 from bloomish.runtime.store.upgrade import TIME, saved_note
-from bloomish.targets.roles import Roles, roles
+from bloomish.targets.roles import Roles, target_roles
 
 ANSWER = 3.0
 """Seconds that a replica may take to answer."""
@@ -95,7 +95,7 @@ class BackupReplicas:
 
         Raise BloomishError unless exactly one role, or one partitioned service, has logs.
         """
-        declared = roles(load_target(file.spec), tuple(file.nodes))
+        declared = target_roles(load_target(file.spec), tuple(file.nodes))
         keeping = [role for role in declared.roles if log_prefixes(role.program)]
         if not has_one_log(declared):
             why = "several roles keep logs" if keeping else "no role keeps a replicated log"

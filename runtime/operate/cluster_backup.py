@@ -106,7 +106,9 @@ async def take_cluster_backup(
                 await asyncio.sleep(PAUSE)
         progress("checking the rows")
         rows, kept = await run_in_thread(_write_archive, declared, sources, folder, target)
-    return ClusterBackupResult(", ".join(map(declared.node_of, sources)), rows, absent, kept)
+    return ClusterBackupResult(
+        ", ".join(map(declared.node_of_process, sources)), rows, absent, kept
+    )
 
 
 def _choose_stores_to_copy(declared: Roles, statuses: Statuses) -> tuple[list[str], list[str]]:
@@ -250,7 +252,7 @@ def _write_archive(
     with ZipFile(draft, "w") as archive, suppress_marker_warning():
         for source in sources:
             path = folder / f"{source}.sqlite"
-            role = declared.of(declared.node_of(source))
+            role = declared.role_of_node(declared.node_of_process(source))
             path = write_standalone_store(path, folder) if is_member_store(path) else path
             version = version_of(role.program, role.externals)
             with open_backup(path, target, version, as_written=True) as opened:
@@ -259,7 +261,7 @@ def _write_archive(
             marks.append(read_store_marks(path))
             archive.write(path, path.name)
             path.unlink()
-        nodes = [*map(declared.node_of, sources)]
+        nodes = [*map(declared.node_of_process, sources)]
         about = {"format": FORMAT, "nodes": nodes, "rosters": _fixed_rosters(declared)}
         archive.writestr(NODES, json.dumps(about))
     return rows, replace_backup(draft, marks, target)
@@ -285,19 +287,21 @@ class RestoreResult(NamedTuple):
 def restore_cluster(backup: Path, declared: Roles, data: str, progress: Say) -> RestoreResult:
     """Write the stores of all nodes.  In `data`, "{node}" stands for the name of a process."""
     identity = token_hex(8)
-    folders = {name: Path(data.replace("{node}", name)) for name in declared.processes}
+    folders = {name: Path(data.replace("{node}", name)) for name in declared.process_names}
     for name, folder in folders.items():
         require_no_store(folder / f"{name}.sqlite")
-        require_no_store(folder / f"{declared.node_of(name)}.sqlite")
+        require_no_store(folder / f"{declared.node_of_process(name)}.sqlite")
     with temporary_restore_folder(folder) as temporary:
         drafts = {path.stem: path for path in _unpack_stores(backup, declared, temporary)}
         for node, draft in drafts.items():
             progress(f"writing the store of {node}")
-            _renew_identity(draft, backup, declared.of(node), identity)
+            _renew_identity(draft, backup, declared.role_of_node(node), identity)
         filled = {
-            address: folders[address] for address in folders if declared.node_of(address) in drafts
+            address: folders[address]
+            for address in folders
+            if declared.node_of_process(address) in drafts
         }
-        places = {(declared.node_of(name), folder) for name, folder in filled.items()}
+        places = {(declared.node_of_process(name), folder) for name, folder in filled.items()}
         stores = {folder / f"{node}.sqlite": drafts[node] for node, folder in sorted(places)}
         place_stores(stores, shutil.copy)
     replicas = (
@@ -318,8 +322,8 @@ def send_cluster_backup(
         versions = {name: portable_name(load_node_program(file, name)[1]) for name in waiting}
         asyncio.run(require_waiting(file, versions, patience, progress))
         # A single node stops waiting when all its peers answer.  So the groups start last.
-        names = sorted(restored.folders, key=lambda name: name != declared.node_of(name))
-        stores = {name: Path(folder, f"{declared.node_of(name)}.sqlite") for name in names}
+        names = sorted(restored.folders, key=lambda name: name != declared.node_of_process(name))
+        stores = {name: Path(folder, f"{declared.node_of_process(name)}.sqlite") for name in names}
         asyncio.run(send_stores(file, stores, restored.identity, patience, progress))
     return restored._replace(folders={})
 

@@ -160,7 +160,7 @@ def parse_feed(
     if not equals or not left or not source:
         raise BadOption(f"{text!r} is not [NODE or ROLE:]COLLECTION=FILE")
     selection = parse_collection_target(left, declared, ("input",), "input")
-    role = declared.of(selection.nodes[0])
+    role = declared.role_of_node(selection.nodes[0])
     collection = _find_collection(role, selection.collection, ("input",))
     assert collection is not None
     values = Values(role.program.lattices, role.externals.lattices)

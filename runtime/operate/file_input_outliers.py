@@ -21,7 +21,8 @@ class InputOutlierFilter:
 
     def __init__(self, declared: Roles, node: str, input: str, bound: float | None) -> None:
         covering = (
-            watermark.covered for watermark in declared_watermarks(declared.of(node).program)
+            watermark.covered
+            for watermark in declared_watermarks(declared.role_of_node(node).program)
         )
         place = next((covered[input] for covered in covering if input in covered), None)
         self._place = None if bound is None else place

@@ -66,7 +66,7 @@ from bloomish.runtime.store.upgrade import (
     upgrade_tables,
 )
 from bloomish.targets.external_lookup import find_external
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import target_roles
 from bloomish.targets.spec import TargetSpec
 
 OWN = (f"{SERVING}.", *(table.name for table in TABLES))
@@ -182,7 +182,7 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
 
 
 def _load_versions(spec: TargetSpec) -> dict[str, Version]:
-    declared = roles(load_target(spec))
+    declared = target_roles(load_target(spec))
     return {
         role.name: version_of(add_pipe_rules(role.program, declared), role.externals)
         for role in declared.roles

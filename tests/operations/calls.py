@@ -13,14 +13,14 @@ from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.tokens import NEW
 from bloomish.runtime.node.replica.program_versions import Version, version_of
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import target_roles
 from bloomish.targets.spec import TargetSpec
 from tests.operations.workloads import Write, ends_as
 
 
 def versions_in(file: str) -> dict[str, Version]:
     """Return what each role of a cluster in this folder runs."""
-    declared = roles(load_target(TargetSpec(str(Path(__file__).with_name(file)))))
+    declared = target_roles(load_target(TargetSpec(str(Path(__file__).with_name(file)))))
     return {role.name: version_of(role.program, role.externals) for role in declared.roles}
 
 

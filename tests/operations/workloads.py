@@ -15,7 +15,7 @@ from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.tokens import NEW
 from bloomish.runtime.node.replica.program_versions import Version, version_of
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import target_roles
 from bloomish.targets.spec import TargetSpec
 
 HERE = Path(__file__).parent
@@ -53,7 +53,7 @@ class Workload:
 
 
 def _version(target: str, coordinate: bool) -> Version:
-    (role,) = roles(load_target(TargetSpec(target, coordinate))).roles
+    (role,) = target_roles(load_target(TargetSpec(target, coordinate))).roles
     return version_of(role.program, role.externals)
 
 

@@ -16,13 +16,13 @@ from bloomish.runtime.simulation.torture.ops_file import (
 )
 from bloomish.runtime.simulation.torture.run import resize_cluster
 from bloomish.targets.load import load
-from bloomish.targets.roles import NoSuchRole, roles
+from bloomish.targets.roles import NoSuchRole, target_roles
 
 HERE = Path(__file__).parent
 PROGRAMS = HERE.parents[1] / "programs"
-STORE = roles(load("bloomish.programs.multipaxos"))
+STORE = target_roles(load("bloomish.programs.multipaxos"))
 OPERATIONS = PROGRAMS / "data" / "multipaxos.ops"
-ONE_PLACE = roles(load(f"{HERE / 'clusters' / 'one_place.py'}:durable"))
+ONE_PLACE = target_roles(load(f"{HERE / 'clusters' / 'one_place.py'}:durable"))
 
 
 def test_the_operations_of_the_replicated_store() -> None:

@@ -35,7 +35,7 @@ from bloomish.runtime.simulation.world.fault_schedule import (
     format_schedule,
     parse_schedule,
 )
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import target_roles
 from bloomish.targets.spec import TargetSpec
 from tests.programs.planted.multipaxos import BUGS
 
@@ -55,7 +55,7 @@ SETTLED = 250_000_000
 def settings(
     target: str, operations: Path, folder: Path, coordinate: bool = False, **sizes: int
 ) -> TortureSettings:
-    declared = resize_cluster(roles(load_target(TargetSpec(target, coordinate))), sizes)
+    declared = resize_cluster(target_roles(load_target(TargetSpec(target, coordinate))), sizes)
     data = MEMORY if MEMORY.is_dir() else None
     return TortureSettings(
         declared, read_operations(operations, declared), SHORT, data=data, folder=folder

@@ -7,7 +7,7 @@ import pytest
 from bloomish.cli.run_output import RunPrinter
 from bloomish.runtime.client.client import Change
 from bloomish.targets.load import load
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import target_roles
 
 SOURCE = """
 from bloomish import *
@@ -23,7 +23,7 @@ OLD = ("tea", frozenset({"bo"}))
 def printed(folder, capsys, form, *changes):
     path = folder / f"{folder.name}.py"
     path.write_text(SOURCE)
-    RunPrinter(roles(load(str(path))), form).print_rows("likes-0", "fans", changes)
+    RunPrinter(target_roles(load(str(path))), form).print_rows("likes-0", "fans", changes)
     return capsys.readouterr().out.splitlines()
 
 

@@ -33,7 +33,7 @@ from bloomish.runtime.node.replica.program_versions import Version, saved_versio
 from bloomish.runtime.store.format2 import read_format_2
 from bloomish.runtime.store.upgrade import is_format_2, saved_program
 from bloomish.targets.load import load
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import target_roles
 
 log = logging.getLogger("bloomish.coordination")
 KEPT = "keeps the coordination that its data was written with ({}), unlike a new cluster"
@@ -78,7 +78,7 @@ def with_stored_plan(
         "a node that you add with an empty disk needs the same plan: start all nodes `--with paxos`"
     )
     if version is None:
-        source = roles(load(file.spec.text), tuple(file.nodes)).of(name).program
+        source = target_roles(load(file.spec.text), tuple(file.nodes)).role_of_node(name).program
         if not _was_derived_from(saved, source):
             return newest  # `open_version` reports what does not fit
         version = saved_version(path, saved, newest)
@@ -101,7 +101,7 @@ def _with_logs_of_format_2(newest: Version, file: ClusterFile, path: Path) -> Ve
     ):
         return newest
     target = load_target(replace(file.spec, mechanism="paxos"))
-    role = roles(target, tuple(file.nodes)).of(path.stem)
+    role = target_roles(target, tuple(file.nodes)).role_of_node(path.stem)
     return version_of(role.program, role.externals)
 
 
@@ -128,7 +128,7 @@ def plan_like_stored(
     )
     if target is None:
         return None
-    role = roles(target, tuple(file.nodes)).of(name)
+    role = target_roles(target, tuple(file.nodes)).role_of_node(name)
     if dropped_coordination(saved, role.program):
         return None
     open_needs = (

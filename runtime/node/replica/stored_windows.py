@@ -21,7 +21,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.program_versions import Version, version_of
 from bloomish.runtime.store.upgrade import saved_program
 from bloomish.runtime.store.window_compatibility import has_same_windows
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import target_roles
 
 log = logging.getLogger("bloomish.coordination")
 KEPT = (
@@ -51,8 +51,8 @@ def with_stored_windows(
     ):
         if (target := load_earlier(file.spec)) is None:
             continue
-        declared = roles(target, tuple(file.nodes))
-        role = declared.of(name)
+        declared = target_roles(target, tuple(file.nodes))
+        role = declared.role_of_node(name)
         if not has_same_windows(saved, role.program):
             continue
         has_waits = any(inserted_paths(other.program) for other in declared.roles)

@@ -32,7 +32,7 @@ def reference_clock_nodes(declared: Roles, name: str) -> list[str]:
 
     A service has none, because its own rules keep a wrong clock out of the log.
     """
-    own = declared.of(name).program
+    own = declared.role_of_node(name).program
     if own.service is not None or not any(mentions(rule, ir.Now) for rule in own.rules):
         return []
     keeping = (

@@ -50,7 +50,7 @@ from bloomish.runtime.trace.table_changes import (
 )
 from bloomish.runtime.trace.trace import RunRecord, TraceFile
 from bloomish.targets.load import load
-from bloomish.targets.roles import Roles, roles
+from bloomish.targets.roles import Roles, target_roles
 from bloomish.targets.spec import TargetSpec
 
 log = logging.getLogger("bloomish.cluster")
@@ -139,10 +139,10 @@ class RunningCluster:
             async with asyncio.TaskGroup() as group:
                 for role in self.roles.roles:
                     is_durable = role.durable or bool(role.groups)
-                    for name in role.processes:
+                    for name in role.process_names:
                         keeps_data = data is not None and (is_durable or _has_store(data, name))
                         group.create_task(self._place_node(name, keeps_data))
-            for name in self.roles.processes:
+            for name in self.roles.process_names:
                 self.directory.nodes[name] = self.members[name].place.address
             self._distribute_addresses()
             async with asyncio.TaskGroup() as group:
@@ -266,7 +266,7 @@ class RunningCluster:
 
     def _distribute_addresses(self) -> None:
         """Tell every node where the others are."""
-        for name in self.roles.processes:
+        for name in self.roles.process_names:
             seen = self._settings.routes(name, self.directory)
             self.members[name].place.write(self._cluster_file(seen))
 
@@ -312,7 +312,7 @@ class RunningCluster:
 
     async def _readmit_replica(self, member: Member, client: RemoteNode | None) -> None:
         """Let a replica that has moved vote again, as `bloomish members replace` does."""
-        role = self.roles.of(node := self.roles.node_of(member.name))
+        role = self.roles.role_of_node(node := self.roles.node_of_process(member.name))
         replicas = role.groups.get(node, role.nodes)
         logs = [LOG] if role.groups else log_prefixes(role.program)
         while client and client is member.client and not self._closing.is_set():
@@ -587,9 +587,9 @@ def roles_to_launch(spec: TargetSpec, data: str | Path | None) -> Roles:
     If that is refused, an earlier release may have stored a plan.  Then each node decides.
     """
     try:
-        return roles(load_validated_target(load_target(spec)))
+        return target_roles(load_validated_target(load_target(spec)))
     except CannotBeCoordinated:
-        declared = roles(replace(load(spec.text), spec=spec))
+        declared = target_roles(replace(load(spec.text), spec=spec))
         if data is None or not any(_has_store(Path(data), node) for node in declared.nodes):
             raise
         return declared

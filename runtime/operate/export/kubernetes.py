@@ -39,7 +39,7 @@ from bloomish.runtime.operate.export.deployment_files import (
 )
 from bloomish.runtime.operate.export.template_filling import fill_template
 from bloomish.runtime.operate.export.wheel import build_wheel
-from bloomish.targets.roles import Roles, TargetRole, roles, service_roles
+from bloomish.targets.roles import Roles, TargetRole, service_roles, target_roles
 
 PORT = 7000
 ROLE = re.compile(
@@ -126,7 +126,7 @@ def kubernetes_files(
         raise BloomishError(
             f"{image!r} is not the name of an image", cure="write `--image registry/name:tag`"
         )
-    written = roles(load_target(file.spec), tuple(file.nodes))
+    written = target_roles(load_target(file.spec), tuple(file.nodes))
     declared = expand_groups(written)
     program, modules = program_files(file.spec.text)
     running = [role for role in declared.roles if role.nodes]

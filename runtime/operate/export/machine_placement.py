@@ -49,7 +49,9 @@ def assign_addresses(declared: Roles, machines: Sequence[str]) -> dict[str, Host
     found: dict[str, HostPort] = {}
     load: Counter[str] = Counter()
     for node in (*leaders, *(node for node in declared.nodes if node not in leaders)):
-        taken = Counter(found[peer][0] for peer in declared.of(node).nodes if peer in found)
+        taken = Counter(
+            found[peer][0] for peer in declared.role_of_node(node).nodes if peer in found
+        )
         machine = min(machines, key=lambda candidate: (taken[candidate], load[candidate]))
         found[node] = machine, FIRST_PORT + load[machine]
         load[machine] += 1

@@ -116,4 +116,4 @@ def _name_in_report(
         return collection.name
     if collection.kind == "channel":
         return collection.wire or collection.name
-    return f"{cluster.declared.of(member.node).name}.{collection.name}"
+    return f"{cluster.declared.role_of_node(member.node).name}.{collection.name}"

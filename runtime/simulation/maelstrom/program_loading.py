@@ -22,7 +22,7 @@ from bloomish.ir.json import from_json, to_json
 from bloomish.notation.elaborate import Compiled
 from bloomish.targets.external_lookup import find_externals
 from bloomish.targets.load import Target, load
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import target_roles
 from bloomish.targets.spec import TargetSpec
 
 SEVERAL = 3
@@ -57,7 +57,7 @@ def load_program(spec: TargetSpec) -> Compiled:
 
 def _single_role_program(target: Target) -> Compiled:
     """Return the program of all nodes.  Raise BloomishError if the target has several roles."""
-    declared = roles(target).roles
+    declared = target_roles(target).roles
     if len(declared) > 1:
         names = " and ".join(role.name for role in declared)
         raise BloomishError(

@@ -22,7 +22,7 @@ from bloomish.programs.serving.functions import secret_of_call
 from bloomish.runtime.simulation.services.call_generator import CallGenerator
 from bloomish.runtime.simulation.services.reference_machine import Machine
 from bloomish.runtime.trace.secret_keys import TEST_KEY
-from bloomish.targets.roles import TargetRole, roles
+from bloomish.targets.roles import TargetRole, target_roles
 from bloomish.targets.spec import TargetSpec
 
 JOURNAL = "torture.journal"
@@ -44,7 +44,7 @@ _ANY = ir.Wild()
 
 def journaled(target: str) -> Cluster:
     """Return the cluster of a target, in which each service keeps a journal."""
-    declared = roles(load_target(TargetSpec(target)))
+    declared = target_roles(load_target(TargetSpec(target)))
     return Cluster(
         **{role.name: _journaled_class(role) * len(role.nodes) for role in declared.roles}
     )

@@ -19,7 +19,7 @@ from bloomish.runtime.simulation.services.real_partitioned_clients import RealPa
 from bloomish.runtime.simulation.services.reference_machine import Machine
 from bloomish.runtime.simulation.torture.process_faults import FaultableCluster, inject_faults
 from bloomish.runtime.simulation.torture.run import TortureResult, TortureSettings, run_torture
-from bloomish.targets.roles import TargetRole, roles
+from bloomish.targets.roles import TargetRole, target_roles
 from bloomish.targets.spec import TargetSpec
 
 
@@ -38,7 +38,7 @@ async def torture_services(settings: TortureSettings, seed: int) -> TortureResul
         file.write_text(
             f"from {call_journal.__name__} import journaled\n\ncluster = journaled({text!r})\n"
         )
-        journaled = roles(load_target(TargetSpec(str(file))), declared.nodes)
+        journaled = target_roles(load_target(TargetSpec(str(file))), declared.nodes)
         return await run_torture(replace(settings, declared=journaled), seed, work)
 
 

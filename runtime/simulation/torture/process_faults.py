@@ -175,7 +175,7 @@ async def launch_behind_proxies(
     """Start a cluster behind proxies.  The nodes print to `log`; `options` go to `launch`."""
     with log.open("ab") as file:
         async with (
-            ProxyNetwork(declared.processes) as network,
+            ProxyNetwork(declared.process_names) as network,
             launch(
                 declared,
                 report=lambda text: None,  # the caller reports `unintended_deaths`

@@ -36,7 +36,7 @@ from bloomish.runtime.simulation.world.dedalus_node import (
 from bloomish.runtime.simulation.world.determinism_check import DeterminismChecker
 from bloomish.runtime.simulation.world.value_names import ValueNames
 from bloomish.targets.load import Target
-from bloomish.targets.roles import Roles, roles
+from bloomish.targets.roles import Roles, target_roles
 from bloomish.targets.spec import TargetSpec
 
 DEDALUS_ROLE = "node"
@@ -238,7 +238,7 @@ def cluster_of_target(
             }
             members = tuple(ClusterMember(node, program, compiled.externals) for node in nodes)
             return SimulatedCluster(str(target.spec), members, rosters)
-    declared = roles(target)
+    declared = target_roles(target)
     if nodes:
         raise BloomishError(
             f"{target.spec} is a cluster and names its nodes itself: {', '.join(declared.nodes)}"

@@ -17,7 +17,7 @@ from bloomish.programs.log.packing import with_set_marks
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.evaluate.plan.plan_printer import plans_text
 from bloomish.targets.load import load
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import target_roles
 from tests.runtime.evaluate.test_agreement import needs_engine
 
 GOLDEN = Path(__file__).parents[2] / "golden" / "plan"
@@ -30,7 +30,7 @@ TARGETS = {
 
 def printed(target: str) -> str:
     """Return a plan without the remarks on its source, whose lines move."""
-    return re.sub(r"(?m)^    (from|note:|help:) .*\n", "", plans_text(roles(load(target))))
+    return re.sub(r"(?m)^    (from|note:|help:) .*\n", "", plans_text(target_roles(load(target))))
 
 
 @pytest.mark.parametrize("name", TARGETS)

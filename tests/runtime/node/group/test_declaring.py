@@ -15,26 +15,26 @@ from bloomish import (
 from bloomish.cli.main import run
 from bloomish.notation.printer import deployment_text
 from bloomish.targets.load import load
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import target_roles
 from tests.runtime.node.group.test_processes import cell
 
 GROUPS = f"{sharded.__file__}:groups"
 
 
 def test_the_rules_see_nodes_and_the_cluster_file_lists_their_members():
-    declared = roles(load(GROUPS))
+    declared = target_roles(load(GROUPS))
     assert declared.rosters["shard"] == ("shard-0", "shard-1")
-    assert declared.processes[2:] == (
+    assert declared.process_names[2:] == (
         "shard-0-2",
         "shard-1-0",
         "shard-1-1",
         "shard-1-2",
         "teller-0",
     )
-    listed = roles(load(GROUPS), ["shard-0-a", "shard-0-7", "teller-0"])
+    listed = target_roles(load(GROUPS), ["shard-0-a", "shard-0-7", "teller-0"])
     assert listed.groups == {"shard-0": ("shard-0-a", "shard-0-7")}
     with pytest.raises(BloomishError, match="instead: shard-0-0, shard-0-1, shard-0-2"):
-        roles(load(GROUPS), ["shard-0", "teller-0"])
+        target_roles(load(GROUPS), ["shard-0", "teller-0"])
 
 
 def test_all_spellings_are_one_and_a_printed_cluster_keeps_the_word():

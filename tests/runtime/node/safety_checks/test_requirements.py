@@ -11,7 +11,7 @@ from bloomish.runtime.node.safety_checks.requirements import (
     depends_on_own_disk,
     fixed_rosters,
 )
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import target_roles
 from bloomish.targets.spec import TargetSpec
 from tests.analysis.streams.test_quiescence import PROGRAMS, busiest, program
 
@@ -75,7 +75,7 @@ JOINING = {
 def declared(folder, rules=TO_ALL, durable=True, more=""):
     path = folder / "sender.py"
     path.write_text(SENDER.format(rules=rules, durable=durable, more=more))
-    return roles(load_target(TargetSpec(str(path))))
+    return target_roles(load_target(TargetSpec(str(path))))
 
 
 def fixed(cluster):
@@ -110,14 +110,14 @@ def test_a_queue_is_known_by_its_module_and_not_by_its_name(tmp_path, more, is_g
 
 
 def test_a_log_guards_its_disks_and_its_members_itself():
-    cluster = roles(load_target(TargetSpec("bloomish.programs.state", coordinate=True)))
+    cluster = target_roles(load_target(TargetSpec("bloomish.programs.state", coordinate=True)))
     (role,) = cluster.roles
     assert not depends_on_own_disk(role.program) and fixed_rosters(cluster, role) == {}
 
 
 @pytest.mark.slow
 def test_an_inserted_commit_guards_all_its_parties():
-    cluster = roles(load_target(TargetSpec("bloomish.programs.bank", coordinate=True)))
+    cluster = target_roles(load_target(TargetSpec("bloomish.programs.bank", coordinate=True)))
     assert all(depends_on_own_disk(role.program) for role in cluster.roles)
 
 
@@ -151,7 +151,9 @@ cluster = Cluster(source=Source * 2, worker=Worker)
 def test_the_producers_of_a_stream_decide_its_frontier(tmp_path):
     (tmp_path / "stream.py").write_text(STREAM)
     for _ in ("planned", "remembered"):
-        cluster = roles(load_target(TargetSpec(str(tmp_path / "stream.py"), coordinate=True)))
+        cluster = target_roles(
+            load_target(TargetSpec(str(tmp_path / "stream.py"), coordinate=True))
+        )
         sources = {"source": ["source-0", "source-1"]}
         assert fixed(cluster) == {"source": sources, "worker": sources}
         assert all(depends_on_own_disk(role.program) for role in cluster.roles)
@@ -160,7 +162,7 @@ def test_the_producers_of_a_stream_decide_its_frontier(tmp_path):
 @pytest.mark.slow
 def test_all_nodes_that_wait_for_rest_keep_their_disks_and_their_rosters(tmp_path):
     path = program(tmp_path, *PROGRAMS[busiest])
-    cluster = roles(load_target(TargetSpec(path, coordinate=True)))
+    cluster = target_roles(load_target(TargetSpec(path, coordinate=True)))
     assert all(depends_on_own_disk(role.program) for role in cluster.roles)
     assert all(one.keys() == {"loader", "shard", "master"} for one in fixed(cluster).values())
 

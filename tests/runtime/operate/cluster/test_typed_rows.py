@@ -12,7 +12,7 @@ from bloomish.analysis.load import missing_coordination_warning
 from bloomish.cli.interactive_input import input_hint_lines, parse_input_line
 from bloomish.ir.errors import BloomishError
 from bloomish.targets.load import load
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import target_roles
 from tests.pages import ROOT
 
 README = (ROOT / "README.md").read_text()
@@ -32,7 +32,7 @@ VALUES = '("tea", date(2030, 1, 2), [1, 2], None)'
 @pytest.fixture
 def shop(tmp_path):
     (tmp_path / "shop.py").write_text(SHOP)
-    return roles(load(str(tmp_path / "shop.py")))
+    return target_roles(load(str(tmp_path / "shop.py")))
 
 
 @pytest.mark.parametrize(
