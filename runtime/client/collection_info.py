@@ -61,7 +61,7 @@ class CollectionInfo:
         return found if any(found) else ()
 
     @cached_property
-    def forms(self) -> tuple[Conform, ...]:
+    def column_converters(self) -> tuple[Conform, ...]:
         """For each column, the function that converts a received value to the column's type.
 
         The tuple is empty if no column needs a conversion.
@@ -75,7 +75,7 @@ class CollectionInfo:
         type_ = self.columns[0].type
         if not _contains_lattice(type_, *_SETS) and (cls := named_tuple_of(type_)):
             return partial(tuple.__new__, cls)  # this needs no Python code per row
-        return self.forms[0] if self.forms else cast(Conform, tuple)
+        return self.column_converters[0] if self.column_converters else cast(Conform, tuple)
 
     def sendable(self, rows: Sequence[Sequence[object]]) -> Sequence[Sequence[object]]:
         """Return the rows with maps as lists of pairs, and with JSON values encoded."""
@@ -94,7 +94,7 @@ class CollectionInfo:
 
     def convert_received_rows(self, rows: list[Row]) -> list[Row]:
         """Convert the values in received rows to the sets, records and Enums of their columns."""
-        forms = self.forms
+        forms = self.column_converters
         if not forms:
             return rows
         return [tuple(form(value) for form, value in zip(forms, row, strict=True)) for row in rows]

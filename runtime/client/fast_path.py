@@ -115,7 +115,7 @@ class FastPathQuestions(FastPathRequests):
         for name, collection in collections.items():
             if collection.arguments is not None and not collection.may_hold_dicts:
                 self.learn(name, collection.arguments)
-            elif collection.kind == "output" and not collection.forms:
+            elif collection.kind == "output" and not collection.column_converters:
                 self.learn(name, (name, collection.names[1:]))
 
     def _released_request(self, answer: asyncio.Future[Any], *details: Any) -> Released:

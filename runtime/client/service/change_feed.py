@@ -129,7 +129,7 @@ class _GroupFeed:
         if connection is not self._node.collections:
             raise _ConnectionChanged
 
-    async def _select(self, *more: Selection) -> tuple[_FeedRange, list[list[Any]]]:
+    async def _select_with_feed_span(self, *more: Selection) -> tuple[_FeedRange, list[list[Any]]]:
         """Return the span of the feed, and the rows of `more` selections from the same tick."""
         await self._load_feed_tables()
         while True:
@@ -152,7 +152,7 @@ class _GroupFeed:
         """
         while True:
             with suppress(_ConnectionChanged):
-                span, _ = await self._select()
+                span, _ = await self._select_with_feed_span()
                 if not span.whole or span.start < span.first:
                     raise _cursor_expired_error(
                         "there is no cursor, and some rows are older than all changes"
@@ -201,7 +201,7 @@ class _GroupFeed:
                 Comparison(1, "<", first + self._most),
             )
             try:
-                span, (changes,) = await self._select(Selection(CHANGES, tests))
+                span, (changes,) = await self._select_with_feed_span(Selection(CHANGES, tests))
             except QueryTooBig:
                 if self._most == 1:
                     raise
@@ -213,13 +213,13 @@ class _GroupFeed:
         """Return all rows by table, and the position of the first change that they lack."""
         while True:
             with suppress(_ConnectionChanged):
-                return await self._snapshot()
+                return await self._read_feed_snapshot()
 
-    async def _snapshot(self) -> tuple[dict[str, list[Any]], _FeedPosition]:
+    async def _read_feed_snapshot(self) -> tuple[dict[str, list[Any]], _FeedPosition]:
         """Read one table after the other, and then apply the changes that came meanwhile."""
         await self._load_feed_tables()
         await self._catch_up()
-        span, _ = await self._select()
+        span, _ = await self._select_with_feed_span()
         tables: dict[str, dict[bytes, Any]] = {}
         for name, size in self._keys.items():
             rows = await self._node._session.rows("contents", name)
@@ -227,7 +227,7 @@ class _GroupFeed:
         place = _FeedPosition(span.cluster, span.origin, span.end)
         connection = self._connection
         self._require_same_connection(connection)
-        end = (await self._select())[0].end
+        end = (await self._select_with_feed_span())[0].end
         while place.number < end:
             for _, number, _, name, old, new, _ in (await self._read_changes_after(place))[
                 : end - place.number
@@ -243,7 +243,7 @@ class _GroupFeed:
 def _row_converter(table: str, columns: Sequence[ir.Column]) -> Callable[[Any], Any]:
     names = tuple(column.name for column in columns)
     row = ir.Column("row", ir.TupleOf(tuple(column.type for column in columns), table, names))
-    (form,) = CollectionInfo("table", (row,)).forms
+    (form,) = CollectionInfo("table", (row,)).column_converters
     return form
 
 
