@@ -70,9 +70,9 @@ CLUSTER_FILE = click.option(
 
 def _note_slow_evaluator(context: click.Context, _: click.Parameter, which: str) -> str:
     """Say so if a command falls back on the slow evaluator.  A node says that in its log."""
-    from bloomish.runtime.evaluate.evaluators import why_slow
+    from bloomish.runtime.evaluate.evaluators import why_engine_is_unused
 
-    if context.command.name != "node" and (why := why_slow(which)):
+    if context.command.name != "node" and (why := why_engine_is_unused(which)):
         click.echo(f"NOTE: {why} (--evaluator reference hides this note)", err=True)
     return which
 

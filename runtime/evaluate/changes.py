@@ -55,7 +55,7 @@ class LongValueLocation(NamedTuple):
     def value(self, data: bytes | memoryview) -> object:
         """Return the value, given its bytes."""
         if self.form == TUPLE:
-            return _unpack(LongValues().find, data)
+            return _unpack(LongValues().find_by_serial, data)
         return str(data, "utf-8") if self.form == _TEXT else bytes(data)
 
 
@@ -68,7 +68,7 @@ class LongValues:
     def __init__(self) -> None:
         self._defined: dict[int, tuple[LongValueLocation, memoryview]] = {}
 
-    def take(self, joined: bytes) -> bytes:
+    def consume_definitions(self, joined: bytes) -> bytes:
         """Note the definitions at the start of joined changes, and return the remaining bytes."""
         places, tables = split_changes(joined)
         view = memoryview(joined)
@@ -76,7 +76,7 @@ class LongValues:
             self._defined[serial] = place, view[place.start : place.end]
         return tables
 
-    def find(self, serial: int) -> object:
+    def find_by_serial(self, serial: int) -> object:
         """Return the value with a serial number."""
         place, data = self._defined[serial]
         return place.value(data)
@@ -144,7 +144,7 @@ def split_changes(joined: bytes) -> tuple[dict[int, LongValueLocation], bytes]:
     return places, joined[end:]
 
 
-def turned_removals(packed: bytes) -> tuple[bytes, bytes]:
+def removals_as_new_changes(packed: bytes) -> tuple[bytes, bytes]:
     """Take the rows that one table's changes remove, and return two new changes with them.
 
     The first change only removes these rows, and the second only adds them.  Both are empty if none
@@ -204,8 +204,8 @@ def unpack_changes(
     """
     if find is None:
         long = LongValues()
-        joined = long.take(joined)
-        find = cache(long.find)
+        joined = long.consume_definitions(joined)
+        find = cache(long.find_by_serial)
     unmarked = partial(_decode_extension, find)
     with collector_paused():
         unpacker = msgpack.Unpacker(

@@ -147,13 +147,13 @@ class SkippedMatchFailures:
     def __init__(self) -> None:
         self._last: dict[str, tuple[float, TickFailed]] = {}
 
-    def note(self, failure: TickFailed) -> None:
+    def record_failure(self, failure: TickFailed) -> None:
         """Remember a failure, if it comes from a search for due rows."""
         if failure.rule.startswith(SCANNING):
             operation = failure.rule.removeprefix(SCANNING).partition(".")[0]
             self._last[operation] = time.monotonic(), failure
 
-    def recent(self) -> dict[str, TickFailed]:
+    def current_failures(self) -> dict[str, TickFailed]:
         """Return the failures that still occur, by timer or task."""
         now = time.monotonic()
         return {
@@ -230,7 +230,7 @@ class HeldInMemory:
     hiding: HideCells | None = None
 
 
-def parts_of(rows: Iterable[Row]) -> list[tuple[Iterable[Row], HeldInMemory | None]]:
+def split_table_rows(rows: Iterable[Row]) -> list[tuple[Iterable[Row], HeldInMemory | None]]:
     """Split the rows of a table into their `parts`, each with where it is `held`.
 
     Rows may lack both attributes.
@@ -372,5 +372,5 @@ class Evaluator(Protocol):
         """Load durable tables as they were committed.  Call this before the first tick.
 
         The facts of these tables are then not inserted again.  The evaluator may take rows from the
-        memory of another one: see `parts_of`.
+        memory of another one: see `split_table_rows`.
         """

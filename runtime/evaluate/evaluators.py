@@ -69,7 +69,7 @@ def choose_evaluator(which: Which | str = "auto") -> Literal["engine", "referenc
     raise BloomishError(f"unknown evaluator {wanted!r}\n  help: choose engine, reference or auto")
 
 
-def why_slow(which: Which | str) -> str:
+def why_engine_is_unused(which: Which | str) -> str:
     """Return why a caller that asks for "auto" gets the reference evaluator, or ""."""
     if which != "auto":
         return ""

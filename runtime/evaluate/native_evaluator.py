@@ -25,7 +25,7 @@ from bloomish.runtime.evaluate.evaluator import (
     SkippedMatchFailures,
     Tick,
     TickFailed,
-    parts_of,
+    split_table_rows,
 )
 from bloomish.runtime.evaluate.native_selections import NativeSelections
 from bloomish.runtime.evaluate.plan.join_splitting import PART_OF
@@ -98,7 +98,7 @@ class EngineCallbacks:
     ) -> None:
         """Note a match that a lenient rule could not compute."""
         named = [(plan.relations[relation].name, row) for relation, row in rows]
-        self.left_out.note(self.failed(plan.rules[rule].name, named, why, cause))
+        self.left_out.record_failure(self.failed(plan.rules[rule].name, named, why, cause))
 
 
 class NativeEvaluator:
@@ -215,7 +215,7 @@ class NativeEvaluator:
                 {}, self._convert_rows
             )  # even without rows, no facts are inserted again
             for name, rows in tables.items():
-                for part, held in parts_of(rows):
+                for part, held in split_table_rows(rows):
                     if held and isinstance(other := held.evaluator, NativeEvaluator):
                         shape = (held.places, held.constants, held.revealing, held.hiding)
                         self.engine.take_over(name, other.engine, held.collection, *shape)

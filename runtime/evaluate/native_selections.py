@@ -88,7 +88,7 @@ def _filter_rows(parts: list[Steps], tests: list[Comparison]) -> Steps:
     seen = 0
     for steps in parts:
         for rows in steps:
-            found += (row for row in rows if all(test.holds(row) for test in tests))
+            found += (row for row in rows if all(test.accepts_row(row) for test in tests))
             seen += STEP_ROWS if len(parts) == 1 else len(rows) + 1
             if seen >= STEP_ROWS:
                 yield found

@@ -48,7 +48,7 @@ class Comparison(NamedTuple):
     op: str
     value: object
 
-    def holds(self, row: Row) -> bool:
+    def accepts_row(self, row: Row) -> bool:
         """Return whether a row passes."""
         if self.op == AMONG:
             return row[self.column] in cast("frozenset[object]", self.value)
@@ -79,7 +79,7 @@ class Selection(NamedTuple):
         for start in range(0, len(rows), STEP_ROWS):
             found = list(rows[start : start + STEP_ROWS])
             for test in self.tests:
-                found = list(filter(test.holds, found))
+                found = list(filter(test.accepts_row, found))
             if self.limit is not None:
                 least += ((order_key(row), row) for row in found)
                 if len(least) > 2 * self.limit:

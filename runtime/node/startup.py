@@ -39,7 +39,7 @@ from bloomish.programs.log.interface import (
     SUGGESTED,
 )
 from bloomish.runtime.evaluate.evaluator import Evaluator
-from bloomish.runtime.evaluate.evaluators import make_evaluator, why_slow
+from bloomish.runtime.evaluate.evaluators import make_evaluator, why_engine_is_unused
 from bloomish.runtime.evaluate.garbage_collection import collect_regularly
 from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -699,7 +699,7 @@ async def _run_node(
             beginning.result()  # raises what went wrong
             begun()
             if listener is not None:
-                if why := why_slow(options.evaluator):
+                if why := why_engine_is_unused(options.evaluator):
                     node.log.info("%s", why)
                 node.log.info("ready on %s:%s", *listener.getsockname()[:2])
                 if (store := node.upkeep.store) is not None:

@@ -19,7 +19,7 @@ from concurrent.futures import Future
 from functools import partial
 from itertools import count
 
-from bloomish.runtime.evaluate.changes import TUPLE, turned_removals
+from bloomish.runtime.evaluate.changes import TUPLE, removals_as_new_changes
 from bloomish.runtime.store.commit_marker import CommitId
 from bloomish.runtime.store.database import Database, OmittedRows
 from bloomish.runtime.store.invariants import require_invariant
@@ -104,7 +104,7 @@ class JournalCheckpoint:
         rows = []
         self._left = AHEAD * len(ahead)
         for part in ahead.parts():
-            removing, adding = turned_removals(part)
+            removing, adding = removals_as_new_changes(part)
             changes.add(removing)
             rows.append(adding)
             yield

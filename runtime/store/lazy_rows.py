@@ -9,7 +9,7 @@ from operator import itemgetter
 from sys import maxsize
 
 from bloomish import ir
-from bloomish.runtime.evaluate.evaluator import Evaluator, HeldInMemory, Row, parts_of
+from bloomish.runtime.evaluate.evaluator import Evaluator, HeldInMemory, Row, split_table_rows
 from bloomish.runtime.evaluate.garbage_collection import collector_paused
 from bloomish.runtime.evaluate.selection import Comparison, Selection
 from bloomish.runtime.store.invariants import require_invariant
@@ -135,7 +135,7 @@ def convert_from_memory(
         tables = convert({**stored, **held})
     sources = []
     for name, rows in tables.items():
-        for part, source in parts_of(rows):
+        for part, source in split_table_rows(rows):
             if source is not None and source.evaluator is evaluator:
                 _check_hand_over(name, part, source, shapes)
                 sources.append(source)
@@ -189,11 +189,11 @@ def select_rows(
     """
     held = memory_location(rows)
     if held is None or held.revealing or held.hiding:
-        passing = (row for row in rows if all(test.holds(row) for test in tests))
+        passing = (row for row in rows if all(test.accepts_row(row) for test in tests))
         return [*islice(passing if tests else rows, limit)]
     places = [held.places[test.column] for test in tests]
     pairs = [*zip(tests, places, strict=True)]
-    if not all(test.holds(held.constants) for test, place in pairs if place is None):
+    if not all(test.accepts_row(held.constants) for test, place in pairs if place is None):
         return []
     stored = tuple(test._replace(column=place) for test, place in pairs if place is not None)
     wanted = [Selection(held.collection, stored, limit)]

@@ -18,7 +18,7 @@ from itertools import islice
 
 from bloomish import ir
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluate.evaluator import Row, parts_of
+from bloomish.runtime.evaluate.evaluator import Row, split_table_rows
 from bloomish.runtime.store.commit_marker import CommitId
 from bloomish.runtime.store.database import (
     MANY,
@@ -108,7 +108,9 @@ class RewritableDatabase(Database):
         for table in (*durable_tables(program).values(), *own):
             require_invariant(table.name in rows, "a rewrite is given each table", table.name)
             widths = {
-                width for part, _ in parts_of(rows[table.name]) for width in self._row_widths(part)
+                width
+                for part, _ in split_table_rows(rows[table.name])
+                for width in self._row_widths(part)
             }
             require_invariant(
                 widths <= {len(table.columns)}, "a row has a cell for each column", table.name

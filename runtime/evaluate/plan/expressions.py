@@ -164,7 +164,8 @@ class EngineExpressionCompiler:
         """Return the call of a Python function on values that the engine computes."""
         expressions = self._callbacks.expressions
         types = {
-            f"_{position}": expressions.type(arg, self._types) for position, arg in enumerate(args)
+            f"_{position}": expressions.expression_type(arg, self._types)
+            for position, arg in enumerate(args)
         }
         number = self._callbacks.register_expression(name, expr, types, self._rule)
         return ("call", number, [self(arg) for arg in args])
@@ -174,7 +175,7 @@ class EngineExpressionCompiler:
 
         A call into Python would copy the Lex's pair, which is often large.
         """
-        lattice = self._callbacks.expressions.lattice_of(receiver, self._types)
+        lattice = self._callbacks.expressions.expression_lattice(receiver, self._types)
         if lattice is None or lattice.name != "Lex" or name not in ("version", "value"):
             return None
         place = ("version", "value").index(name)
@@ -191,7 +192,7 @@ class EngineExpressionCompiler:
         A call into Python would copy the whole set or map.
         """
         expressions = self._callbacks.expressions
-        lattice = expressions.lattice_of(method.receiver, self._types)
+        lattice = expressions.expression_lattice(method.receiver, self._types)
         is_normal = method.receiver in self._stored or (
             isinstance(method.receiver, ir.Method) and method.receiver.name == "at"
         )
@@ -210,12 +211,12 @@ class EngineExpressionCompiler:
             case ir.Lattice("MapUnion"), "contains_key":
                 return ("contains", *parts)
             case ir.Lattice("SetUnion", (element,)), "contains" if has_exact_equality(element):
-                if expressions.type(method.args[0], self._types) == element:
+                if expressions.expression_type(method.args[0], self._types) == element:
                     return ("contains", *parts)
         return None
 
     def _compile_merge(self, expr: ir.Binary, left: ir.Expr, right: ir.Expr) -> Data:
-        lattice = self._callbacks.expressions.lattice_of(expr, self._types)
+        lattice = self._callbacks.expressions.expression_lattice(expr, self._types)
         if lattice is None:
             return ("merge", None, self(left), self(right))
         data = type_data(self._callbacks.values, lattice)
@@ -228,7 +229,7 @@ class EngineExpressionCompiler:
         )
 
     def _compile_size(self, of: ir.Expr) -> Data:
-        lattice = self._callbacks.expressions.lattice_of(of, self._types)
+        lattice = self._callbacks.expressions.expression_lattice(of, self._types)
         if self._callbacks.expressions.is_optional(of, self._types):
             is_none = ("binary", "==", self(of), ("const", None))
             return ("when", is_none, ("const", None), ("size", self(of)))

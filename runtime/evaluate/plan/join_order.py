@@ -113,7 +113,7 @@ def equated_expression(
             continue
         for name, value in possible_assignments(literal.test):
             if name == arg.name and is_lookup_argument(value, bound):
-                if expressions.type(value, types) == without_none(type_):
+                if expressions.expression_type(value, types) == without_none(type_):
                     return value
     return None
 

@@ -218,7 +218,7 @@ def _assigns_identical_value(
     sources = sum(other == name for test in tests for other, _ in possible_assignments(test))
     if sources == 1 and all(name not in generated_variables(literal) for literal, _ in rule.body):
         return True
-    type_ = callbacks.expressions.type(value, rule.types)
+    type_ = callbacks.expressions.expression_type(value, rule.types)
     return has_exact_equality(type_) and rule.types.get(name) == type_
 
 

@@ -97,7 +97,7 @@ class PlannedRule:
             if isinstance(arg, (ir.Aggregate, ir.Const)) or variables_of(arg) - rule.types.keys():
                 continue
             if rule.raw and not (isinstance(arg, ir.Var) and arg.name in self.ranged):
-                type_ = self.callbacks.expressions.type(arg, rule.types)
+                type_ = self.callbacks.expressions.expression_type(arg, rule.types)
                 yield ComputedArgument(head_variable(place), arg, type_, converts=False)
             elif not rule.raw and (arg, rule.head_types[place]) not in self.forms:
                 yield ComputedArgument(head_variable(place), arg, rule.head_types[place])

@@ -149,7 +149,7 @@ def _field_error_text(
     place: int, type_: ir.Type, lattice: bool, expressions: ExpressionCompiler, value: object
 ) -> str:
     try:
-        expressions.field(place, type_, lattice)(value)
+        expressions.compile_field_access(place, type_, lattice)(value)
     except EvaluationFailure as failure:
         return str(failure)
     return f"field({value!r}, {place}, ...): it does not fit"

@@ -160,7 +160,7 @@ class PredicateFinder:
             return
 
         def type_of(expr: ir.Expr) -> ir.Type:
-            return self._expressions.type(expr, types)
+            return self._expressions.expression_type(expr, types)
 
         def is_of_row(comparison: ShiftedComparison) -> bool:
             names = variables_of(comparison.value)

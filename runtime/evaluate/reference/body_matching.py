@@ -31,10 +31,10 @@ from bloomish.runtime.evaluate.reference.expressions import (
     ExpressionCompiler,
     FailedValue,
     Match,
-    distinct,
-    equal,
+    distinct_values,
     truth_value,
     value_or_raise,
+    values_equal,
 )
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema, Relation
 
@@ -92,7 +92,7 @@ class BodyPlan:
         self._steps += self._deferred
         self.head = [self._compile_head(arg) for arg in rule.args]
 
-    def matches(self, lookup: Lookup) -> list[Match]:
+    def find_matches(self, lookup: Lookup) -> list[Match]:
         matches: list[Match] = [(None,)]
         for step in self._steps:
             if not matches:
@@ -141,7 +141,7 @@ class BodyPlan:
         """
         if name not in self._ranged:
             return True
-        type_ = self._expressions.type(expr, self._types)
+        type_ = self._expressions.expression_type(expr, self._types)
         same = self._types.get(name) == type_ and isinstance(type_, ir.Plain)
         return self._quick and same and not has_any(type_)
 
@@ -289,7 +289,7 @@ class BodyPlan:
 
         def step(matches: list[Match], lookup: Lookup) -> list[Match]:
             relation = lookup(atom)
-            index = relation.index(places, identities)
+            index = relation.index_by_columns(places, identities)
             partners = [
                 index.get(tuple(identity(compiled(match)) for compiled, identity in values), ())
                 for match in matches
@@ -332,7 +332,7 @@ class BodyPlan:
             return at not in index
 
         def step(matches: list[Match], lookup: Lookup) -> list[Match]:
-            index = lookup(atom).index(places, identities)
+            index = lookup(atom).index_by_columns(places, identities)
             return [
                 kept
                 for match in matches
@@ -363,7 +363,7 @@ class BodyPlan:
 
         def ranged_rows(match: Match) -> list[Row]:
             try:
-                return elements(source(match), count)
+                return distinct_element_rows(source(match), count)
             except EvaluationFailure as failure:
                 if self._quick:
                     raise
@@ -387,13 +387,13 @@ class BodyPlan:
         return step
 
 
-def elements(value: Any, count: int) -> list[Row]:
+def distinct_element_rows(value: Any, count: int) -> list[Row]:
     """Return the different elements of a value, sorted, as rows with `count` items."""
     if value is None:
         return []
     if not isinstance(value, (frozenset, tuple)):
         raise EvaluationFailure(f"each: {value!r} has no elements")
-    items = distinct(list(value))
+    items = distinct_values(list(value))
     if count == 1:
         return [(item,) for item in items]
     for item in items:
@@ -414,4 +414,4 @@ def _identity_test(slot: int, compiled: Compiled) -> Compiled:
 
 
 def _equality_test(slot: int, compiled: Compiled) -> Compiled:
-    return lambda match: equal(match[slot], compiled(match))
+    return lambda match: values_equal(match[slot], compiled(match))

@@ -57,7 +57,7 @@ class KeyWrites:
             )
         stays = [] if old is None else [old]
         merged, inserted = (self.inserted, []) if schema.merged else ([], self.inserted)
-        puts = {schema.identity(row): row for row in (*inserted, *self.replacing)}
+        puts = {schema.row_identity(row): row for row in (*inserted, *self.replacing)}
         if len(puts) + bool(merged) + bool(self.added) + (self.dropped and not puts) > 1:
             return None
         if self.added:
@@ -68,7 +68,9 @@ class KeyWrites:
             return [(*self.added[0][:-1], total)]
         if merged:
             return stays + merged
-        gives_way = old is None or self.dropped or self.replacing or schema.identity(old) in puts
+        gives_way = (
+            old is None or self.dropped or self.replacing or schema.row_identity(old) in puts
+        )
         return list(puts.values()) if gives_way else None
 
     def _apply_cell_updates(self, old: Row | None) -> list[Row] | None:

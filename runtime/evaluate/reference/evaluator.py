@@ -51,14 +51,14 @@ from bloomish.runtime.evaluate.lenient_rules import lenient_rules
 from bloomish.runtime.evaluate.reference.expressions import (
     ExpressionCompiler,
     TickEnvironment,
-    pack,
+    pack_value,
 )
 from bloomish.runtime.evaluate.reference.frame_codec import decode_frame, encode_frames
 from bloomish.runtime.evaluate.reference.relation import (
     CollectionSchema,
     KeyConflict,
     Relation,
-    difference,
+    removed_and_added_rows,
 )
 from bloomish.runtime.evaluate.reference.rule_evaluator import (
     LenientRule,
@@ -230,7 +230,7 @@ class ReferenceEvaluator:
     def _add_arrivals(self, schema: CollectionSchema, rows: Iterable[Row]) -> None:
         there = self._arrivals.setdefault(schema.name, {})
         for row in rows:
-            there[schema.identity(row)] = row
+            there[schema.row_identity(row)] = row
 
     def receive(self, frame: bytes) -> Received:
         channels = {wire: self._schemas[name] for wire, name in self._wires.items()}
@@ -302,7 +302,7 @@ class ReferenceEvaluator:
         for channel, row in rows:
             schema = self._schemas[channel]
             wire = schema.collection.wire or channel
-            self._queue[wire, schema.identity(row)] = (str(row[0]), wire, row)
+            self._queue[wire, schema.row_identity(row)] = (str(row[0]), wire, row)
             count += 1
         return count
 
@@ -409,7 +409,7 @@ class ReferenceEvaluator:
             [order_key(arrival) for arrival in self.arrivals()],
             _sorted_order_keys(self._queue.values()),
         ]
-        return blake2b(pack(parts), digest_size=16).digest()
+        return blake2b(pack_value(parts), digest_size=16).digest()
 
     def snapshot(self) -> object:
         arrivals = {name: dict(rows) for name, rows in self._arrivals.items()}
@@ -459,7 +459,11 @@ class TickRun:
             for collection in self._node._collections_of_kind("table")
             if collection.durable
             and self._node._tells
-            and any(changed := difference(tables[collection.name], before.tables[collection.name]))
+            and any(
+                changed := removed_and_added_rows(
+                    tables[collection.name], before.tables[collection.name]
+                )
+            )
         }
         tick = Tick(
             number=self._number,
@@ -552,13 +556,13 @@ class TickRun:
             if new:
                 changed = True
                 if schema.plain_places:
-                    self._origins[schema.name, schema.key(row)] = origin
+                    self._origins[schema.name, schema.row_key(row)] = origin
         return changed
 
     def _conflict_error(
         self, schema: CollectionSchema, conflict: KeyConflict, origin: str, span: ir.Span | None
     ) -> TickFailed:
-        first = self._origins.get((schema.name, schema.key(conflict.there)), "the table")
+        first = self._origins.get((schema.name, schema.row_key(conflict.there)), "the table")
         key = tuple(conflict.new[place] for place in schema.key_places)
         return TickFailed(
             origin if first in (origin, "the table") else f"{first}, {origin}",
@@ -611,7 +615,10 @@ class TickRun:
         room = limits.python_match_limit()
         news = {rule.rule.head: self._writable_relation(rule.rule.head) for rule in rules}
         for rounds in count(NAIVE_ROUNDS):
-            derived = [(rule.rule, rule.derive_from(news, self._lookup_relation)) for rule in rules]
+            derived = [
+                (rule.rule, rule.derive_from_new_rows(news, self._lookup_relation))
+                for rule in rules
+            ]
             news = {head: Relation(relation.schema) for head, relation in news.items()}
             for rule, rows in derived:
                 relation = self._db[rule.head]
@@ -624,7 +631,7 @@ class TickRun:
                         raise TickFailed(rule.name, (), limits.too_many_rounds(), rule.span)
                     if (room := room - 1) < 0:
                         raise too_many_matches_error(rule)
-                    news[rule.head].insert(relation.rows[relation.schema.key(row)])
+                    news[rule.head].insert(relation.rows[relation.schema.row_key(row)])
                 self._check_budget(rule)
             if not any(news.values()):
                 return
@@ -639,10 +646,10 @@ class TickRun:
             rows = (
                 self._run_with_time_limit(evaluator)
                 if is_timed
-                else evaluator.derive(self._lookup_relation)
+                else evaluator.derive_rows(self._lookup_relation)
             )
             if isinstance(evaluator, LenientRule) and evaluator.failure is not None:
-                self._node.left_out.note(evaluator.failure)
+                self._node.left_out.record_failure(evaluator.failure)
             if rows:
                 yield evaluator.rule, rows
 
@@ -655,7 +662,7 @@ class TickRun:
         for call in overdue.keys() & calls:
             raise overdue[call]
         try:
-            return self._node.stopwatch.run(evaluator.derive, self._lookup_relation)
+            return self._node.stopwatch.run(evaluator.derive_rows, self._lookup_relation)
         except CallOverdue as why:
             failure = TickFailed(rule.name, (), str(why), rule.span)
             overdue |= dict.fromkeys(calls, failure)
@@ -688,7 +695,7 @@ class TickRun:
             relation = replacing.setdefault(head, Relation(schemas[head]))
             self._insert_derived_rows(relation, rows, rule.name, rule.span)
             for row in rows:
-                self._replacers.setdefault((head, relation.schema.key(row)), rule)
+                self._replacers.setdefault((head, relation.schema.row_key(row)), rule)
         for name, relation in replacing.items():
             for row in relation:
                 tables[name].remove_key(row)
@@ -697,7 +704,7 @@ class TickRun:
                 self._insert_derived_rows(tables[rule.head], rows, rule.name, rule.span)
         for name, relation in replacing.items():
             for row in relation:
-                by = self._replacers[name, relation.schema.key(row)]
+                by = self._replacers[name, relation.schema.row_key(row)]
                 self._insert_derived_rows(tables[name], [row], by.name, by.span)
         return tables
 
@@ -720,7 +727,7 @@ class TickRun:
         return {name: part for name, part in parts.items() if part.events or part.view}
 
     def _distinct_rows(self, name: str, *rows: Iterable[Row]) -> tuple[Row, ...]:
-        identity = self._node._schemas[name].identity
+        identity = self._node._schemas[name].row_identity
         return tuple({identity(row): row for group in rows for row in group}.values())
 
     def _needs_another_tick(
@@ -729,14 +736,14 @@ class TickRun:
         """Return whether the next tick would start with different rows than this tick did."""
         if any(self._db[name].rows for name in self._node._waking):
             return True
-        if any(any(difference(tables[name], self._db[name])) for name in tables):
+        if any(any(removed_and_added_rows(tables[name], self._db[name])) for name in tables):
             return True
         # A rule deletes this row, and an event may have inserted it again.  The next tick lacks
         # that event, so it must run to delete the row.
         if any(name in self._stirred and row in tables[name] for name, row in self._deleted):
             return True
         for name in staged.keys() | self._before.staged.keys():
-            identity = self._node._schemas[name].identity
+            identity = self._node._schemas[name].row_identity
             before = self._before.staged.get(name, StagedRows())
             part = staged.get(name, StagedRows())
             had = set(map(identity, before.events + before.view))
@@ -761,7 +768,7 @@ class TickRun:
             self._insert_derived_rows(relation, rows, rule.name, rule.span)
         for name, relation in standing.items():
             before = self._before.standing.get(name, Relation(relation.schema))
-            new = difference(relation, before)[1]
+            new = removed_and_added_rows(relation, before)[1]
             self._insert_derived_rows(
                 leaving.setdefault(name, Relation(relation.schema)), new, name
             )
@@ -792,7 +799,7 @@ class TickRun:
         self, views: dict[str, Relation], before: dict[str, Relation]
     ) -> dict[str, tuple[list[Row], list[Row]]]:
         return {
-            name: difference(view, before.get(name, Relation(view.schema)))
+            name: removed_and_added_rows(view, before.get(name, Relation(view.schema)))
             for name, view in sorted(views.items())
         }
 

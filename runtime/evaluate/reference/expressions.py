@@ -171,7 +171,7 @@ class ExpressionCompiler:
                 )
             case ir.Field(of, place, type_):
                 known = self.may_be_none(of, types)
-                return _apply(self.field(place, type_, known), compile_inner(of))
+                return _apply(self.compile_field_access(place, type_, known), compile_inner(of))
             case ir.Wild():
                 raise TypeError("`_` has no value")
             case _:
@@ -179,12 +179,12 @@ class ExpressionCompiler:
 
     # ------------------------------------------------------------- lattices
 
-    def lattice_of(self, expr: ir.Expr, types: Mapping[str, ir.Type]) -> ir.Lattice | None:
+    def expression_lattice(self, expr: ir.Expr, types: Mapping[str, ir.Type]) -> ir.Lattice | None:
         """Return the lattice of an expression's value, or None if it is plain or unknown."""
-        type_ = self.type(expr, types)
+        type_ = self.expression_type(expr, types)
         return type_ if isinstance(type_, ir.Lattice) else None
 
-    def type(self, expr: ir.Expr, types: Mapping[str, ir.Type]) -> ir.Type:
+    def expression_type(self, expr: ir.Expr, types: Mapping[str, ir.Type]) -> ir.Type:
         """Return the type of an expression; Any if it has none, which only Dedalus allows."""
         try:
             return self._typing.type_of(expr, types)
@@ -193,14 +193,16 @@ class ExpressionCompiler:
 
     def widened_type(self, expr: ir.When, types: Mapping[str, ir.Type]) -> ir.Type | None:
         """Return the type to which `when` converts its value, as from 0 to 0.0; or None."""
-        common = self.type(expr, types)
-        sides = {plain_type(self.type(side, types)) for side in (expr.then, expr.otherwise)}
+        common = self.expression_type(expr, types)
+        sides = {
+            plain_type(self.expression_type(side, types)) for side in (expr.then, expr.otherwise)
+        }
         return None if common == ANY or sides == {plain_type(common)} else common
 
     def _compile_merge(
         self, expr: ir.Expr, left: Compiled, right: Compiled, types: Mapping[str, ir.Type]
     ) -> Compiled:
-        lattice = self.lattice_of(expr, types)
+        lattice = self.expression_lattice(expr, types)
         if lattice is None:
             return _apply(_union, left, right)
         operations = self.values.lattice_operations(lattice)
@@ -219,18 +221,18 @@ class ExpressionCompiler:
         `is_normal` says that the receiver has the normal form of its lattice already.
         """
         name = expr.name
-        lattice = self.lattice_of(expr.receiver, types)
+        lattice = self.expression_lattice(expr.receiver, types)
         if lattice is None:
-            found = plain_methods(plain_type(self.type(expr.receiver, types))).get(name)
+            found = plain_methods(plain_type(self.expression_type(expr.receiver, types))).get(name)
             if found is None:
                 raise BloomishError(
                     f"`{expr_text(expr)}`: a value of type Any has no method `{name}`\n"
                     "  help: give its column a lattice type, there or with `use(...)`"
                 )
-            return self._plain_method(name, found, self.type(expr, types))
+            return self._plain_method(name, found, self.expression_type(expr, types))
         spec = method_of(self.values.declared, lattice, name)
         function = spec.bind(self.values, lattice)
-        result = self.values.conform(self.type(expr, types))
+        result = self.values.conform(self.expression_type(expr, types))
         receive = self.values.conform(lattice)
 
         def method(value: Any, *arguments: Any) -> Any:
@@ -257,7 +259,7 @@ class ExpressionCompiler:
 
     def expand_to_datetime(self, expr: ir.Method, types: Mapping[str, ir.Type]) -> ir.Expr | None:
         """Return `x.to_datetime()` as arithmetic, which the engine computes once for equal `x`."""
-        if expr.name != "to_datetime" or self.lattice_of(expr.receiver, types) is not None:
+        if expr.name != "to_datetime" or self.expression_lattice(expr.receiver, types) is not None:
             return None
         since = ir.Binary("*", ir.Const(scalars.SECOND), expr.receiver)
         return ir.Binary("+", ir.Const(scalars.EPOCH), since)
@@ -267,14 +269,16 @@ class ExpressionCompiler:
 
         The items of such a tuple are then None, too.
         """
-        return self.lattice_of(expr, types) is not None or self.is_optional(expr, types)
+        return self.expression_lattice(expr, types) is not None or self.is_optional(expr, types)
 
     def is_optional(self, expr: ir.Expr, types: Mapping[str, ir.Type]) -> bool:
         """Return whether an expression is a `T | None`, or an item of one."""
         inside = isinstance(expr, ir.Field) and self.is_optional(expr.of, types)
-        return inside or is_optional(self.type(expr, types))
+        return inside or is_optional(self.expression_type(expr, types))
 
-    def field(self, place: int, type_: ir.Type, lattice: bool) -> Callable[[Any], Any]:
+    def compile_field_access(
+        self, place: int, type_: ir.Type, lattice: bool
+    ) -> Callable[[Any], Any]:
         """Return the function that reads an item of a tuple.
 
         With `lattice`, the value may be a bottom, and then the item is one too.
@@ -297,7 +301,7 @@ class ExpressionCompiler:
         return field
 
     def _compile_size(self, of: ir.Expr, inner: Compiled, types: Mapping[str, ir.Type]) -> Compiled:
-        lattice = self.lattice_of(of, types)
+        lattice = self.expression_lattice(of, types)
         if self.is_optional(of, types):
             return _apply(lambda value: None if value is None else _length(value), inner)
         if lattice is None:
@@ -337,11 +341,11 @@ class ExpressionCompiler:
 
 def keyed_hash(seed: int, values: list[Any]) -> bytes:
     """Return 8 bytes that depend only on the seed and the values."""
-    text = (seed & ((1 << 64) - 1)).to_bytes(8, "little") + pack(values)
+    text = (seed & ((1 << 64) - 1)).to_bytes(8, "little") + pack_value(values)
     return blake2b(text, digest_size=8).digest()
 
 
-def pack(value: Any) -> bytes:
+def pack_value(value: Any) -> bytes:
     """Return a value as MessagePack; a set becomes a sorted array."""
     import msgpack  # imported late: a node with the engine hardly ever needs it
 
@@ -518,7 +522,7 @@ def _compare_as_numbers(a: Any, b: Any) -> bool:
     return (type(a), type(b)) in ((int, Decimal), (Decimal, int))
 
 
-def equal(a: Any, b: Any) -> bool:
+def values_equal(a: Any, b: Any) -> bool:
     """Return whether `a == b` in rules: 1 == 1.0, but other kinds are different."""
     if _compare_as_numbers(a, b):
         return bool(a == b)
@@ -550,15 +554,15 @@ _BINARY: dict[str, Callable[[Any, Any], Any]] = {
     "//": _arithmetic_operator("//", operator.floordiv),
     "%": _arithmetic_operator("%", operator.mod),
     "div": _arithmetic_operator("div", _truncating_divide),
-    "==": equal,
-    "!=": lambda a, b: not equal(a, b),
+    "==": values_equal,
+    "!=": lambda a, b: not values_equal(a, b),
     **COMPARISONS,
 }
 
 # ----------------------------------------------------------------- aggregates
 
 
-def aggregate(
+def compute_aggregate(
     name: ir.AggregateName,
     pairs: list[tuple[Any, Any]],
     priority: Callable[[Any], bytes],
@@ -570,7 +574,7 @@ def aggregate(
         case "count":
             return len({order_key(value) for value in values})
         case "collect":
-            return tuple(distinct(values))
+            return tuple(distinct_values(values))
         case "choose":
             return min(values, key=lambda value: (priority(value), order_key(value)))
         case "argmax":
@@ -593,7 +597,7 @@ def aggregate(
             assert_never(name)
 
 
-def distinct(values: list[Any]) -> list[Any]:
+def distinct_values(values: list[Any]) -> list[Any]:
     """Return the different values, sorted."""
     different = {order_key(value): value for value in values}
     return [different[key] for key in sorted(different)]

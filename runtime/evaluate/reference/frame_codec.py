@@ -14,7 +14,7 @@ import msgpack
 from bloomish.ir.scalars import from_extension
 from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, FRAME_VERSION, Refusal, Row
-from bloomish.runtime.evaluate.reference.expressions import pack
+from bloomish.runtime.evaluate.reference.expressions import pack_value
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
 
 
@@ -51,7 +51,7 @@ def encode_frames(node: str, rows: Iterable[tuple[str, Row]], limit: int) -> lis
     A row that is larger than the limit gets a frame of its own.
     """
     packer = msgpack.Packer()
-    start = packer.pack_array_header(3) + pack(FRAME_VERSION) + pack(node)
+    start = packer.pack_array_header(3) + pack_value(FRAME_VERSION) + pack_value(node)
     frames: list[bytes] = []
     channels: dict[str, list[bytes]] = {}
     size = 0
@@ -59,18 +59,18 @@ def encode_frames(node: str, rows: Iterable[tuple[str, Row]], limit: int) -> lis
     def flush() -> None:
         body = [start, packer.pack_map_header(len(channels))]
         for wire, packed in channels.items():
-            body += [pack(wire), packer.pack_array_header(len(packed)), *packed]
+            body += [pack_value(wire), packer.pack_array_header(len(packed)), *packed]
         frames.append(b"".join(body))
 
     # The headers of the map and of each array take at most 5 bytes.
     for wire, row in rows:
-        packed = pack(row)
-        more = len(packed) + (0 if wire in channels else len(pack(wire)) + 5)
+        packed = pack_value(row)
+        more = len(packed) + (0 if wire in channels else len(pack_value(wire)) + 5)
         if channels and size + more > limit:
             flush()
             channels = {}
             size = 0
-            more = len(packed) + len(pack(wire)) + 5
+            more = len(packed) + len(pack_value(wire)) + 5
         if not channels:
             size = len(start) + 5
         channels.setdefault(wire, []).append(packed)

@@ -71,12 +71,12 @@ class CollectionSchema:
                 raise ValueTypeError(f"{self.name}.{column.name}: {misfit}") from None
         return tuple(row)
 
-    def key(self, row: Row) -> Any:
+    def row_key(self, row: Row) -> Any:
         """Return the key of a row: two rows with the same key cannot both be there."""
         key = tuple(row[place] for place in self.key_places)
         return order_key(key) if self._tagged else key
 
-    def identity(self, row: Row) -> Any:
+    def row_identity(self, row: Row) -> Any:
         """Return a value that is equal for equal rows only."""
         return order_key(row) if self._tagged else row
 
@@ -133,15 +133,15 @@ class Relation:
         return list(self._indexes["ordered"])
 
     def rows_by_identity(self) -> dict[Any, Row]:
-        return {self.schema.identity(row): row for row in self.rows.values()}
+        return {self.schema.row_identity(row): row for row in self.rows.values()}
 
     def insert(self, row: Row) -> bool:
         """Add or merge a row, and return whether that changed anything; raise Conflict."""
-        key = self.schema.key(row)
+        key = self.schema.row_key(row)
         there = self.rows.get(key)
         if there is not None:
             merged = self.schema.merge(there, row)
-            if self.schema.identity(merged) == self.schema.identity(there):
+            if self.schema.row_identity(merged) == self.schema.row_identity(there):
                 return False
             row = merged
         self._prepare_for_write()
@@ -149,12 +149,14 @@ class Relation:
         return True
 
     def __contains__(self, row: Row) -> bool:
-        there = self.rows.get(self.schema.key(row))
-        return there is not None and self.schema.identity(there) == self.schema.identity(row)
+        there = self.rows.get(self.schema.row_key(row))
+        return there is not None and self.schema.row_identity(there) == self.schema.row_identity(
+            row
+        )
 
     def remove_key(self, row: Row) -> None:
         """Remove the row that has the key of this one."""
-        key = self.schema.key(row)
+        key = self.schema.row_key(row)
         if key in self.rows:
             self._prepare_for_write()
             del self.rows[key]
@@ -168,7 +170,7 @@ class Relation:
             self._indexes = {}
         self.version = next(_versions)
 
-    def index(
+    def index_by_columns(
         self, places: tuple[int, ...], keys: tuple[Callable[[Any], Any], ...]
     ) -> dict[Any, list[Row]]:
         """Return the rows by their values in `places`, each mapped by its key function."""
@@ -182,7 +184,7 @@ class Relation:
         return index
 
 
-def difference(new: Relation, old: Relation) -> tuple[list[Row], list[Row]]:
+def removed_and_added_rows(new: Relation, old: Relation) -> tuple[list[Row], list[Row]]:
     """Return the rows that were removed and added between `old` and `new`, sorted."""
     if new.version == old.version:
         return [], []

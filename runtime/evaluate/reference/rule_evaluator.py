@@ -31,8 +31,8 @@ from bloomish.runtime.evaluate.reference.expressions import (
     ExpressionCompiler,
     Match,
     ValueTooLarge,
-    aggregate,
-    distinct,
+    compute_aggregate,
+    distinct_values,
     keyed_hash,
 )
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema, Relation
@@ -81,7 +81,7 @@ class RuleEvaluator:
         self._moment = expressions.moment if mentions(rule, *MOMENTARY) else None
         self._last: tuple[object, list[Row]] = None, []
 
-    def derive(self, lookup: Lookup) -> list[Row]:
+    def derive_rows(self, lookup: Lookup) -> list[Row]:
         """Return the head rows of all matches; raise TickFailed.
 
         If nothing that the rule reads has changed, these are the same rows as the last time.
@@ -99,16 +99,16 @@ class RuleEvaluator:
             self.fired |= bool(self._last[1])
         return self._last[1]
 
-    def derive_from(self, news: Mapping[str, Relation], lookup: Lookup) -> list[Row]:
+    def derive_from_new_rows(self, news: Mapping[str, Relation], lookup: Lookup) -> list[Row]:
         """Return the head rows of all matches that use a row of `news`, and perhaps others."""
         drivers = [atom for atom in self._atoms if news.get(atom.collection) and not atom.negated]
         if drivers and (self.aggregates or any(atom.at is not None for atom in drivers)):
-            return self.derive(lookup)
+            return self.derive_rows(lookup)
 
         def driven(driver: ir.Atom, atom: ir.Atom) -> Relation:
             return news[atom.collection] if atom is driver else lookup(atom)
 
-        return [row for driver in drivers for row in self.derive(partial(driven, driver))]
+        return [row for driver in drivers for row in self.derive_rows(partial(driven, driver))]
 
     def _derive(self, lookup: Lookup) -> list[Row]:
         try:
@@ -119,15 +119,15 @@ class RuleEvaluator:
     def _derive_rows(self, lookup: Lookup) -> list[Row]:
         plan = self._quick
         try:
-            matches = plan.matches(lookup)
+            matches = plan.find_matches(lookup)
         except EvaluationFailure:
             if self._deciding is None:
                 self._deciding = self._plan(quick=False)
             plan = self._deciding
-            matches = plan.matches(lookup)
+            matches = plan.find_matches(lookup)
             for match in matches:
                 if match[0] is not None:
-                    raise self.failed(match[0], plan, match) from match[0]
+                    raise self.tick_failure(match[0], plan, match) from match[0]
         if self.aggregates:
             self.aggregated = len(matches)
             return self._aggregate_rows(plan, matches)
@@ -149,7 +149,7 @@ class RuleEvaluator:
                 except EvaluationFailure as failure:
                     if self.rule.head.startswith(SUMS):
                         return NO_NUMBER, None
-                    raise self.failed(failure, plan, match) from failure
+                    raise self.tick_failure(failure, plan, match) from failure
 
             yield guarded
 
@@ -161,7 +161,7 @@ class RuleEvaluator:
         try:
             return self.head.row(values)
         except ValueTypeError as misfit:
-            raise self.failed(EvaluationFailure(str(misfit)), plan, match) from None
+            raise self.tick_failure(EvaluationFailure(str(misfit)), plan, match) from None
 
     def _aggregate_rows(self, plan: BodyPlan, matches: list[Match]) -> list[Row]:
         """Return head rows with aggregates: one per group, or with `index` one per match."""
@@ -204,11 +204,11 @@ class RuleEvaluator:
         if arg.name == "count" and arg.value is None:
             return len(pairs)
         try:
-            return aggregate(arg.name, pairs, priority)
+            return compute_aggregate(arg.name, pairs, priority)
         except EvaluationFailure as failure:
             if self.rule.head.startswith(SUMS):
                 return None
-            raise self.failed(failure, plan, match) from failure
+            raise self.tick_failure(failure, plan, match) from failure
 
     def _rank_functions(self, rows: Sequence[list[Any]]) -> dict[int, Callable[[list[Any]], int]]:
         """For each `index(v, per=g)`, return a function that maps a row to the rank of its `v`.
@@ -226,7 +226,7 @@ class RuleEvaluator:
             order = {
                 group: {
                     order_key(distinct_value): rank
-                    for rank, distinct_value in enumerate(distinct(values))
+                    for rank, distinct_value in enumerate(distinct_values(values))
                 }
                 for group, values in ranked.items()
             }
@@ -240,7 +240,7 @@ class RuleEvaluator:
             ranks[place] = rank
         return ranks
 
-    def failed(self, failure: EvaluationFailure, plan: BodyPlan, match: Match) -> TickFailed:
+    def tick_failure(self, failure: EvaluationFailure, plan: BodyPlan, match: Match) -> TickFailed:
         """Return the failure of the tick, with the body rows of the match."""
         message = str(failure)
         if isinstance(failure, ValueTooLarge):
@@ -259,11 +259,11 @@ class LenientRule(RuleEvaluator):
     failure: TickFailed | None = None
     """The failure for which the rule left out a match in its last run."""
 
-    def derive(self, lookup: Lookup) -> list[Row]:
+    def derive_rows(self, lookup: Lookup) -> list[Row]:
         if not all(lookup(atom).rows for atom in self._atoms if not atom.negated):
             self.failure = None
             self._last = (None, [])
-        return super().derive(lookup)
+        return super().derive_rows(lookup)
 
     def _derive_rows(self, lookup: Lookup) -> list[Row]:
         self.failure = None
@@ -278,7 +278,7 @@ class LenientRule(RuleEvaluator):
             for compiled, arg in zip(plan.head, self.rule.args, strict=True)
             if not isinstance(arg, ir.Aggregate)
         ]
-        for match in plan.matches(lookup):
+        for match in plan.find_matches(lookup):
             if match[0] is None:
                 with suppress(EvaluationFailure):
                     part_key = order_key(tuple(compute(match) for compute in plain))

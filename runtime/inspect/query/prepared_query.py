@@ -228,7 +228,7 @@ class PreparedQuery:
             row: Row = tuple(
                 map(values.conform_value, cells, (column.type for column in collection.columns))
             )
-            if all(test.holds(row) for test in selection.tests):
+            if all(test.accepts_row(row) for test in selection.tests):
                 if left == 0:
                     return
                 yield self._answer_of(collection.columns, [row])

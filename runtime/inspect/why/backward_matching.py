@@ -29,18 +29,18 @@ from bloomish.ir.walk import atoms_of, group_by_columns, mentions, variables_of
 from bloomish.lattices.composed_types import has_any
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.evaluate.reference.body_matching import elements
+from bloomish.runtime.evaluate.reference.body_matching import distinct_element_rows
 from bloomish.runtime.evaluate.reference.expressions import (
     Compiled,
     EvaluationFailure,
     ExpressionCompiler,
     FailedValue,
     TickEnvironment,
-    aggregate,
-    distinct,
-    equal,
+    compute_aggregate,
+    distinct_values,
     keyed_hash,
     truth_value,
+    values_equal,
 )
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
 from bloomish.runtime.inspect.why.row_patterns import (
@@ -425,7 +425,7 @@ class RuleMatcher:
             return 0 if narrow or event or not args else 1
         name, value = as_assignment(literal, known) or ("", ir.Wild())
         if name in later:  # `==` treats 1 and 1.0 as equal, but a column does not
-            type_ = self.rules.expressions.type(value, self.variable_types)
+            type_ = self.rules.expressions.expression_type(value, self.variable_types)
             return 0 if type_ == self.variable_types.get(name) and not has_any(type_) else 2
         return 0
 
@@ -441,7 +441,9 @@ class RuleMatcher:
                 yield from self._match_condition(state, literal, match)
                 return
             if isinstance(literal, ir.Each):
-                rows = elements(self.value(state, literal.source, match), len(literal.items))
+                rows = distinct_element_rows(
+                    self.value(state, literal.source, match), len(literal.items)
+                )
                 pattern: Pattern = (OPEN,) * len(literal.items)
             else:
                 pattern = self.row_pattern(state, literal.collection, literal.args, match)
@@ -491,7 +493,7 @@ class RuleMatcher:
                 compared.append((place, arg))
         for place, arg in compared:
             if isinstance(literal, ir.Each):
-                agree = equal if isinstance(arg, ir.Const) else is_same_value
+                agree = values_equal if isinstance(arg, ir.Const) else is_same_value
                 value = self.value(state, arg, more)
             else:
                 agree = is_same_value
@@ -548,7 +550,7 @@ class RuleMatcher:
         return {
             place: len(group)
             if arg.value is None
-            else aggregate(
+            else compute_aggregate(
                 arg.name,
                 [values[place] for values in group],
                 lambda value: keyed_hash(self.rules.moment.seed, [*named, value]),
@@ -565,7 +567,7 @@ class RuleMatcher:
                 continue
             ranks[place] = {}
             sizes: dict[Hashable, int] = {}
-            for pair in distinct([values[place] for values in rows]):
+            for pair in distinct_values([values[place] for values in rows]):
                 ranks[place][pattern_key(pair)] = rank = sizes.get(order_key(pair[1]), 0)
                 sizes[order_key(pair[1])] = rank + 1
         return ranks

@@ -137,9 +137,9 @@ class CellWrites:
         """Replace the journal by the cells of its net changes, and of some `more` commits."""
         journal, self._journal = self._journal, []
         long = LongValues()
-        net = NetChanges(self._tables, find := cache(long.find))
+        net = NetChanges(self._tables, find := cache(long.find_by_serial))
         for joined in (*journal, *more):
-            net.add(long.take(joined))
+            net.add(long.consume_definitions(joined))
         changes = unpack_changes(b"".join(net.parts()), find)
         # One key may occur twice, with different references to a long value.  So delete first.
         for name, (removed, _) in changes:

@@ -57,7 +57,7 @@ def service_status(evaluator: Evaluator, running: Mapping[str, int] | None = Non
         "scheduled": dict(_timer_and_task_statuses(evaluator, running or {}, still_due, errors)),
         "failing": {
             name: _due_rule_failure(failure)
-            for name, failure in evaluator.left_out.recent().items()
+            for name, failure in evaluator.left_out.current_failures().items()
         },
         "rights": rights,
         "commits": commits,

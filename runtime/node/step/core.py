@@ -515,7 +515,7 @@ class Core:
         )
         self.dropped_rows.after_retry(recovery.skipped_commands)
         if recovery.skipped is not None:
-            self.evaluator.left_out.note(recovery.skipped)
+            self.evaluator.left_out.record_failure(recovery.skipped)
         return recovery
 
     def _send_before_commit(self, done: Series) -> None:

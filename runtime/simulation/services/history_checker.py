@@ -330,7 +330,7 @@ class _LogReplay:
                         continue
                     *_, old, new, _ = feed_row
                     pair = [None if row is None else schema.row(row) for row in (old, new)]  # type: ignore[arg-type]
-                    key = schema.key(next(filter(None, pair)))
+                    key = schema.row_key(next(filter(None, pair)))
                     found.setdefault(key, []).append(order_key(tuple(pair)))
                 wanted: dict[object, list[object]] = {}
                 for before, after in pairwise(state.tables[name].rows for state in states):

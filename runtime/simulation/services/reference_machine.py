@@ -398,18 +398,18 @@ class Machine:
             table = tables[name]
             schema = self.schemas[name]
             for row in old:
-                if order_key(state.tables[name].rows.get(schema.key(row))) == order_key(row):
+                if order_key(state.tables[name].rows.get(schema.row_key(row))) == order_key(row):
                     table.remove_key(row)
                 else:
                     reasons.append(CHANGED + name)
             for row in new:
                 if name in self._counters and abs(counter_amount(row)) > COUNTER_LIMIT:
                     raise ValueTypeError(f"the counter {name} would go beyond 2**62")
-                if order_key(table.rows.get(schema.key(row), row)) == order_key(row):
+                if order_key(table.rows.get(schema.row_key(row), row)) == order_key(row):
                     table.insert(row)
                 else:
                     reasons.append(name)
-            writes |= {(name, schema.key(row)): (row, KeyWrites()) for row in (*old, *new)}
+            writes |= {(name, schema.row_key(row)): (row, KeyWrites()) for row in (*old, *new)}
         if reasons:
             return CallOutcome("refused", state, reason=min(reasons))
         return self._check_invariants(state, MachineState(tables), writes, call.time)
@@ -447,7 +447,7 @@ class Machine:
         for row in rows:
             if rule.op == "<-" and rule.name not in self._blind and row not in table:
                 continue
-            where = (table.schema.name, table.schema.key(row))
+            where = (table.schema.name, table.schema.row_key(row))
             _, wanted = writes.setdefault(where, (row, KeyWrites()))
             wanted.add_write(rule, table.schema.name, row)
 
@@ -618,7 +618,7 @@ class _StateEvaluation:
             if isinstance(literal, ir.Atom):
                 self.relation(literal.collection)
         self._machine.moment.now = self._time
-        rows = rule.derive(lambda atom: self.relation(atom.collection))
+        rows = rule.derive_rows(lambda atom: self.relation(atom.collection))
         self.may_fail |= isinstance(rule, LenientRule) and rule.failure is not None
         return rows
 

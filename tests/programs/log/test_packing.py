@@ -20,7 +20,7 @@ from bloomish.programs.log.packing import (
 )
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.evaluate.reference.expressions import pack
+from bloomish.runtime.evaluate.reference.expressions import pack_value
 from tests.programs import test_multipaxos_scripts as five
 from tests.programs.log.test_replicated_scripts import FIRST, REPLICAS, A, B, C, elect
 from tests.programs.planted import Bug, found, planted
@@ -63,7 +63,7 @@ def derived(which, given, value, read):
 
 
 def sent(value):
-    return msgpack.unpackb(pack(value), use_list=False)
+    return msgpack.unpackb(pack_value(value), use_list=False)
 
 
 @given(values)
@@ -149,7 +149,7 @@ def test_a_new_leader_gets_votes_that_are_too_large_for_one_message():
     for first, kind in enumerate(("vote_page", "vote_page", "promise"), 1):
         assert said["accept"] == [] and (five.B, ballot, five.A, first) in said["prepare"]
         ((name, (row,)),) = acceptor.hears("prepare", (ballot, five.A, first)).items()
-        assert name == kind and len(pack(row)) < FRAME_MAXIMUM
+        assert name == kind and len(pack_value(row)) < FRAME_MAXIMUM
         said = leader.hears(kind, row[1:])
     assert five.proposed(said, ballot) == large
     assert leader.keeps("vote_pages_end", "promises") == []

@@ -19,7 +19,7 @@ from bloomish.ir.migrations import PAST, service_rules_digest
 from bloomish.ir.order import order_key
 from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluate.evaluator import parts_of
+from bloomish.runtime.evaluate.evaluator import split_table_rows
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.store import rollback_hiding
 from bloomish.runtime.store.lazy_rows import convert_from_memory
@@ -142,7 +142,7 @@ def switched(old, new, tables, path, which, chance, happened):
         following.load(rows)
         following.tick()
         free()
-    for one in (one for some in rows.values() for _, one in parts_of(some) if one):
+    for one in (one for some in rows.values() for _, one in split_table_rows(some) if one):
         happened[bool(one.collection), bool(one.revealing), bool(one.hiding)] += 1
     with closing(Store(path, "shop-0", new, VALUES)) as store:
         return {name: following.contents(name) for name in durable_tables(new)}, store.tables()

@@ -155,7 +155,10 @@ class Twin:
         long, path = LongValues(), self.store.path.with_suffix(".1.journal")
         found = [*read_journal(path, self.first_commit)]
         assert found[-1][0] == read_marker(self.store.marker_path)
-        return [unpack_changes(long.take(content), long.find) for _, content in found]
+        return [
+            unpack_changes(long.consume_definitions(content), long.find_by_serial)
+            for _, content in found
+        ]
 
 
 class NativeTwin(Twin):
