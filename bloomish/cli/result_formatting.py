@@ -18,7 +18,7 @@ from bloomish.cli.terminal_escaping import write_data
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import pluralize
 from bloomish.ir.json_documents import DOCUMENT, JSON
-from bloomish.runtime.input.cell_parsing import holds_json, is_ambiguous, may_be_empty
+from bloomish.runtime.input.cell_parsing import depends_on_decimal_mark, holds_json, may_be_empty
 from bloomish.runtime.input.postgresql_writer import postgresql_text
 from bloomish.runtime.inspect.query.prepared_query import QueryResult
 
@@ -181,7 +181,7 @@ def _round_trip_cell_writer(column: ir.Column) -> Callable[[Any], Any]:
 
 
 def _exact_cell(cell: Any) -> Any:
-    if isinstance(cell, Decimal) and is_ambiguous(text := _cell_text(cell)):
+    if isinstance(cell, Decimal) and depends_on_decimal_mark(text := _cell_text(cell)):
         return f"{text}0"  # a reader might take 1.234 for 1234
     if isinstance(cell, dict) and [*cell] == ["bytes"]:
         return f"\\x{cell['bytes']}"

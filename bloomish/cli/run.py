@@ -549,7 +549,7 @@ class _ClusterRun:
                 for name in names:
                     nodes[name] = nodes.get(name) or await cluster.connect(name)
                     await nodes[name].insert(collection, [row])
-                    ends.record(name, collection, [row])
+                    ends.record_inserted_rows(name, collection, [row])
                     roles.add(self.declared.role_of_node(name).name)
                 self.output.count_inserted(
                     CollectionTarget(collection, tuple(names), every_node=True), 1

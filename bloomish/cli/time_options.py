@@ -6,14 +6,14 @@ from datetime import tzinfo
 
 import click
 
-from bloomish.runtime.input.time_parsing import UNITS, zone_named
+from bloomish.runtime.input.time_parsing import UNITS, parse_time_zone
 
 
 def _parse_time_zone(
     context: click.Context, option: click.Parameter, name: str | None
 ) -> tzinfo | None:
     try:
-        return None if name is None else zone_named(name)
+        return None if name is None else parse_time_zone(name)
     except ValueError as fault:
         raise click.BadParameter(str(fault)) from None
 

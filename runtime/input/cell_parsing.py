@@ -83,7 +83,9 @@ class NumberParser:
 
     def learn_decimal_mark(self, cell: str) -> None:
         """Note the decimal mark of a cell, if it is the first that shows one."""
-        if (not self._mark or self._is_guess) and len(readings := _possible_values(cell)) == 1:
+        if (not self._mark or self._is_guess) and len(
+            readings := _values_by_decimal_mark(cell)
+        ) == 1:
             if self._mark in ("", *readings):
                 (self._mark,) = readings
                 self._example = cell
@@ -91,14 +93,18 @@ class NumberParser:
     @property
     def _is_guess(self) -> bool:
         """Whether the decimal mark was only guessed, from an ambiguous float such as `1.234`."""
-        return bool(self._separator) and "." in self._example and is_ambiguous(self._example)
+        return (
+            bool(self._separator)
+            and "." in self._example
+            and depends_on_decimal_mark(self._example)
+        )
 
     def parse_int(self, cell: str) -> int:
         """Return a cell as an int, or raise ValueError."""
         try:
             return int(cell)
         except ValueError:
-            number = self._read(cell, "an int")
+            number = self._parse_decimal(cell, "an int")
         if number != number.to_integral_value() or number.adjusted() > 18:
             raise ValueError(f"{truncated_repr(cell)} is not an int")
         if number.adjusted() > 10 and int(number.as_tuple().exponent) > 0:
@@ -117,16 +123,16 @@ class NumberParser:
                 return float(cell)
             except ValueError:
                 pass
-        return float(self._read(cell, "a float"))
+        return float(self._parse_decimal(cell, "a float"))
 
     def parse_decimal(self, cell: str) -> Decimal:
         """Return a cell as a Decimal, or raise ValueError."""
         if self._mark == "." and _PLAIN_NUMBER.fullmatch(cell) and not self._is_guess:
             return Decimal(cell)
-        return self._read(cell, "a Decimal")
+        return self._parse_decimal(cell, "a Decimal")
 
-    def _read(self, cell: str, kind: str) -> Decimal:
-        readings = _possible_values(cell)
+    def _parse_decimal(self, cell: str, kind: str) -> Decimal:
+        readings = _values_by_decimal_mark(cell)
         if not readings:
             raise ValueError(f"{truncated_repr(cell)} is not {kind}")
         if "." not in cell and "," not in cell and len(readings) == 2:
@@ -162,7 +168,7 @@ class NumberParser:
         return "." in cell and self._separator != ";"
 
 
-def _possible_values(cell: str) -> dict[str, Decimal]:
+def _values_by_decimal_mark(cell: str) -> dict[str, Decimal]:
     """Return the value of a cell for each decimal mark with which it is a valid number."""
     if len(cell) > 400 or not all(
         character.isdecimal() or not character.isdigit() for character in cell
@@ -217,9 +223,9 @@ def may_be_empty(column: ir.Column) -> bool:
 
 
 @lru_cache(16)
-def is_ambiguous(cell: str) -> bool:
+def depends_on_decimal_mark(cell: str) -> bool:
     """Return whether the value of a cell depends on the decimal mark, as that of `1,234` does."""
-    return len({*_possible_values(cell).values()}) > 1
+    return len({*_values_by_decimal_mark(cell).values()}) > 1
 
 
 def holds_numbers(column: ir.Column) -> bool:
@@ -388,7 +394,7 @@ def _json_to_scalar(value: object, name: str) -> object:
     if name == "float" and isinstance(value, str):
         return INFINITIES.get(value, value)
     if name == "int" and isinstance(value, float):
-        return _int_if_whole(value)
+        return _int_if_integral(value)
     if scalar := BY_NAME.get(name):
         if isinstance(value, str):
             return scalar.read(value)
@@ -425,7 +431,7 @@ def _warn_of_object() -> None:
     )
 
 
-def _int_if_whole(value: float) -> object:
+def _int_if_integral(value: float) -> object:
     """Return `1.0` as an int.  From 2**53 on, keep the float, because it may have lost digits."""
     number = Decimal(getattr(value, "digits", None) or value)
     is_int = abs(value) < 2**53 and number == number.to_integral_value()

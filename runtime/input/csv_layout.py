@@ -63,7 +63,7 @@ class ColumnNames:
             )
         return {name: exact[name] or similar.pop(normalize_name(name), []) for name in self.names}
 
-    def count_matches(self, cells: Sequence[str]) -> int:
+    def count_named_columns(self, cells: Sequence[str]) -> int:
         """Return how many columns the cells name."""
         return sum(map(bool, self.header_positions(cells).values()))
 
@@ -73,7 +73,7 @@ class ColumnNames:
             found or name in self._optional for name, found in self.header_positions(cells).items()
         )
 
-    def order(self, cells: Sequence[str]) -> tuple[list[int], list[str]]:
+    def match_header(self, cells: Sequence[str]) -> tuple[list[int], list[str]]:
         """Return the position of each column in a header, and the header cells that name none.
 
         Raise ValueError if a required column is missing, or if a column is named twice.
@@ -134,7 +134,7 @@ def find_layout(head: Sequence[Line], form: str, names: ColumnNames, fits: Fits)
         for dialect in dialects
     }
     named = [
-        (names.count_matches(record.value), record, dialect)
+        (names.count_named_columns(record.value), record, dialect)
         for dialect, records in tables.items()
         for record in records
     ]
@@ -171,7 +171,7 @@ def _is_data_row(
     if not fits(cells, dialect):
         return False
     numbers = any(not any(map(str.isalpha, cell)) for cell in cells if cell)
-    return numbers or not names.telling or 2 * names.count_matches(cells) < len(names.names)
+    return numbers or not names.telling or 2 * names.count_named_columns(cells) < len(names.names)
 
 
 def _headerless_dialect(

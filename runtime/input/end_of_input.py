@@ -39,7 +39,7 @@ class EndInput:
     watermark: DeclaredWatermark | None = None
     """If the input is a watermark, its only key is the column with the time."""
 
-    def row(self, part: Row) -> Row | None:
+    def end_row(self, part: Row) -> Row | None:
         """Return the row that ends a part, or None if some column's value cannot be made up."""
         values = dict(zip((column.name for column in self.key), part, strict=True))
         row = []
@@ -53,7 +53,7 @@ class EndInput:
         return tuple(row)
 
     @property
-    def types(self) -> tuple[ir.Type, ...]:
+    def key_types(self) -> tuple[ir.Type, ...]:
         """The types of the key columns."""
         return tuple(column.type for column in self.key)
 
@@ -111,7 +111,9 @@ class EndOfInput:
             if collection.kind == "input"
         }
 
-    def record(self, node: str, collection: str, rows: Iterable[Sequence[object]]) -> None:
+    def record_inserted_rows(
+        self, node: str, collection: str, rows: Iterable[Sequence[object]]
+    ) -> None:
         """Record rows that are inserted into an input of a node."""
         columns = self._columns.get((node, collection))
         if columns is None:
@@ -127,7 +129,7 @@ class EndOfInput:
                     self.latest |= {end.watermark.type: max(times)} if times else {}
             elif all(column.name in columns for column in end.key):
                 places = [columns.index(column.name) for column in end.key]
-                parts = self.parts.setdefault(end.types, {})
+                parts = self.parts.setdefault(end.key_types, {})
                 for row in rows:
                     part = tuple(row[place] for place in places)
                     parts.setdefault(order_key(part), part)
@@ -140,12 +142,12 @@ class EndOfInput:
                 name = end.collection.name
                 if (node, name) in self.ended:
                     continue
-                known = self.parts.get(end.types, {})
+                known = self.parts.get(end.key_types, {})
                 parts: list[Row] = [known[key] for key in sorted(known)] if end.key else [()]
                 if end.watermark is not None:
                     latest = self.latest.get(end.watermark.type)
                     parts = [] if latest is None else [(time_after_all_windows(latest),)]
-                rows = tuple(row for row in map(end.row, parts) if row is not None)
+                rows = tuple(row for row in map(end.end_row, parts) if row is not None)
                 if rows:
                     result.append((node, name, rows))
         return result

@@ -120,12 +120,14 @@ def _is_header(reader: RowReader, cells: Sequence[str]) -> tuple[bool, str]:
     if {*cells} <= {*reader.names.names} and reader.names.has_required_columns(cells):
         reader.note(1, "this line is read as a header; if it is a row, add `--no-header`")
         return True, ""
-    return False, "if it is a header, add `--header`" * bool(reader.names.count_matches(cells))
+    return False, "if it is a header, add `--header`" * bool(
+        reader.names.count_named_columns(cells)
+    )
 
 
 def _header_positions(reader: RowReader, names: Sequence[str]) -> Sequence[int]:
     """Return the position of each column in a header."""
-    order, extra = reader.names.order(names)
+    order, extra = reader.names.match_header(names)
     if extra:
         reader.note(1, f"these columns are ignored: {format_names(extra)}")
     return order
@@ -136,7 +138,7 @@ def _default_value(column: ir.Column, cell: object) -> object:
 
 
 def _unescape(cell: str) -> str | None:
-    def meant(found: re.Match[str]) -> str:
+    def decode_escape(found: re.Match[str]) -> str:
         if found[3] is not None:
             return _CONTROLS.get(found[3], found[3])
         code = int(found[1], 8) if found[1] else int(found[2], 16)
@@ -144,7 +146,7 @@ def _unescape(cell: str) -> str | None:
             raise ValueError(f"{found[0]} is a byte and no character: `COPY` does not write it")
         return chr(code)
 
-    return None if cell == "\\N" else _ESCAPE.sub(meant, cell)
+    return None if cell == "\\N" else _ESCAPE.sub(decode_escape, cell)
 
 
 def _split_csv_cells(text: str) -> Cells:
@@ -192,12 +194,12 @@ def _parser_for_type(type_: ir.Type, times: TimeParser) -> Callable[[Any], objec
         }
         parse = own.get(getattr(type_, "name", "")) or partial(_parse_json_cell, type_, times)
 
-    def parsed(cell: Any) -> object:
+    def parse_cell(cell: Any) -> object:
         if isinstance(cell, list) and kind not in ("list", "tuple"):
             raise ValueError("the array has too many dimensions")
         return None if cell is None else parse(cell)
 
-    return parsed
+    return parse_cell
 
 
 def _parse_sequence(

@@ -61,7 +61,7 @@ class CsvDialect:
     quotes_mark_text: bool = False
     """Whether `""` is the empty text, as in PostgreSQL.  If not, it is an empty cell."""
 
-    def batches(self, lines: Iterator[Line], size: int) -> Iterator[CellGrid | list[Record]]:
+    def read_batches(self, lines: Iterator[Line], size: int) -> Iterator[CellGrid | list[Record]]:
         """Yield the records of about `size` lines at a time, as a `CellGrid` if possible."""
         while batch := [*islice(lines, size)]:
             yield self._split_unquoted(batch) or _as_grid([*self.records(batch, lines)])

@@ -145,11 +145,11 @@ class RowReader:
         With `report`, pass the error of a line to that function instead, and skip the line.  An
         empty string in `lines` is a signal that the next line may take long to arrive.
         """
-        for batch in self.batches(lines, form, report):
+        for batch in self.read_batches(lines, form, report):
             for self.line, row in zip(*batch, strict=True):
                 yield row
 
-    def batches(
+    def read_batches(
         self,
         lines: Iterable[str],
         form: Format = "",
@@ -181,7 +181,7 @@ class RowReader:
         """Yield the rows of a file, which may be compressed with gzip."""
         form = format_of(path)
         with open_maybe_gzipped(path) as stream:
-            yield from self.batches(text_lines(stream, path, is_table=form == "csv"), form)
+            yield from self.read_batches(text_lines(stream, path, is_table=form == "csv"), form)
 
     def bad_row_error(self, line: int, what: object) -> BadRow:
         """Return the error for a line."""
@@ -289,7 +289,7 @@ class RowReader:
         values = list(data.values())
         if len(data) == len(names) and all(name in data for name in names):
             return [data[name] for name in names]
-        order, extra = self.names.order(list(data))
+        order, extra = self.names.match_header(list(data))
         if extra:
             self.note(
                 line, f"{self._name} has no such column, so it is ignored: {format_names(extra)}"
@@ -341,7 +341,7 @@ class _TableReader:
                     self._numbers.learn_decimal_mark(record.value[self._order[at]])
         if not reader.for_table:
             yield from self._parse_row_by_row(records, layout)
-        for batch in dialect.batches(rest, BATCH):
+        for batch in dialect.read_batches(rest, BATCH):
             if not isinstance(batch, CellGrid):
                 yield from self._parse_row_by_row(batch, layout)
             elif rows := self._parse_by_columns(batch.columns):
@@ -439,7 +439,7 @@ class _TableReader:
     def _read_header(self, record: Record) -> None:
         cells = record.value
         try:
-            self._order, extra = self._reader.names.order(cells)
+            self._order, extra = self._reader.names.match_header(cells)
         except ValueError as fault:
             fix = "name each column once in the first line; if this line is a row, add a header"
             raise self._reader.bad_row_error(
@@ -464,7 +464,7 @@ class _TableReader:
             return False
         if normalize_name(cells[self._order[0]]) not in names.folded:
             return False
-        return names.count_matches(cells) >= sum(place != ABSENT for place in self._order)
+        return names.count_named_columns(cells) >= sum(place != ABSENT for place in self._order)
 
     def parse_row(self, cells: Sequence[str]) -> Row:
         """Return the row of a line's cells, or raise ValueError."""

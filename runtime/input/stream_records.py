@@ -77,7 +77,7 @@ class RecordReader:
                 layout = find_layout([(1, header)], "", reader.names, lambda cells, dialect: False)
                 self._dialect = replace(layout.dialect, quotes_mark_text=not header.startswith('"'))
                 cells = next(self._dialect.records([(1, header)])).value or []
-                self._order = reader.names.order(cells)[0]
+                self._order = reader.names.match_header(cells)[0]
                 self._width = len(cells)
             except ValueError as fault:
                 raise BloomishError(

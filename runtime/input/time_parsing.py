@@ -42,7 +42,7 @@ _FORMS = [
 ]
 
 
-def zone_named(name: str) -> tzinfo:
+def parse_time_zone(name: str) -> tzinfo:
     """Return the zone for `UTC`, `+01:00` or `Europe/Berlin`.  Raise ValueError."""
     if name.upper() in ("Z", "UT", "UTC", "GMT"):
         return UTC
@@ -147,7 +147,7 @@ def _parse_zone(found: re.Match[str]) -> tzinfo | None:
     if not (name := found["zone"]):
         return None
     if "mail" in found.re.groupindex and name.upper() in _OF_MAIL:
-        return zone_named(str(_OF_MAIL[name.upper()]))
+        return parse_time_zone(str(_OF_MAIL[name.upper()]))
     if offset := re.fullmatch(rf"({_OFFSET}|Z)(\s*[(\[].*|\s+[A-Z]+)", name, re.ASCII):
-        return zone_named(offset[1])
-    return zone_named(name)
+        return parse_time_zone(offset[1])
+    return parse_time_zone(name)

@@ -53,7 +53,7 @@ class HeldRow(NamedTuple):
     """How many later rows have stayed behind it."""
 
     @property
-    def suspicion(self) -> str:
+    def implausibility_reason(self) -> str:
         """Why the row is implausible, if it is."""
         return f"{pluralize(self.behind, 'later row')} stayed far behind its time"
 
@@ -107,7 +107,7 @@ class OutlierFilter:
             else:
                 self.held.append(held_row)
 
-    def end(self) -> Iterator[tuple[HeldRow, bool]]:
+    def decide_held_rows(self) -> Iterator[tuple[HeldRow, bool]]:
         """Decide the held rows, because no more come.  One passes unless a later row was behind."""
         waiting, self.held = self.held, []
         yield from ((held_row, not held_row.behind) for held_row in waiting)

@@ -209,7 +209,7 @@ async def run_feed(
                 for name in names:
                     shares.setdefault((name, selection.collection), []).append(row)
         for (name, collection), rows in shares.items():
-            ends.record(name, collection, rows)
+            ends.record_inserted_rows(name, collection, rows)
         await insert_rows(shares, nodes, report)
 
     async for batch in _read_batches(option, report):

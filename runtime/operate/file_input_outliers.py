@@ -38,12 +38,14 @@ class InputOutlierFilter:
 
     def end(self) -> Sorted:
         """Return the rows that are still held at the end of the file input."""
-        return _split_by_plausibility(self._jumps.end())
+        return _split_by_plausibility(self._jumps.decide_held_rows())
 
 
 def _split_by_plausibility(decided: Iterable[tuple[HeldRow, bool]]) -> Sorted:
     rows = [*decided]
     passing = [held_row.item for held_row, is_plausible in rows if is_plausible]
     return passing, [
-        (held_row.item, held_row.suspicion) for held_row, is_plausible in rows if not is_plausible
+        (held_row.item, held_row.implausibility_reason)
+        for held_row, is_plausible in rows
+        if not is_plausible
     ]

@@ -114,7 +114,7 @@ class InputWatermarks:
                 continue
             time = min(marks)
             if (watermark.sent is None or time > watermark.sent) and (
-                row := watermark.end.row((time,))
+                row := watermark.end.end_row((time,))
             ):
                 watermark.sent = time
                 rows = {(node, watermark.end.collection.name): [row] for node in watermark.nodes}

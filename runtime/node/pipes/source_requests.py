@@ -254,7 +254,7 @@ class SourceRequests:
                 mark = _watermark(own, end.watermark.type)
                 passed = self._watermark_time(end)
                 part = (mark,) if mark is not None and (passed is None or mark > passed) else None
-            if part is not None and (row := end.row(part)):
+            if part is not None and (row := end.end_row(part)):
                 yield end.collection.name, [row]
 
     # -- requests

@@ -226,7 +226,9 @@ class RecordAdmission:
 
     def end(self, state: Partition, batch: SourceBatch) -> Partition:
         """End a partition, and decide its held rows."""
-        return self._decide_held_rows(state, OutlierFilter.end, batch)._replace(has_ended=True)
+        return self._decide_held_rows(state, OutlierFilter.decide_held_rows, batch)._replace(
+            has_ended=True
+        )
 
     def unpack_held_row(self, item: Sequence[Any]) -> tuple[SourceInput, Row, str]:
         """Return the input, the row and the place of a held row."""
@@ -315,7 +317,9 @@ class RecordAdmission:
             time = held_row.time
             input, row, place = self.unpack_held_row(held_row.item)
             if not is_plausible:
-                self._reject(input, batch, state, row, place, "implausible", held_row.suspicion)
+                self._reject(
+                    input, batch, state, row, place, "implausible", held_row.implausibility_reason
+                )
             elif input.change_key:
                 tracker.advance(time)
                 self._pass_change(input, batch, state, row, place, tracker.newest)

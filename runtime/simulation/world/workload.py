@@ -151,7 +151,7 @@ def _watermark_inserts(
     for member in cluster.members:
         for end in end_inputs(member.program):
             for moment in islice(moments, each if end.watermark else 0):
-                if row := end.row((times.watermark_time(end.types[0], moment),)):
+                if row := end.end_row((times.watermark_time(end.key_types[0], moment),)):
                     yield Insert(moment, member.node, end.collection.name, (row,))
 
 
@@ -161,7 +161,7 @@ def end_of_input_inserts(
     """Return the inserts that tell the nodes that no more input follows: see `end_of_input`."""
     ends = EndOfInput({member.node: member.program for member in cluster.members})
     for insert in inserts:
-        ends.record(insert.node, insert.collection, insert.rows)
+        ends.record_inserted_rows(insert.node, insert.collection, insert.rows)
     return [
         Insert(time, node, collection, (row,))
         for node, collection, rows in ends.rows(cluster.nodes)

@@ -55,7 +55,7 @@ def workload(cluster, rng):
                 row = tuple(_value(x.type, rng, numbers, cluster, _is_typed(c)) for x in c.columns)
                 inserts.append((member.node, c.name, [row]))
     for insert in inserts:
-        ends.record(*insert)
+        ends.record_inserted_rows(*insert)
     return inserts, ends.rows(cluster.nodes)
 
 

@@ -14,12 +14,12 @@ from bloomish.cli.restore import _parse_until
 from bloomish.lattices.values import Values
 from bloomish.notation.columns import column_type
 from bloomish.runtime.input.row_reader import RowReader
-from bloomish.runtime.input.time_parsing import TimeParser, zone_named
+from bloomish.runtime.input.time_parsing import TimeParser, parse_time_zone
 from tests.runtime.inspect.query.test_casts import SERVICE
 from tests.runtime.operate.edits.sites import site_of
 
 MOMENT = datetime(2030, 1, 31, 10, 0, 10, tzinfo=UTC)
-BERLIN = TimeParser(zone_named("Europe/Berlin"))
+BERLIN = TimeParser(parse_time_zone("Europe/Berlin"))
 
 
 def read(text, form, times, for_table=False):
@@ -47,8 +47,8 @@ def read(text, form, times, for_table=False):
         ("2030-01-31 11:00:10", BERLIN),
         ("2030-01-31 10:00:10Z", BERLIN),
         ("Thu Jan 31 11:00:10 2030", BERLIN),
-        ("2030-01-31 12:00:10 AM", TimeParser(zone_named("-10"))),
-        ("2030-01-31 7:00:10 pm", TimeParser(zone_named("+09:00"))),
+        ("2030-01-31 12:00:10 AM", TimeParser(parse_time_zone("-10"))),
+        ("2030-01-31 7:00:10 pm", TimeParser(parse_time_zone("+09:00"))),
         (1896084010, TimeParser(unit="s")),
         (1896084010.0, TimeParser(unit="s")),
         ("1896084010000", TimeParser(unit="ms")),

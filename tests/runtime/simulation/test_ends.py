@@ -89,9 +89,9 @@ def lasts(inserts: Sequence[Insert]) -> list[tuple[str, str, Row]]:
 def test_the_inputs_that_end() -> None:
     (ending,) = end_inputs(Shop.ir)
     assert ending.collection.name == "finished"
-    assert ending.row(("a",)) == ("a", "", True, 0, 0.0)
+    assert ending.end_row(("a",)) == ("a", "", True, 0, 0.0)
     (ending,) = end_inputs(Closing.ir)
-    assert ending.row(()) is None
+    assert ending.end_row(()) is None
 
 
 def test_every_partition_ends_at_every_node() -> None:
@@ -112,9 +112,9 @@ def test_every_partition_ends_at_every_node() -> None:
 
 def test_who_ends_by_himself_is_not_ended() -> None:
     ends = EndOfInput({"shop-0": Shop.ir, "shop-1": Shop.ir})
-    ends.record("shop-0", "do", [("a", 1), ("b", 1), ("a", 2)])
-    ends.record("shop-0", "look", [(7,)])
-    ends.record("shop-1", "finished", [("c", "tired", True, 0, 0.0)])
+    ends.record_inserted_rows("shop-0", "do", [("a", 1), ("b", 1), ("a", 2)])
+    ends.record_inserted_rows("shop-0", "look", [(7,)])
+    ends.record_inserted_rows("shop-1", "finished", [("c", "tired", True, 0, 0.0)])
     rows = tuple((session, "", True, 0, 0.0) for session in "ab")
     assert ends.rows(["shop-0", "shop-1"]) == [("shop-0", "finished", rows)]
 
