@@ -134,12 +134,12 @@ class SourceRules:
         self.cycles: dict[str, frozenset[str]] = {}
         """For each recursive collection: the collections that are mutually recursive with it."""
         for group in map(frozenset, compute_strata(program)):
-            rules = (matcher.rule for name in group for matcher in self.writers(name, "<="))
+            rules = (matcher.rule for name in group for matcher in self.writing_rules(name, "<="))
             if any(atom.collection in group for rule in rules for atom in atoms_of(rule)):
                 self.cycles |= dict.fromkeys(group, group)
 
     @cached_property
-    def protocols(self) -> dict[str, str]:
+    def protocol_collections(self) -> dict[str, str]:
         """The collections that only the rules of an embedded protocol write, each with its path."""
         paths = sorted({guard.scope for guard in self.program.guards} - {""}, reverse=True)
         inner = {
@@ -154,7 +154,7 @@ class SourceRules:
         counter = rule.head.removesuffix(".add")
         return counter if counter in self.counters else rule.head
 
-    def writers(self, name: str, *operators: ir.Operator) -> list[RuleMatcher]:
+    def writing_rules(self, name: str, *operators: ir.Operator) -> list[RuleMatcher]:
         """Return the rules that change a collection with one of these operators."""
         return [matcher for matcher in self._writers.get(name, ()) if matcher.rule.op in operators]
 
@@ -262,7 +262,7 @@ class RuleMatcher:
 
     def foreign_protocol_of_atom(self, atom: ir.Atom) -> str:
         """Return the path of the protocol that the atom reads, if the rule is outside of it."""
-        protocols = self.rules.protocols
+        protocols = self.rules.protocol_collections
         return "" if self.rule.head in protocols else protocols.get(atom.collection, "")
 
     def value(self, state: AtomReader, expr: ir.Expr, match: Match) -> Any:
@@ -355,7 +355,7 @@ class RuleMatcher:
 
     # ---------------------------------------------------------------- the body
 
-    def matches(
+    def extend_matches(
         self,
         state: AtomReader,
         start: Match | None,
@@ -505,7 +505,7 @@ class RuleMatcher:
 
     # ---------------------------------------------------------------- the head
 
-    def derive(self, state: AtomReader, matches: Iterable[Match]) -> Iterator[DerivedRow]:
+    def derive_rows(self, state: AtomReader, matches: Iterable[Match]) -> Iterator[DerivedRow]:
         """Yield the row of each match or, with aggregates, the row of each group."""
         groups: dict[Hashable, list[tuple[Match, list[Any]]]] = {}
         for match in matches:

@@ -90,7 +90,9 @@ class CallState(DerivableState):
             Derivation(self, matcher, *derived)
             for matcher in self.own
             if matcher.rule.op != "<="
-            for derived in matcher.derive(self, matcher.matches(self, matcher.empty_match()))
+            for derived in matcher.derive_rows(
+                self, matcher.extend_matches(self, matcher.empty_match())
+            )
         ]
 
     def answer_rows(self) -> Iterable[Row]:
@@ -102,8 +104,10 @@ class CallState(DerivableState):
             )  # a question may need only a few
         derived = (
             row
-            for matcher in self.rules.writers(name, "<=")
-            for row, _ in matcher.derive(self, matcher.matches(self, matcher.empty_match()))
+            for matcher in self.rules.writing_rules(name, "<=")
+            for row, _ in matcher.derive_rows(
+                self, matcher.extend_matches(self, matcher.empty_match())
+            )
         )
         facts = (
             row
@@ -131,9 +135,12 @@ class CallState(DerivableState):
                 if row := self.first_row(table, (*pattern[:place], key, *pattern[place + 1 :])):
                     return CallRejection(f"refused: {REPEATED}", [Fact(self, table, row)])
         name = part_name(self.name, REFUSE)
-        for matcher in self.rules.writers(name, "<="):
+        for matcher in self.rules.writing_rules(name, "<="):
             rows = [
-                row for row, _ in matcher.derive(self, matcher.matches(self, matcher.empty_match()))
+                row
+                for row, _ in matcher.derive_rows(
+                    self, matcher.extend_matches(self, matcher.empty_match())
+                )
             ]
             if failed := self._failure_verdict():
                 return failed
@@ -148,7 +155,12 @@ class CallState(DerivableState):
                 if matcher.rule.head in self._keyed:
                     self._check_keys(matcher.rule.head)  # this derives all rows, too
                 else:
-                    deque(matcher.derive(self, matcher.matches(self, matcher.empty_match())), 0)
+                    deque(
+                        matcher.derive_rows(
+                            self, matcher.extend_matches(self, matcher.empty_match())
+                        ),
+                        0,
+                    )
         if failed := self._failure_verdict():
             return failed
         if after.conflicts:
@@ -174,10 +186,10 @@ class CallState(DerivableState):
         self._unchecked.remove(name)
         held = Relation(self.rules.schemas[name], (row for row, _ in self.stated_facts(name)))
         with self.budget.limited_to(EFFORT):
-            for matcher in self.rules.writers(name, "<="):
+            for matcher in self.rules.writing_rules(name, "<="):
                 try:
-                    for row, _ in matcher.derive(
-                        self, matcher.matches(self, matcher.empty_match())
+                    for row, _ in matcher.derive_rows(
+                        self, matcher.extend_matches(self, matcher.empty_match())
                     ):
                         held.insert(row)
                 except KeyConflict as conflict:
@@ -195,7 +207,7 @@ class CallState(DerivableState):
     def state_when_added(self, name: str, row: Row) -> DerivableState:
         return self.base.state_when_added(name, row) if self._is_stored(name) else self
 
-    def origin(self, name: str, row: Row) -> str:
+    def describe_origin(self, name: str, row: Row) -> str:
         return self.caller if name == self.name else "the id of the call"
 
     def candidate_writers(
@@ -264,7 +276,7 @@ class StateAfterCall(DerivableState):
             rule = matcher.rule
             if rule.op == "<-" and (body := blind_delete_body(service, rule)) is not None:
                 fetch = {place for place, literal in enumerate(rule.body) if literal not in body}
-                for match in matcher.matches(call, matcher.empty_match(), without=fetch):
+                for match in matcher.extend_matches(call, matcher.empty_match(), without=fetch):
                     key = matcher.row_pattern(call, rule.head, rule.args, match)
                     if call.first_row(rule.head, key) is None:
                         yield Derivation(call, matcher, key, ())
@@ -308,7 +320,7 @@ class StateAfterCall(DerivableState):
             else:
                 patterns += (
                     pattern
-                    for matcher in self.rules.writers(name, "<=")
+                    for matcher in self.rules.writing_rules(name, "<=")
                     for pattern in self._affected_heads(matcher)
                 )
             self._touched[name] = list(
@@ -337,7 +349,7 @@ class StateAfterCall(DerivableState):
                     yield known
                     continue
                 for state in (self, self._call):
-                    for match in matcher.matches(state, start):
+                    for match in matcher.extend_matches(state, start):
                         yield matcher.row_pattern(state, rule.head, head, match)
 
     def state_when_added(self, name: str, row: Row) -> DerivableState:
@@ -347,11 +359,11 @@ class StateAfterCall(DerivableState):
     def previous_state(self, name: str) -> DerivableState | None:
         return self._call if self._changed.has(name) else None
 
-    def writers(self, name: str, row: Row) -> Iterable[Writer]:
+    def possible_writers(self, name: str, row: Row) -> Iterable[Writer]:
         if not self._changed.has(name):
-            return super().writers(name, row)
+            return super().possible_writers(name, row)
         return [
             (self._call, matcher)
-            for matcher in self.rules.writers(name, "<+", "<+-")
+            for matcher in self.rules.writing_rules(name, "<+", "<+-")
             if matcher in self._call.own
         ]

@@ -78,7 +78,7 @@ def deciding_match(way: Derivation) -> Match | None:
         return None
     if not whole:
         matches = list(
-            islice(matcher.matches(state, matcher.bind_head(row, exactly=True)), MATCHES)
+            islice(matcher.extend_matches(state, matcher.bind_head(row, exactly=True)), MATCHES)
         )
     winners = [
         match
@@ -183,23 +183,23 @@ def _all_derivations(fact: Fact) -> Iterator[Derivation]:
     )
     # A view with a single rule gets all its rows from that rule, so its aggregates need not be
     # recomputed.
-    sure = rules.kind(name) != "table" and len(rules.writers(name, "<=", "<+", "<~")) == 1
+    sure = rules.kind(name) != "table" and len(rules.writing_rules(name, "<=", "<+", "<~")) == 1
     chains = any(
         getattr(type_, "name", "") in ("Max", "Min") for type_ in rules.schemas[name].types
     )
     exactness_choices = (True, False) if chains else (False,)
     for exactly in exactness_choices:
-        for there, matcher in state.writers(name, row):
+        for there, matcher in state.possible_writers(name, row):
             names = {arg.name for arg in matcher.aggregates.values()}
             start = matcher.bind_head(row, exactly=True) if exactly else matcher.bind_head(wanted)
             if exactly and names:
                 continue
-            matches = matcher.matches(there, start)
+            matches = matcher.extend_matches(there, start)
             if sure and names and "index" not in names and matcher.names_its_group:
                 if some := list(islice(matches, MATCHES + 1)):
                     yield Derivation(there, matcher, row, some[:MATCHES], len(some) <= MATCHES)
                 continue
-            for derived in matcher.derive(there, matches):
+            for derived in matcher.derive_rows(there, matches):
                 if matches_pattern(derived.row, wanted):
                     yield Derivation(there, matcher, *derived)
 

@@ -73,7 +73,7 @@ class RowExplainer:
                     for stated_row, span in fact.state.stated_facts(name)
                     if matches_pattern(stated_row, key)
                 ]
-                step.note = "a fact" if stated else fact.state.origin(name, row)
+                step.note = "a fact" if stated else fact.state.describe_origin(name, row)
                 declared = state.rules.schemas[name].collection
                 step.span = stated[0] if stated else declared.span
         return self._steps[fact.key]
@@ -222,7 +222,9 @@ class RowExplainer:
                 wanted = tuple(
                     value if place in key else OPEN for place, value in enumerate(loss.row)
                 )
-                derived = matcher.derive(state, matcher.matches(state, matcher.bind_head(wanted)))
+                derived = matcher.derive_rows(
+                    state, matcher.extend_matches(state, matcher.bind_head(wanted))
+                )
                 for found in islice(
                     (
                         derivation

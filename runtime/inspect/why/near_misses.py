@@ -111,11 +111,13 @@ def _attempt_derivation(
     attempt = DerivationAttempt(state, assumed)
     places = bound_columns(pattern)
     with state.budget.limited_to(EFFORT):
-        matches = matcher.matches(state, start, attempt.record_failed_match, frozenset(assumed))
+        matches = matcher.extend_matches(
+            state, start, attempt.record_failed_match, frozenset(assumed)
+        )
         if assumed:
             attempt.match = next(matches, None)
         if not assumed:
-            for derived in matcher.derive(state, matches):
+            for derived in matcher.derive_rows(state, matches):
                 agreement = sum(
                     is_same_value(derived.row[place], pattern[place]) for place in places
                 )

@@ -120,7 +120,7 @@ class IndexedRows:
         self.all = tuple(rows)
         self._indexes: dict[tuple[int, ...], dict[Hashable, list[Row]]] = {}
 
-    def matching(self, pattern: Pattern) -> Sequence[Row]:
+    def matching_rows(self, pattern: Pattern) -> Sequence[Row]:
         """Return the rows that match a pattern."""
         places = bound_columns(pattern)
         if not (places and self.all):
@@ -179,7 +179,7 @@ class FetchingSource:
             rows = self._select(name, {}, SMALL + 1)
             self._small[name] = IndexedRows(rows) if len(rows) <= SMALL else None
         if (small := self._small[name]) is not None:
-            return small.matching(pattern)
+            return small.matching_rows(pattern)
         found = LazyResults(lambda: self._fetch_pages(name, pattern))
         return self._found.setdefault((name, pattern_key(pattern)), found)
 

@@ -50,7 +50,7 @@ class RunStates:
                 self.nodes[record.node].add(record)
 
     @cached_property
-    def arrivals(self) -> dict[str, TickState]:
+    def tick_by_frame(self) -> dict[str, TickState]:
         """For the id of each frame that arrived, the tick that took it."""
         ticks = (tick for node in self.nodes.values() for tick in reversed(node.ticks))
         return {frame.id: tick for tick in ticks for frame in tick.record.receives}
@@ -136,7 +136,7 @@ class Timeline:
         Those of deduplicated channels have the receiver of a row in a first column.
         """
         rules = self.rules.program.rules
-        protocols = self.rules.protocols
+        protocols = self.rules.protocol_collections
         read = {
             atom.collection for rule in rules if rule.head in protocols for atom in atoms_of(rule)
         }
@@ -182,7 +182,7 @@ class _TableHistory:
             self._ticks.append(tick.index)
             self._versions.append(IndexedRows(held.values()))
 
-    def rows_at(self, index: int) -> IndexedRows:
+    def rows_at_tick(self, index: int) -> IndexedRows:
         """Return the rows at a tick."""
         return self._versions[bisect_right(self._ticks, index) - 1]
 
@@ -214,7 +214,7 @@ class _RecordedTickSource:
                 cure="ask about an earlier tick with --tick, or ask a running node",
             )
         if name not in self._rows:
-            held = timeline.table_history(name).rows_at(self._index)
+            held = timeline.table_history(name).rows_at_tick(self._index)
             wire = "" if name in timeline.taken_channels else timeline.wires.get(name, "")
             frames = (frame.rows for frame in record.receives)
             parts = [
@@ -224,7 +224,7 @@ class _RecordedTickSource:
             rows = timeline.decode_rows(name, (row for part in parts for row in part))
             merged = timeline.rules.merge_rows(name, (*held.all, *rows)) if rows else None
             self._rows[name] = held if merged is None else IndexedRows(merged.values())
-        return self._rows[name].matching(pattern)
+        return self._rows[name].matching_rows(pattern)
 
 
 class TickState(DerivableState):
@@ -259,7 +259,7 @@ class TickState(DerivableState):
         return self.timeline.ticks[self.index - 1] if kept and self.index else None
 
     def staged_rows(self, name: str) -> Sequence[Row]:
-        rules = self.rules.writers(name, "<+")
+        rules = self.rules.writing_rules(name, "<+")
         timeline = self.timeline
         if self.starts or not rules:
             return ()
@@ -274,33 +274,35 @@ class TickState(DerivableState):
                 self._staged[name] = [
                     row
                     for matcher in rules
-                    for row, _ in matcher.derive(last, matcher.matches(last, matcher.empty_match()))
+                    for row, _ in matcher.derive_rows(
+                        last, matcher.extend_matches(last, matcher.empty_match())
+                    )
                 ]
             finally:
                 timeline.depth = depth
         return self._staged[name]
 
     def state_when_added(self, name: str, row: Row) -> DerivableState:
-        if not self._persists(name):
+        if not self._is_persistent(name):
             return self
         change = self.timeline.table_history(name).last_change(row, self.index)
         return self if change is None else self.timeline.ticks[change[0]]
 
-    def _persists(self, name: str) -> bool:
+    def _is_persistent(self, name: str) -> bool:
         """Return whether a collection keeps its rows across ticks, and the trace records them."""
-        keeps = any(map(_is_persistence_rule, self.rules.writers(name, "<+")))
+        keeps = any(map(_is_persistence_rule, self.rules.writing_rules(name, "<+")))
         return self.rules.kind(name) == "table" or (keeps and self.source.has(name))
 
-    def writers(self, name: str, row: Row) -> Iterator[Writer]:
+    def possible_writers(self, name: str, row: Row) -> Iterator[Writer]:
         if name in self.timeline.wires:
-            yield from self._senders(name, row)
+            yield from self._sending_ticks(name, row)
             return
         last = self.previous_state(name) if self.starts else self.timeline.ticks[self.index - 1]
         if last is not None:
-            yield from ((last, matcher) for matcher in self.rules.writers(name, "<+", "<+-"))
-        yield from super().writers(name, row)
+            yield from ((last, matcher) for matcher in self.rules.writing_rules(name, "<+", "<+-"))
+        yield from super().possible_writers(name, row)
 
-    def _senders(self, name: str, row: Row) -> Iterator[Writer]:
+    def _sending_ticks(self, name: str, row: Row) -> Iterator[Writer]:
         """Yield the ticks that sent a row, the latest first.  Later ones may be resends."""
         timeline = self.timeline
         wire = self.timeline.wires[name]
@@ -340,14 +342,14 @@ class TickState(DerivableState):
                                 (tick, name, found_row) for found_row in tick.rows(name, pattern)
                             )
 
-    def origin(self, name: str, row: Row) -> str:
+    def describe_origin(self, name: str, row: Row) -> str:
         kind = self.rules.kind(name)
         if kind in SOURCES:
             if kind == "channel" and name not in self.record.inserts:
                 return "received; the trace does not show the rule that sent it"
             return "the timer fired" if kind == "periodic" else "inserted by a client"
         if kind == "roster":
-            return super().origin(name, row)
+            return super().describe_origin(name, row)
         if self.starts and self.rules.schemas[name].collection.durable:
             return "read from the disk"
         return "no rule derives it; has the program changed since the run?"
@@ -367,30 +369,30 @@ class TickState(DerivableState):
                 if sender_ticks:
                     yield matcher, sender_ticks
             return
-        keeps = any(map(_is_persistence_rule, self.rules.writers(name, "<+")))
+        keeps = any(map(_is_persistence_rule, self.rules.writing_rules(name, "<+")))
         if keeps or self.rules.kind(name) == "table":
             states = ticks[: self.index + 1]
-        yield from ((matcher, states) for matcher in self.rules.writers(name, "<="))
+        yield from ((matcher, states) for matcher in self.rules.writing_rules(name, "<="))
         earlier = [
             state.timeline.ticks[state.index - 1]
             for state in states
             if isinstance(state, TickState) and state.index
         ]
         if earlier:
-            for matcher in self.rules.writers(name, "<+", "<+-"):
+            for matcher in self.rules.writing_rules(name, "<+", "<+-"):
                 if not _is_persistence_rule(matcher):
                     yield matcher, earlier
 
     def lost_rows(self, name: str, pattern: Pattern) -> Iterator[LostRow]:
         timeline = self.timeline
         kind = self.rules.kind(name)
-        if self._persists(name):
+        if self._is_persistent(name):
             for row, went in self.removed_rows(name, pattern):
                 if went.starts:
                     yield LostRow(row, f"lost in the restart before {went.label}")
                 else:
                     last = timeline.ticks[went.index - 1]
-                    rules = self.rules.writers(name, "<-", "<+-")
+                    rules = self.rules.writing_rules(name, "<-", "<+-")
                     yield LostRow(
                         row, f"gone since {went.label}", [(last, matcher) for matcher in rules]
                     )
@@ -415,7 +417,7 @@ class TickState(DerivableState):
         wire = self.timeline.wires[name]
         for node in history.nodes.values():
             for tick, frame, to, rows in node.sent:
-                arrival = history.arrivals.get(frame)
+                arrival = history.tick_by_frame.get(frame)
                 if to != self.node or tick.record.time > self.record.time:
                     continue
                 if arrival is not None and arrival.index <= self.index:
@@ -439,4 +441,4 @@ def _is_persistence_rule(matcher: RuleMatcher) -> bool:
 def _sending_rules(node: Timeline, wire: str) -> list[RuleMatcher]:
     """Return the rules with which a node sends on a channel."""
     names = (name for name, its_wire in node.wires.items() if its_wire == wire)
-    return [matcher for name in names for matcher in node.rules.writers(name, "<~")]
+    return [matcher for name in names for matcher in node.rules.writing_rules(name, "<~")]

@@ -134,7 +134,7 @@ class ServiceTick(DerivableState):
         return calls
 
     def _writers(self, name: str, *operators: Any) -> list[Writer]:
-        rules = self.rules.writers(name, *operators)
+        rules = self.rules.writing_rules(name, *operators)
         return [
             (call, matcher)
             for call in self.calls
@@ -153,11 +153,15 @@ class ServiceTick(DerivableState):
         index = self.recorded.index
         return self.replica.ticks[index - 1] if index and self.source.has(name) else None
 
-    def writers(self, name: str, row: Row) -> Iterable[Writer]:
+    def possible_writers(self, name: str, row: Row) -> Iterable[Writer]:
         before = self.previous_state(name)
-        return super().writers(name, row) if before is None else before._writers(name, "<+", "<+-")
+        return (
+            super().possible_writers(name, row)
+            if before is None
+            else before._writers(name, "<+", "<+-")
+        )
 
-    def origin(self, name: str, row: Row) -> str:
+    def describe_origin(self, name: str, row: Row) -> str:
         if self.recorded.starts:
             return "read from the disk"
         before = self.previous_state(name)
@@ -185,7 +189,7 @@ class ServiceTick(DerivableState):
             yield from super().candidate_writers(name, states)
             return
         ran = [call for state in self.replica.ticks[: self.recorded.index] for call in state.calls]
-        for matcher in self.rules.writers(name, "<+", "<+-"):
+        for matcher in self.rules.writing_rules(name, "<+", "<+-"):
             yield matcher, [call for call in ran if matcher in call.own] or [self]
 
     def lost_rows(self, name: str, pattern: Pattern) -> Iterator[LostRow]:

@@ -126,8 +126,10 @@ class DerivableState:
         yield from (
             row for row in (*rows, *self.staged_rows(name)) if matches_pattern(row, pattern)
         )
-        for matcher in self.rules.writers(name, "<="):
-            derived = matcher.derive(self, matcher.matches(self, matcher.bind_head(pattern)))
+        for matcher in self.rules.writing_rules(name, "<="):
+            derived = matcher.derive_rows(
+                self, matcher.extend_matches(self, matcher.bind_head(pattern))
+            )
             yield from (row for row, _ in derived if matches_pattern(row, pattern))
 
     # ---------------------------------------------------------------- overridden by recorded states
@@ -148,11 +150,11 @@ class DerivableState:
         """Return the earlier state from which a table has carried over its rows, if any."""
         return None
 
-    def writers(self, name: str, row: Row) -> Iterable[Writer]:
+    def possible_writers(self, name: str, row: Row) -> Iterable[Writer]:
         """Return the rules that may have put a row here."""
-        return [(self, matcher) for matcher in self.rules.writers(name, "<=")]
+        return [(self, matcher) for matcher in self.rules.writing_rules(name, "<=")]
 
-    def origin(self, name: str, row: Row) -> str:
+    def describe_origin(self, name: str, row: Row) -> str:
         """Say where a row comes from, if no rule explains it."""
         kind = self.rules.kind(name)
         if kind == "roster":
@@ -168,7 +170,9 @@ class DerivableState:
 
         `states` are those in which the row is wanted.  This state is the last of them.
         """
-        return [(matcher, states) for matcher in self.rules.writers(name, "<=", "<+", "<+-", "<~")]
+        return [
+            (matcher, states) for matcher in self.rules.writing_rules(name, "<=", "<+", "<+-", "<~")
+        ]
 
     def submitted_commands(self, row: Row) -> Iterator[tuple[DerivableState, str, Row]]:
         """Yield the rows by which nodes submitted the command in `row` to a protocol."""
@@ -230,5 +234,5 @@ class InMemorySource:
     def rows(self, name: str, pattern: Pattern) -> Iterable[Row]:
         """Return the rows that match a pattern."""
         if name in self._given or self._source is None:
-            return self._given[name].matching(pattern)
+            return self._given[name].matching_rows(pattern)
         return self._source.rows(name, pattern)

@@ -52,7 +52,7 @@ def _new_rows(
         for state, tick in zip(states, run.history.nodes[node].ticks, strict=True):
             rules = state.rules
             for name, rows in (*tick.record.added.items(), *tick.record.events.items()):
-                if name in rules.schemas and name not in rules.protocols:
+                if name in rules.schemas and name not in rules.protocol_collections:
                     is_harmless = rules.kind(name) != "invariant"
                     yield from (
                         (is_harmless, tick.record.time, state, tick, name, row) for row in rows
