@@ -3,8 +3,8 @@
 The way of a row from one node to another:
 
 1. `network/inbound.py` receives a frame of rows and checks who has sent it.
-2. `TickLoop.rows_arrived` in `node/step/tick_loop.py` lets the evaluator check each row against its
-   channel, and keeps the valid rows for the next tick.
+2. `TickLoop.on_rows_arrived` in `node/step/tick_loop.py` lets the evaluator check each row against
+   its channel, and keeps the valid rows for the next tick.
 3. `Core.tick` in `node/step/core.py` runs the rules, and says what must be on disk.
    `TickLoop.step` lets `node/step/commit_pipeline.py` commit that to `store/store.py`.
 4. After that, `network/outbound.py` sends rows to other nodes, and `node/clients/requests.py`

@@ -68,7 +68,7 @@ def _node_names(cluster: str) -> Sequence[str]:
 
 def _check_expiry(folder: Path, names: Sequence[str]) -> None:
     """Raise BloomishError if a certificate has expired, and warn if one expires soon."""
-    known = (Credentials.of(folder, name).days_left() for name in names)
+    known = (Credentials.from_folder(folder, name).days_left() for name in names)
     days = min((expiry for expiry in known if expiry is not None), default=inf)
     if days <= 0:
         raise BloomishError(f"{folder}: {expiry_warning(days)}", cure=RENEW)

@@ -314,7 +314,7 @@ def _check_files(
     if tls is not None:
         try:
             for name in (*declared.nodes, "client"):
-                Credentials.of(tls, name)
+                Credentials.from_folder(tls, name)
         except CredentialsMissing as fault:
             raise BadOption(str(fault)) from fault
     if data is not None and Path(data).exists() and not Path(data).is_dir():

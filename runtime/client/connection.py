@@ -13,7 +13,7 @@ from bloomish.runtime.network.framing import (
     MalformedMessage,
     MessageKind,
     hello_message,
-    unpack,
+    unpack_message,
 )
 from bloomish.runtime.network.tls import certificate_name_error
 
@@ -122,7 +122,7 @@ class NodeConnection(FramedConnection):
         if body and not (body := self._receiver.complete_fast_path_calls(body)):
             return
         try:
-            message = unpack(body)
+            message = unpack_message(body)
             kind = message[0]
             if kind == _REPLY:
                 self._receiver.on_reply(*message[1:])

@@ -166,7 +166,7 @@ class Dialer:
             host, port = parse_host_port(address) if directory is None else directory.find(address)
             credentials = self._tls
             if credentials is not None and not isinstance(credentials, Credentials):
-                credentials = Credentials.of(credentials, "client")
+                credentials = Credentials.from_folder(credentials, "client")
             tls = (
                 None
                 if credentials is None

@@ -87,19 +87,19 @@ class ClientConnection(Protocol):
 class LoopCallbacks(Protocol):
     """The callbacks through which connections report to the loop of their node."""
 
-    def rows_arrived(self, sender: str, incarnation: int, number: int, body: bytes) -> None:
+    def on_rows_arrived(self, sender: str, incarnation: int, number: int, body: bytes) -> None:
         """Handle a frame of rows, or an answer to durable rows.
 
         Its size and sender have been checked, its content has not.
         """
 
-    def batch_arrived(self) -> None:
+    def on_read_finished(self) -> None:
         """Finish one read from the socket, after all its frames have been passed on."""
 
     def resend_to(self, peer: str) -> None:
         """Send again what a peer may have lost, because its last connection broke."""
 
-    def frames_dropped(self, peer: str, first: int, count: int) -> None:
+    def on_frames_dropped(self, peer: str, first: int, count: int) -> None:
         """Handle the loss of `count` queued frames to a peer, starting with number `first`."""
 
 

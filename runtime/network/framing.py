@@ -136,7 +136,7 @@ def unpack_value(packed: bytes, strict: bool = True) -> Any:
         raise MalformedMessage(f"not MessagePack: {fault}") from fault
 
 
-def unpack(body: bytes, strict: bool = True) -> tuple[Any, ...]:
+def unpack_message(body: bytes, strict: bool = True) -> tuple[Any, ...]:
     """Unpack the message in the body of a frame, as `unpack_value` does."""
     message = unpack_value(body, strict)
     if not isinstance(message, tuple) or not message or type(message[0]) is not int:
@@ -181,7 +181,7 @@ def frame_of_rows(sender: str, packed: bytes) -> bytes:
 
 def rows_in_frame(body: bytes) -> dict[str, tuple[tuple[object, ...], ...]]:
     """Return the rows of a frame between nodes, without checking them against a program."""
-    message = unpack(body)
+    message = unpack_message(body)
     if message[0] == MessageKind.COMMITTED:
         return {}
     if message[0] == MessageKind.KEPT and len(message) == 5 and isinstance(message[4], bytes):
@@ -342,7 +342,7 @@ class FramedConnection(asyncio.BufferedProtocol):
         checksum = CHECKSUM.pack(self._crc32(body))
         return b"".join((LENGTH.pack(len(body) + CHECKSUM.size), body, checksum))
 
-    def works(self) -> bool:
+    def can_send(self) -> bool:
         """Return whether the connection can still send. asyncio itself reports failures late."""
         return self.open and not (
             self.transport.is_closing() or self._socket_transport.is_closing()
@@ -351,7 +351,7 @@ class FramedConnection(asyncio.BufferedProtocol):
     def send(self, body: bytes) -> None:
         """Write one frame, or drop it if the connection is closed or has failed."""
         if not self.gathers:
-            if self.works():
+            if self.can_send():
                 self.write(body)
             return
         if not self._gathered:
@@ -375,7 +375,7 @@ class FramedConnection(asyncio.BufferedProtocol):
     def send_all(self, bodies: Sequence[bytes]) -> None:
         """Write several frames now."""
         if len(bodies) == 1 and not self._gathered:
-            if self.works():
+            if self.can_send():
                 self.write(bodies[0])
             return
         if not self.has_checksums:
@@ -391,7 +391,7 @@ class FramedConnection(asyncio.BufferedProtocol):
 
         Gathering pays, because a system call costs as much as handling a frame.
         """
-        if self._gathered and self.works():
+        if self._gathered and self.can_send():
             self.transport.write(b"".join(self._gathered))
         self._gathered.clear()
         self._gathered_bytes = 0
@@ -412,7 +412,7 @@ class FramedConnection(asyncio.BufferedProtocol):
 
     def is_quiet(self) -> bool:
         """Return whether the connection works, and no bytes wait in either direction."""
-        if self.holds or self._gathered or self._start != self._end or not self.works():
+        if self.holds or self._gathered or self._start != self._end or not self.can_send():
             return False
         if self.records is not None and not self.records.is_quiet:
             return False
@@ -425,7 +425,7 @@ class FramedConnection(asyncio.BufferedProtocol):
         protocol = getattr(self.transport, "_ssl_protocol", None)
         return None if protocol is None else TlsRecords(protocol)
 
-    def write_rest(self, data: bytes) -> None:
+    def write_unsent_bytes(self, data: bytes) -> None:
         """Write bytes that the socket has not taken.  They are encrypted already."""
         self._socket_transport.write(data)
 

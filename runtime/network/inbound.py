@@ -6,8 +6,8 @@ rows only in its own name.  A connection that breaks these rules is closed, coun
 logged; the node and its other connections go on.
 
 A frame of rows takes this way: `frame_received` -> `_handle_rows` ->
-`TickLoop.rows_arrived`, where the evaluator checks each row against its channel.  After the
-last frame of a read, `batch_done` -> `TickLoop.batch_arrived` starts the tick.
+`TickLoop.on_rows_arrived`, where the evaluator checks each row against its channel.  After the
+last frame of a read, `batch_done` -> `TickLoop.on_read_finished` starts the tick.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from bloomish.runtime.network.framing import (
     MessageKind,
     keep_freed_memory,
     pack,
-    unpack,
+    unpack_message,
 )
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.tls import certificate_name_error
@@ -181,7 +181,7 @@ class InboundConnection(FramedConnection):
             return
         try:
             # Be lenient with clients, so that a wrong value fails only its own request.
-            message = unpack(body, not self.is_client)
+            message = unpack_message(body, not self.is_client)
             self._heard = True
             if self.peer:
                 self._handle_peer_message(message, body)
@@ -251,10 +251,12 @@ class InboundConnection(FramedConnection):
     def _handle_rows(self, body: bytes) -> None:
         position = self._position
         assert position is not None
-        self.context.loop.rows_arrived(self.peer, position.incarnation, position.position + 1, body)
-        self.has_received(1, len(body))
+        self.context.loop.on_rows_arrived(
+            self.peer, position.incarnation, position.position + 1, body
+        )
+        self.note_received_frames(1, len(body))
 
-    def has_received(self, frames: int, size: int) -> None:
+    def note_received_frames(self, frames: int, size: int) -> None:
         """Note that the node has taken frames of rows, and acknowledge them from time to time."""
         assert self._position is not None
         self._position.position += frames
@@ -266,7 +268,7 @@ class InboundConnection(FramedConnection):
 
     def batch_done(self) -> None:
         """Tell the node that it can take the rows of this read."""
-        self.context.loop.batch_arrived()
+        self.context.loop.on_read_finished()
 
     def _acknowledge(self) -> None:
         assert self._position is not None
@@ -479,7 +481,7 @@ class InboundConnection(FramedConnection):
             self.send_all([body])
         else:
             super().send(body)
-            self.has_sent(len(body) + 4)
+            self.note_sent_bytes(len(body) + 4)
 
     def send_all(self, bodies: Sequence[bytes]) -> None:
         """Write several frames."""
@@ -491,9 +493,9 @@ class InboundConnection(FramedConnection):
     def _write_all(self, bodies: Sequence[bytes], initial_bytes: int) -> None:
         self.initial_bytes = max(self.initial_bytes, initial_bytes)
         super().send_all(bodies)
-        self.has_sent(sum(map(len, bodies)) + 4 * len(bodies))
+        self.note_sent_bytes(sum(map(len, bodies)) + 4 * len(bodies))
 
-    def has_sent(self, size: int) -> None:
+    def note_sent_bytes(self, size: int) -> None:
         """Count written bytes, and disconnect a client that leaves too many of them unread."""
         self._sent += size
         if self.is_client and self.open:

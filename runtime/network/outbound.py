@@ -29,7 +29,7 @@ from bloomish.runtime.network.framing import (
     count_rows,
     hello_message,
     pack,
-    unpack,
+    unpack_message,
 )
 from bloomish.runtime.network.native_tls import load_tls_contexts
 from bloomish.runtime.network.node_directory import UnknownNode
@@ -108,7 +108,7 @@ class OutboundConnection(FramedConnection):
         context = self.outbound.context
         peer = self.outbound.peer
         try:
-            message = unpack(body)
+            message = unpack_message(body)
             kind = message[0]
             if kind == MessageKind.ACK and self.welcome.done():
                 self.outbound.on_ack(int(message[1]))
@@ -208,7 +208,7 @@ class Outbound:
     # -- sending
 
     @property
-    def free_connection(self) -> OutboundConnection | None:
+    def writable_connection(self) -> OutboundConnection | None:
         """The connection, if it can take the next frame now."""
         connection = self._connection
         return (
@@ -216,7 +216,7 @@ class Outbound:
             if connection is not None
             and not self.queue
             and connection.writable
-            and connection.works()
+            and connection.can_send()
             else None
         )
 
@@ -227,7 +227,7 @@ class Outbound:
 
     def send(self, body: bytes) -> None:
         """Write a frame at once if possible, or queue it."""
-        if (connection := self.free_connection) is not None:
+        if (connection := self.writable_connection) is not None:
             self.record_written((body,))
             connection.write(body)
             return
@@ -242,7 +242,7 @@ class Outbound:
 
     def send_all(self, bodies: Sequence[bytes]) -> None:
         """Write some frames with one system call if possible, or queue them."""
-        if (connection := self.free_connection) is not None:
+        if (connection := self.writable_connection) is not None:
             self.record_written(bodies)
             connection.send_all(bodies)
         else:
@@ -252,7 +252,9 @@ class Outbound:
     def write_queue(self) -> None:
         """Write queued frames for as long as the connection accepts them."""
         connection = self._connection
-        while connection is not None and self.queue and connection.writable and connection.works():
+        while (
+            connection is not None and self.queue and connection.writable and connection.can_send()
+        ):
             body = self.queue.popleft()
             self.queued_bytes -= len(body)
             self.unacknowledged.append(body)
@@ -503,7 +505,7 @@ class Outbound:
             self.queued_bytes -= len(body)
             rows += count_rows(body)
         self.context.counters.rows_lost += rows
-        self.context.loop.frames_dropped(self.peer, first, frames)
+        self.context.loop.on_frames_dropped(self.peer, first, frames)
         return rows
 
     def _keep_alive(self, connection: OutboundConnection) -> None:

@@ -32,7 +32,7 @@ class Credentials:
     key: str
 
     @staticmethod
-    def of(folder: str | Path, name: str) -> Credentials:
+    def from_folder(folder: str | Path, name: str) -> Credentials:
         """Find `ca.pem`, `NAME.pem` and `NAME.key` in a folder, or raise CredentialsMissing."""
         root = Path(folder)
         name = certificate_name(root, name)

@@ -160,7 +160,7 @@ class Transport:
         if self._closed:
             transport.close()
 
-    def refuse_foreign(self) -> None:
+    def close_foreign_connections(self) -> None:
         """Close the connections of other clusters, now that this node knows its own identity."""
         for connection in tuple(self.inbound.connections):
             if connection.is_from_other_cluster:
@@ -185,9 +185,9 @@ class Transport:
 
     def connection_for_socket(self, socket: int) -> FramedConnection | None:
         """Return the connection that has a socket, if it is past its handshake."""
-        if (welcomed := self.inbound.welcomed.get(socket)) is not None and welcomed.works():
+        if (welcomed := self.inbound.welcomed.get(socket)) is not None and welcomed.can_send():
             return welcomed
-        free = (outbound.free_connection for outbound in self.outbound.values())
+        free = (outbound.writable_connection for outbound in self.outbound.values())
         return next(
             (
                 connection

@@ -93,7 +93,7 @@ class JoinedNode(RemoteNode):
     async def _open_connection(self, receiver: Receiver) -> NodeConnection:
         """Connect to the node over a pair of sockets.  A fork connects to the node's address."""
         if self._process != os.getpid():
-            tls = Credentials.of(self._file.tls, self._name) if self._file.tls else None
+            tls = Credentials.from_folder(self._file.tls, self._name) if self._file.tls else None
             return await Dialer(self._name, self._file.directory, tls, 10.0)(receiver)
         if self._node is not None and self._node.stopped is not None:
             self._starts.clear()  # the node may start again, with another version of the program

@@ -209,7 +209,7 @@ def make_node(
         replace(file.directory, groups=needs.groups if needs else frozenset()),
         time.time_ns() // 1_000_000,
         ConnectionLimits(**file.limits),  # type: ignore[arg-type]
-        Credentials.of(file.tls, process) if file.tls else None,
+        Credentials.from_folder(file.tls, process) if file.tls else None,
         log_rows=options.log_rows,
     )
     context.kept_plan = newest.remark
@@ -449,7 +449,7 @@ def _read_identity(node: Node) -> None:
         context.identity = stored(IDENTITY)
         context.adopted = stored(ADOPTED)
     if isinstance(node.transport, Transport):
-        node.transport.refuse_foreign()
+        node.transport.close_foreign_connections()
 
 
 async def _adopt_identity(node: Node) -> None:
@@ -643,7 +643,7 @@ async def _announce_loading(file: ClusterFile, name: str, data: Path) -> None:
         with suppress(OSError):  # opening the store will report it
             size += (data / f"{name}{ending}").stat().st_size
     if size >= loading_notices.LARGE:
-        credentials = Credentials.of(file.tls, name) if file.tls else None
+        credentials = Credentials.from_folder(file.tls, name) if file.tls else None
         context = ConnectionContext(name, file.directory, 0, ConnectionLimits(), credentials)
         await loading_notices.announce_loading(context, loading_notices.STORE, size)
 

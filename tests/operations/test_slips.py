@@ -242,14 +242,14 @@ def test_certificates_and_exports_can_be_repeated_after_any_fault(tmp_path, faul
             folder = tmp_path / f"{steps}"
             while (done := site.run("certificates", folder))[0]:
                 (folder / re.search(r"Or remove (\S+),", done[1])[1]).unlink()
-            assert Credentials.of(folder, "source-0").days_left() > 1000
+            assert Credentials.from_folder(folder, "source-0").days_left() > 1000
 
         folder = folder.rename(tmp_path / "certificates")
         (folder / "ca.pem.new").write_text("mine")
         before = {path: one for path, one in files(folder).items() if path.suffix != ".pem"}
         for _ in each_fault(fault, folder, lambda _: site.run("certificates", folder, "--renew")):
             assert files(folder).items() >= before.items()
-            assert Credentials.of(folder, "source-0").days_left() > 1000
+            assert Credentials.from_folder(folder, "source-0").days_left() > 1000
 
         def export(name):
             return site.run("export", "kubernetes", tmp_path / f"export {name}")

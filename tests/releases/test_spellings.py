@@ -126,7 +126,7 @@ def test_launch_and_connect_with_a_directory_and_the_certificate_of_a_host(tmp_p
     for suffix in ("pem", "key"):
         (tls / f"client.{suffix}").rename(tls / f"host.{suffix}")
     with deprecated("client.pem"):
-        assert Credentials.of(tls, "client").key.endswith("host.key")
+        assert Credentials.from_folder(tls, "client").key.endswith("host.key")
     seen = set()
 
     async def main():

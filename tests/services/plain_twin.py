@@ -8,7 +8,7 @@ import pytest
 
 from bloomish.runtime.client.service.call_encoding import CallAttempts
 from bloomish.runtime.evaluate.evaluators import is_engine_built
-from bloomish.runtime.network.framing import MessageKind, pack, unpack
+from bloomish.runtime.network.framing import MessageKind, pack, unpack_message
 
 
 def twin_of(attempts, reply, loop):
@@ -20,7 +20,7 @@ def twin_of(attempts, reply, loop):
     signature.enable_fast_path(calls)
     future = calls.ask(signature.name, tuple(attempts.arguments), False, False)
     assert future is not None
-    _, number, _, question = unpack(calls.take_batch(7, 0.0))
+    _, number, _, question = unpack_message(calls.take_batch(7, 0.0))
     id = "" if signature.is_query else question[1][2][0]
     first = CallAttempts(signature, attempts.arguments, attempts.token, id)
     assert pack(question) == pack((signature.name, first.row(), False))

@@ -21,7 +21,7 @@ from bloomish.runtime.client.service.caller import ServiceCaller
 from bloomish.runtime.client.session import Session
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.selection import Comparison, Selection
-from bloomish.runtime.network.framing import MalformedMessage, pack, unpack
+from bloomish.runtime.network.framing import MalformedMessage, pack, unpack_message
 from bloomish.runtime.store.invariants import require_invariant
 
 FEED = f"{SERVING}.feed"
@@ -82,7 +82,7 @@ def _encode_cursor(places: Sequence[_FeedPosition]) -> str:
 
 def _decode_cursor(cursor: object) -> list[_FeedPosition]:
     with suppress(MalformedMessage, ValueError, TypeError, RecursionError):
-        kind, *parts = unpack(urlsafe_b64decode(f"{cursor}=="))
+        kind, *parts = unpack_message(urlsafe_b64decode(f"{cursor}=="))
         if kind == 1 and parts and all([*map(type, part)] == [str, int, int] for part in parts):
             return [_FeedPosition(*part) for part in parts]
     raise RequestFailed(

@@ -30,7 +30,7 @@ from bloomish.programs.serving.functions import compared_places, page_prefix_in_
 from bloomish.programs.serving.records import Boundary, Prefix
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.answers import BadCall
-from bloomish.runtime.network.framing import MalformedMessage, pack, unpack
+from bloomish.runtime.network.framing import MalformedMessage, pack, unpack_message
 
 # The two formats of cursors.
 WHOLE_ROW = 0
@@ -119,7 +119,7 @@ class PageCursors:
     def start(self, cursor: object, arguments: Sequence[Any]) -> PageStart:
         """Return where the page after a cursor begins, or raise BadCall."""
         with suppress(MalformedMessage, ValueError, TypeError, RecursionError):
-            match unpack(urlsafe_b64decode(f"{cursor}==")):
+            match unpack_message(urlsafe_b64decode(f"{cursor}==")):
                 case (0, self._query, row):
                     row = self._plain(Values().conform(self._row)(row), DEPTH)
                     if not self._order:

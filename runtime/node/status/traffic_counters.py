@@ -18,7 +18,7 @@ from bloomish import ir
 from bloomish.ir.service import boundary_input, page_input, result_input
 from bloomish.programs.serving import records
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.network.framing import LENGTH, MalformedMessage, rows_in_frame, unpack
+from bloomish.runtime.network.framing import LENGTH, MalformedMessage, rows_in_frame, unpack_message
 from bloomish.runtime.network.node_status import TrafficStatus
 from bloomish.runtime.node.status.latencies import Histogram, Latencies
 from bloomish.version import __version__
@@ -109,7 +109,9 @@ class TrafficCounters:
         while start < len(frames):
             end = start + LENGTH.size + LENGTH.unpack_from(frames, start)[0]
             with suppress(MalformedMessage):  # a call must not fail because it cannot be counted
-                _, first, verb, given = unpack(frames[start + LENGTH.size : end], strict=False)
+                _, first, verb, given = unpack_message(
+                    frames[start + LENGTH.size : end], strict=False
+                )
                 for number, (input_, _, _) in enumerate([given] if verb == "ask" else given, first):
                     self.record_question(f"{prefix}.{number}", input_)
             start = end

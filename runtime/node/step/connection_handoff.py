@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from bloomish._engine import TlsSession
-from bloomish.runtime.network.framing import FramedConnection, unpack
+from bloomish.runtime.network.framing import FramedConnection, unpack_message
 from bloomish.runtime.network.inbound import InboundConnection
 from bloomish.runtime.network.outbound import OutboundConnection
 from bloomish.runtime.network.transport import Transport
@@ -103,7 +103,7 @@ class ConnectionHandoff:
     def socket_to(self, peer: str) -> int | None:
         """Return the socket to a peer, or None if it is not free, as when frames are queued."""
         outbound = self._transport.outbound.get(peer)
-        connection = None if outbound is None else outbound.free_connection
+        connection = None if outbound is None else outbound.writable_connection
         return None if connection is None else connection.socket
 
     def take_older(self, names: Sequence[str]) -> list[Question | None]:
@@ -130,7 +130,7 @@ class ConnectionHandoff:
         watchers = self._clients.watchers_of(output)
         found = []
         for client, watch in watchers or ():
-            if not (isinstance(client, FramedConnection) and client.works()):
+            if not (isinstance(client, FramedConnection) and client.can_send()):
                 return None  # another connection may have its socket by now
             found.append((client.socket, watch))
         return None if watchers is None else found
@@ -170,7 +170,7 @@ class ConnectionHandoff:
         connection = self._lent[use.socket]
         counters = self._transport.context.counters
         if use.unwritten:
-            connection.write_rest(use.unwritten)
+            connection.write_unsent_bytes(use.unwritten)
         if isinstance(connection, OutboundConnection):
             counters.frames_out += len(use.sent)
             counters.bytes_out += sum(map(len, use.sent))
@@ -180,19 +180,19 @@ class ConnectionHandoff:
         if (session := self._sessions.get(use.socket)) is None:
             counters.frames_in += use.received[0]
             counters.bytes_in += use.received[1]
-            connection.has_received(*use.received)
+            connection.note_received_frames(*use.received)
             return
         last_request, confirmed = use.requests
         if last_request is not None:
             session.taken = last_request
-        connection.has_sent(use.bytes_out)
+        connection.note_sent_bytes(use.bytes_out)
         session.keep(use.sent, confirmed)
         session.open_questions.add(connection, *use.received)
 
     def take_inserts(self, inserts: Sequence[tuple[int, int, bytes]]) -> None:
         """Let Python answer the inserts whose rows the native loop has put into a tick."""
         for socket, number, request in inserts:
-            self._clients.expect_insert(self._sessions[socket], number, *unpack(request)[3])
+            self._clients.expect_insert(self._sessions[socket], number, *unpack_message(request)[3])
 
     def deliver_unhandled_bytes(self, used: Sequence[ConnectionUsage]) -> None:
         """Let the connections handle the bytes that the native loop has read but not handled."""

@@ -46,7 +46,7 @@ from bloomish.runtime.network.framing import (
     frame_of_rows,
     pack,
     rows_in_frame,
-    unpack,
+    unpack_message,
 )
 from bloomish.runtime.store.invariants import require_invariant
 
@@ -342,7 +342,7 @@ class DurableDelivery:
 
     def receive(self, peer: str, frame: bytes) -> None:
         """Handle a message of kind KEPT or COMMITTED."""
-        message = unpack(frame)
+        message = unpack_message(frame)
         if message[0] == MessageKind.COMMITTED:
             _, stream, below, beyond = message
             self._on_ack(peer, stream, below, beyond)

@@ -19,7 +19,7 @@ from bloomish.runtime.network.framing import (
     MessageKind,
     channels_in_frame,
     frame_of_rows,
-    unpack,
+    unpack_message,
 )
 from bloomish.runtime.node.step import durable_delivery as protocol
 from bloomish.runtime.node.step.durable_delivery import Frames, StoredRow
@@ -80,7 +80,7 @@ class NativeDelivery(_engine.Delivery):
 
     def receive(self, peer: str, frame: bytes) -> None:
         """Handle a message of kind KEPT or COMMITTED."""
-        if (message := unpack(frame))[0] == MessageKind.KEPT:
+        if (message := unpack_message(frame))[0] == MessageKind.KEPT:
             _check_channels(peer, message[-1])
         if not self._receive(peer, frame):
             raise MalformedMessage(protocol.NO_MESSAGE)

@@ -7,10 +7,11 @@ wait for that if the node follows a leader, or has few peers and no disk.  A tic
 another one without any new rows; such ticks follow each other directly and share one commit.
 Nothing is polled: a node without work sleeps.
 
-This is the driver of `core.py` on a real machine.  `rows_arrived` checks a row from the network and
-keeps it for the next tick.  `batch_arrived` starts the tick.  `step` lets the core run the rules,
-and then writes, syncs and sends as it says.  The step only moves bytes.  What needs the values of
-rows is behind two interfaces: `LoopClients` for the clients, and `EventReporter` for rare events.
+This is the driver of `core.py` on a real machine.  `on_rows_arrived` checks a row from the network
+and keeps it for the next tick.  `on_read_finished` starts the tick.  `step` lets the core run the
+rules, and then writes, syncs and sends as it says.  The step only moves bytes.  What needs the
+values of rows is behind two interfaces: `LoopClients` for the clients, and `EventReporter` for rare
+events.
 
 If the engine is there, it takes the ordinary steps itself: see `native_loop.py`.
 """
@@ -147,7 +148,7 @@ class TickLoop:
 
     # -- rows arrive from peers
 
-    def rows_arrived(self, sender: str, incarnation: int, number: int, body: bytes) -> None:
+    def on_rows_arrived(self, sender: str, incarnation: int, number: int, body: bytes) -> None:
         """Check the rows of a frame, and keep the valid ones for the next tick."""
         counters = self._context.counters
         counters.frames_in += 1
@@ -202,7 +203,7 @@ class TickLoop:
         self._sender.send(due)
         self.audience.congestion_changed()
 
-    def batch_arrived(self) -> None:
+    def on_read_finished(self) -> None:
         """Take a tick if a read has brought rows for it."""
         if not self._has_new_rows:
             return
@@ -216,7 +217,7 @@ class TickLoop:
         if self._life.stopped is None:
             self._repeats.resend_to(peer)
 
-    def frames_dropped(self, peer: str, first: int, count: int) -> None:
+    def on_frames_dropped(self, peer: str, first: int, count: int) -> None:
         """Note in the trace that frames were dropped."""
         if self._observer.recorder is not None:
             self._observer.recorder.record_drop(peer, first, count)

@@ -461,7 +461,7 @@ class RunningCluster:
     def connect(self, name: str = "", timeout: float = 10.0, wait: bool = True) -> connect:
         """Connect to a node, or to any of a role: `async with cluster.connect("replica-0")`."""
         tls = self._settings.tls
-        credentials = Credentials.of(tls, "client") if tls is not None else None
+        credentials = Credentials.from_folder(tls, "client") if tls is not None else None
         return connect(name, cluster=self.directory, tls=credentials, timeout=timeout, wait=wait)
 
     async def status(self, patience: float = 5.0) -> dict[str, Status]:

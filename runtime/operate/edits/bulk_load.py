@@ -33,7 +33,7 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.postgresql_reader import read_dump_batches
 from bloomish.runtime.input.row_reader import RowBatch, RowReader, format_of
 from bloomish.runtime.input.time_parsing import TimeParser
-from bloomish.runtime.network.framing import pack, unpack, unpack_value
+from bloomish.runtime.network.framing import pack, unpack_message, unpack_value
 from bloomish.runtime.operate.edits.edit_sender import (
     SHOWN,
     Editor,
@@ -318,7 +318,7 @@ def _step_summary(step: Sequence[_RowChunk]) -> str:
 
 def _wire_form(value: object) -> Any:
     """Return a value as a node would send it, with tuples for its sets."""
-    return unpack(pack([0, value]))[1]
+    return unpack_message(pack([0, value]))[1]
 
 
 def _explain_refusal(editor: Editor, step: Sequence[_RowChunk], refusal: Refused) -> str:

@@ -113,7 +113,7 @@ def certificate_files(folder: str, *names: str) -> dict[str, str]:
     """Return the certificates and keys of these nodes, but not the key of the authority."""
     files = {}
     for name in names:
-        credentials = Credentials.of(folder, name)
+        credentials = Credentials.from_folder(folder, name)
         for path in map(Path, (credentials.authority, credentials.certificate, credentials.key)):
             files[f"certificates/{path.name}"] = path.read_text("utf-8")
     return files

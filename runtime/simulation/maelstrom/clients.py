@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from itertools import count
 from typing import Any
 
-from bloomish.runtime.network.framing import MessageKind, unpack
+from bloomish.runtime.network.framing import MessageKind, unpack_message
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.simulation.maelstrom.message_bodies import (
     ABORTED,
@@ -107,7 +107,7 @@ class MaelstromClients:
 
     def send(self, body: bytes) -> None:
         """Handle the outcome of an insert, or rows of an output."""
-        message = unpack(body)
+        message = unpack_message(body)
         if message[0] == MessageKind.UPDATE:
             output = self._watched[message[1]]
             for row in message[3]:

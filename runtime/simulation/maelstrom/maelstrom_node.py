@@ -67,7 +67,7 @@ class MaelstromNode:
                 self._transport.outbound_to(message["src"]).on_message(message["body"])
             else:
                 self._clients.request(message["src"], message["body"], time)
-        self._transport.context.loop.batch_arrived()
+        self._transport.context.loop.on_read_finished()
 
     async def run(
         self,

@@ -82,7 +82,7 @@ class MaelstromPeer:
         if "echo" in message:
             self.round_trip = now - message["echo"]
         loop = self._context.loop
-        loop.rows_arrived(self._peer, 1, self.received, b64decode(message["frame"]))
+        loop.on_rows_arrived(self._peer, 1, self.received, b64decode(message["frame"]))
         if was_unreachable:
             loop.resend_to(self._peer)
 

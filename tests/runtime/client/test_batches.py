@@ -15,7 +15,7 @@ from bloomish import Program, input, output, variables
 from bloomish.runtime.client import connection
 from bloomish.runtime.client.client import RemoteNode, RequestFailed
 from bloomish.runtime.client.local_connection import local_connection
-from bloomish.runtime.network.framing import MessageKind, hello_message, unpack
+from bloomish.runtime.network.framing import MessageKind, hello_message, unpack_message
 from bloomish.runtime.network.inbound import InboundConnection
 from bloomish.runtime.node.clients import pending_questions
 from tests.runtime.node.clients.test_requests import started
@@ -50,7 +50,7 @@ async def talking(
         method = getattr(connection.NodeConnection, name)
 
         def noting(self: Any, body: Any, method: Any = method) -> None:
-            seen.extend(map(unpack, [body] if isinstance(body, bytes) else body))
+            seen.extend(map(unpack_message, [body] if isinstance(body, bytes) else body))
             method(self, body)
 
         monkeypatch.setattr(connection.NodeConnection, name, noting)

@@ -40,7 +40,7 @@ def test_running_it_again_adds_a_node_and_changes_nothing_else(
 def test_strict_checks_accept_them(tmp_path: Path) -> None:
     """Python 3.13 and browsers check more of a certificate than nodes do."""
     add_certificates(tmp_path, ["replica-0", "client"])
-    server = Credentials.of(tmp_path, "replica-0").server()
+    server = Credentials.from_folder(tmp_path, "replica-0").server()
     client = ssl.create_default_context(cafile=str(tmp_path / "ca.pem"))
     client.load_cert_chain(tmp_path / "client.pem", tmp_path / "client.key")
     client.verify_flags |= ssl.VERIFY_X509_STRICT
@@ -84,7 +84,7 @@ def test_certificates_never_get_a_second_authority(tmp_path: Path) -> None:
     with pytest.raises(BloomishError, match="ca.key is missing"):
         add_certificates(tmp_path, ["a", "b"])
     with pytest.raises(CredentialsMissing, match="ca.pem is missing"):
-        Credentials.of(tmp_path, "a")
+        Credentials.from_folder(tmp_path, "a")
 
 
 def test_the_authority_of_another_tool_signs_nothing(tmp_path: Path) -> None:

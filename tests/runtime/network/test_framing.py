@@ -21,7 +21,7 @@ from bloomish.runtime.network.framing import (
     count_rows,
     pack,
     rows_in_frame,
-    unpack,
+    unpack_message,
 )
 from tests.runtime.network.test_patience import Wire
 from tests.runtime.network.test_stream import Collector
@@ -33,7 +33,7 @@ ROWS = {"c": ((1,), (2,))}
 @pytest.mark.parametrize("kind", [True, 1.0, "1", None])
 def test_the_kind_of_a_message_is_a_whole_number(kind: object) -> None:
     with pytest.raises(MalformedMessage, match="starts with the kind"):
-        unpack(pack([kind, "a-0", ROWS]))
+        unpack_message(pack([kind, "a-0", ROWS]))
 
 
 @pytest.mark.parametrize(
@@ -142,7 +142,7 @@ async def test_closing_writes_what_was_sent_before_and_aborting_does_not(
     connection.gathers = True
     connection.send(b"a")
     getattr(connection, end)()
-    assert not connection.works()
+    assert not connection.can_send()
     connection.send(b"b")
     connection.close()
     await asyncio.sleep(0)
@@ -156,9 +156,9 @@ async def test_a_connection_with_tls_works_only_while_both_layers_do(failed: str
     layers["tls"]._ssl_protocol = SimpleNamespace(_transport=layers["socket"])
     connection = FramedConnection()
     connection.connection_made(layers["tls"])
-    assert connection.works()
+    assert connection.can_send()
     layers[failed].abort()
-    assert not connection.works()
+    assert not connection.can_send()
 
 
 def with_each_bit_flipped(data: bytes) -> list[bytes]:
@@ -177,7 +177,7 @@ async def test_no_flipped_bit_passes_a_checksum_or_turns_checksums_off() -> None
     def received(data: bytes, hello: bytes = b"hello", welcome: bytes = welcome) -> list[bytes]:
         other = Collector()
         with suppress(MalformedMessage, LookupError, TypeError):
-            other.check_welcome(hello, welcome, unpack(welcome)[1])
+            other.check_welcome(hello, welcome, unpack_message(welcome)[1])
             other.feed(data)
         return other.bodies
 

@@ -48,7 +48,7 @@ def node(
 ) -> Node:
     """Create a node in this process."""
     compiled = compile(program)
-    credentials = Credentials.of(tls, address) if tls is not None else None
+    credentials = Credentials.from_folder(tls, address) if tls is not None else None
     return Node(
         compiled.program,
         make_evaluator(compiled.program, compiled.externals, node=address),

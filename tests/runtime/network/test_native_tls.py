@@ -75,7 +75,7 @@ async def is_welcome(place, context):
 @async_test
 async def test_an_offer_lets_in_no_client_without_a_valid_certificate(kind, tmp_path, caplog):
     write_certificates(tmp_path, {"receiver-0": "usual", "client": kind})
-    context = Credentials.of(tmp_path, "client").client()
+    context = Credentials.from_folder(tmp_path, "client").client()
     if kind == "none":
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname = False
@@ -108,9 +108,13 @@ async def test_a_late_first_byte_gives_a_stranger_no_more_time(tmp_path):
 @pytest.mark.parametrize("kind", ["usual", *INVALID])
 def test_the_engine_dials_no_node_without_a_valid_certificate(kind, tmp_path):
     write_certificates(tmp_path, {"sender-0": "usual", "receiver-0": kind})
-    own, sent, received = Credentials.of(tmp_path, "sender-0"), ssl.MemoryBIO(), ssl.MemoryBIO()
+    own, sent, received = (
+        Credentials.from_folder(tmp_path, "sender-0"),
+        ssl.MemoryBIO(),
+        ssl.MemoryBIO(),
+    )
     client = NativeContext.create_if_supported(own.client(), own).wrap_bio(received, sent)
-    server = Credentials.of(tmp_path, "receiver-0").server().wrap_bio(sent, received, True)
+    server = Credentials.from_folder(tmp_path, "receiver-0").server().wrap_bio(sent, received, True)
     for side in (client, server):
         with suppress(ssl.SSLWantReadError):
             side.do_handshake()
@@ -170,7 +174,7 @@ def test_both_libraries_accept_the_same_chains(tmp_path_factory, signers, uses, 
     root, plain = chain.pop(), signed("plain", None, [AUTHORITY])
     chain += [root, signed("unused", plain, [AUTHORITY])] * sends_more
     write_chains(folder, {"ca": [root, plain], "own": [signed("own", plain)], "other": chain})
-    own, other = (Credentials.of(folder, name) for name in ("own", "other"))
+    own, other = (Credentials.from_folder(folder, name) for name in ("own", "other"))
     native = NativeContext.create_if_supported(own.server(), own)
     for usual, peer, serves in (
         (own.server, other.client, True),
@@ -183,14 +187,14 @@ def test_both_libraries_accept_the_same_chains(tmp_path_factory, signers, uses, 
 def test_the_engine_dials_a_node_that_does_not_know_it(tmp_path):
     """A node of 0.5.0 listens with these settings."""
     write_certificates(tmp_path, {"new": "usual", "old": "usual"})
-    new = load_tls_contexts(Credentials.of(tmp_path, "new")).client_context(native=True)
+    new = load_tls_contexts(Credentials.from_folder(tmp_path, "new")).client_context(native=True)
     assert isinstance(new, NativeContext)
-    assert accepts_the_other(Credentials.of(tmp_path, "old").server(), new, True)
+    assert accepts_the_other(Credentials.from_folder(tmp_path, "old").server(), new, True)
 
 
 def test_the_engine_trusts_no_root_that_has_expired(tmp_path, monkeypatch):
     write_certificates(tmp_path, {"node-0": "usual"}, root_seconds=600)
-    own, later = Credentials.of(tmp_path, "node-0"), time.time() + 601
+    own, later = Credentials.from_folder(tmp_path, "node-0"), time.time() + 601
     contexts = load_tls_contexts(own)
     native = contexts.server_context(OFFER.encode())
     assert isinstance(native, NativeContext) and contexts.client_context(native=True) is native
@@ -204,8 +208,8 @@ def test_the_engine_trusts_no_root_that_has_expired(tmp_path, monkeypatch):
 
 def test_settings_are_made_once_for_each_version_of_the_files(tmp_path):
     write_certificates(tmp_path, {"node-0": "usual"})
-    own = Credentials.of(tmp_path, "node-0")
+    own = Credentials.from_folder(tmp_path, "node-0")
     first = load_tls_contexts(own)
-    assert load_tls_contexts(Credentials.of(tmp_path, "node-0")) is first
+    assert load_tls_contexts(Credentials.from_folder(tmp_path, "node-0")) is first
     write_certificates(tmp_path, {"node-0": "usual"})
     assert load_tls_contexts(own) is not first

@@ -17,7 +17,7 @@ from bloomish.runtime.network.framing import (
     add_length_prefix,
     hello_message,
     pack,
-    unpack,
+    unpack_message,
 )
 from bloomish.runtime.network.inbound import LONG, LONG_FRAMES, Inbound, InboundConnection
 from bloomish.runtime.network.node_directory import Directory
@@ -41,7 +41,7 @@ class Wire(asyncio.Transport):
     def write(self, data: Any) -> None:
         while data:
             end = 4 + LENGTH.unpack_from(data)[0]
-            self.got.append((now(), unpack(data[4:end])))
+            self.got.append((now(), unpack_message(data[4:end])))
             data = data[end:]
 
     def put(self, data: bytes) -> None:

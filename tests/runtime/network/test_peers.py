@@ -303,7 +303,7 @@ async def test_the_trace_tells_what_each_tick_took_sent_and_changed(tmp_path: Pa
         rows = [("receiver-0", -1, "x"), ("receiver-0", 2, "boom"), ("sender-0", 3, "z")]
         await client.insert("say", rows)
     await until(rows_of(receiver, 1))
-    receiver.loop.rows_arrived("sender-0", 1, 9, b"nonsense")
+    receiver.loop.on_rows_arrived("sender-0", 1, 9, b"nonsense")
     await sender.close()
     await receiver.close()
     records = list(read(file.open()))

@@ -26,7 +26,7 @@ from bloomish.runtime.network.framing import (
     add_length_prefix,
     count_rows,
     pack,
-    unpack,
+    unpack_message,
 )
 from bloomish.runtime.network.inbound import InboundConnection
 from bloomish.runtime.network.node_directory import Directory
@@ -102,7 +102,7 @@ class Collector(FramedConnection):
 
 
 def test_a_set_may_hold_values_of_several_types() -> None:
-    assert unpack(pack([MessageKind.PING, frozenset({2, "a", 1, None})])) == (
+    assert unpack_message(pack([MessageKind.PING, frozenset({2, "a", 1, None})])) == (
         MessageKind.PING,
         (None, 1, 2, "a"),
     )
@@ -136,7 +136,7 @@ def test_a_frame_over_the_limit_is_a_fault_at_its_length() -> None:
 @given(st.binary(max_size=60) | VALUES.map(msgpack.packb))
 @settings(max_examples=150, deadline=None)
 def test_unpack_gives_a_message_or_says_malformed(body: bytes) -> None:
-    for read in (unpack, count_rows):
+    for read in (unpack_message, count_rows):
         try:
             read(body)
         except MalformedMessage:
@@ -144,7 +144,7 @@ def test_unpack_gives_a_message_or_says_malformed(body: bytes) -> None:
 
 
 def test_a_set_is_sent_as_a_sorted_array() -> None:
-    assert unpack(pack([1, frozenset({"b", "a"}), {"key": {3, 1, 2}}])) == (
+    assert unpack_message(pack([1, frozenset({"b", "a"}), {"key": {3, 1, 2}}])) == (
         1,
         ("a", "b"),
         {"key": (1, 2, 3)},

@@ -19,7 +19,7 @@ from bloomish.runtime.network.framing import (
     add_length_prefix,
     hello_message,
     pack,
-    unpack,
+    unpack_message,
 )
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.simulation.maelstrom.virtual_time import run_in_virtual_time
@@ -174,7 +174,7 @@ class Peer:
     async def receive(self) -> tuple[Any, ...]:
         """Return the next message."""
         (size,) = LENGTH.unpack(await self.reader.readexactly(4))
-        return unpack(await self.reader.readexactly(size))
+        return unpack_message(await self.reader.readexactly(size))
 
     async def closed(self) -> None:
         """Wait until the node has closed the connection."""

@@ -262,7 +262,7 @@ async def test_a_message_whose_effect_was_not_stored_is_not_remembered_as_taken(
     with monkeypatch.context() as patch:
         patch.setattr(Store, "apply", no_space)
         rows = pack({"Stock.order": [["stock-0", 7]]})
-        stock.loop.rows_arrived("shop-0", 1, 1, pack([MessageKind.KEPT, "stream", 1, 1, rows]))
+        stock.loop.on_rows_arrived("shop-0", 1, 1, pack([MessageKind.KEPT, "stream", 1, 1, rows]))
         stock.loop.wake()
 
         async def has_stopped() -> bool:

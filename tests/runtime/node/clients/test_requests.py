@@ -23,7 +23,7 @@ from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.connection_context import ConnectionContext
-from bloomish.runtime.network.framing import MessageKind, pack, unpack
+from bloomish.runtime.network.framing import MessageKind, pack, unpack_message
 from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.clients import admin_requests, client_session, replies
@@ -77,7 +77,7 @@ class Caller:
         node.clients.on_connect(self)
 
     def send(self, body: bytes) -> None:
-        self.got.append(unpack(body))
+        self.got.append(unpack_message(body))
 
     def send_all(self, bodies: Sequence[bytes]) -> None:
         for body in bodies:

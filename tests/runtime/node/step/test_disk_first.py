@@ -27,7 +27,7 @@ from bloomish import (
     variables,
 )
 from bloomish.runtime.network.connection_context import ConnectionLimits
-from bloomish.runtime.network.framing import MessageKind, pack, unpack
+from bloomish.runtime.network.framing import MessageKind, pack, unpack_message
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.step.commit_schedule import COMMIT_DELAY
 from bloomish.runtime.store import journal
@@ -73,8 +73,8 @@ def let_hear(hear: Callable[[bytes], None], node: Node) -> None:
 def arrive(node: Node, *frames: bytes) -> None:
     """Let frames of y-0 arrive together."""
     for frame in frames:
-        node.loop.rows_arrived("y-0", 1, 1, frame)
-    node.loop.batch_arrived()
+        node.loop.on_rows_arrived("y-0", 1, 1, frame)
+    node.loop.on_read_finished()
 
 
 class Voter(Program):
@@ -95,7 +95,7 @@ async def test_what_others_hear_has_reached_the_disk(tmp_path: Path) -> None:
     heard: list[int] = []
 
     def send(body: bytes) -> None:
-        ((_to, number),) = unpack(body)[2]["Voter.vote"]
+        ((_to, number),) = unpack_message(body)[2]["Voter.vote"]
         assert (number, "y-0") in after_a_crash(Voter, folder)["voted"]
         heard.append(number)
 
@@ -373,7 +373,7 @@ async def test_an_order_counts_once_and_others_hear_of_it_when_it_is_on_disk(
     def hear(body: bytes) -> None:
         tables = after_a_crash(Stock, folder)
         if tables["ordered"] and tables["-taken"] and tables["-outbox"]:
-            heard.append(MessageKind(unpack(body)[0]))
+            heard.append(MessageKind(unpack_message(body)[0]))
 
     rows = pack({"Stock.order": [["x-0", 7]]})
     orders = [pack([MessageKind.KEPT, "stream", 1, number, rows]) for number in (1, 2)]

@@ -18,7 +18,7 @@ from bloomish.runtime.network.framing import (
     count_rows,
     pack,
     rows_in_frame,
-    unpack,
+    unpack_message,
 )
 from bloomish.runtime.node.step import durable_delivery
 from bloomish.runtime.node.step.durable_delivery import BACKLOG, WINDOW, DurableDelivery, StoredRow
@@ -148,7 +148,7 @@ def test_messages_go_out_and_tick_in_bounded_portions() -> None:
     assert [len(stock.take()) for _tick in range(4)] == [1, 1, 1, 0]
     stock.changes()
     ((_, told),) = stock.acknowledgements()
-    assert unpack(told)[2:] == (0, (3, 4, 5))
+    assert unpack_message(told)[2:] == (0, (3, 4, 5))
     shop.receive("stock", told)
     assert shop.due() == []  # the first one is still missing
     for _, frame in due[:2]:
@@ -156,7 +156,7 @@ def test_messages_go_out_and_tick_in_bounded_portions() -> None:
     assert stock.take() and stock.take()
     stock.changes()
     shop.receive("stock", stock.acknowledgements()[0][1])
-    assert [unpack(frame)[2:4] for _, frame in shop.due()] == [
+    assert [unpack_message(frame)[2:4] for _, frame in shop.due()] == [
         (6, WINDOW + number) for number in range(1, 6)
     ]
 

@@ -25,7 +25,7 @@ from bloomish.runtime.network.framing import (
     MessageKind,
     add_length_prefix,
     pack,
-    unpack,
+    unpack_message,
 )
 from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.clients.pending_questions import PendingQuestions
@@ -112,7 +112,7 @@ class Twin:
         for frame in frames:
             self.arrives(*frame)
         for body in requests:
-            _, number, verb, arguments = unpack(body)
+            _, number, verb, arguments = unpack_message(body)
             if verb == "insert":
                 self.evaluator.insert(*arguments)
                 self.inserts.append(number)

@@ -29,7 +29,7 @@ from bloomish.runtime.network.framing import (
     add_length_prefix,
     hello_message,
     pack,
-    unpack,
+    unpack_message,
 )
 from bloomish.runtime.network.outbound import Outbound
 from bloomish.runtime.node.clients.admin_requests import AdminRequests
@@ -200,7 +200,7 @@ async def test_a_forged_record_ends_its_connection_and_no_call(tmp_path):
             for text in "abcde":
                 assert (await client.ask("say", text)).text == text + text
             assert client._session.welcomes == connections
-            client._session._connection.write_rest(b"\x17\x03\x03\x00\x20" + bytes(32))
+            client._session._connection.write_unsent_bytes(b"\x17\x03\x03\x00\x20" + bytes(32))
 
 
 @pytest.mark.slow
@@ -303,7 +303,7 @@ class Plain:
         assert self.receive()[0] == MessageKind.WELCOME
 
     def receive(self):
-        return unpack(self.file.read(*LENGTH.unpack(self.file.read(4))))
+        return unpack_message(self.file.read(*LENGTH.unpack(self.file.read(4))))
 
     def close(self):
         self.file.close()

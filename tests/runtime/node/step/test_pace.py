@@ -22,7 +22,7 @@ from bloomish import (
     use,
     variables,
 )
-from bloomish.runtime.network.framing import MessageKind, pack, unpack
+from bloomish.runtime.network.framing import MessageKind, pack, unpack_message
 from bloomish.runtime.node.step import core, tick_loop
 from bloomish.runtime.node.step.commit_schedule import COMMIT_DELAY
 from bloomish.runtime.trace.trace import TickRecord, read
@@ -296,7 +296,8 @@ async def test_durable_rows_that_keep_coming_share_commits_and_acknowledgements(
     await asyncio.sleep(1)
     told: list[tuple[float, int]] = []
     let_hear(
-        lambda body: told.append((round((now() - 1) / COMMIT_DELAY, 1), unpack(body)[2])), node
+        lambda body: told.append((round((now() - 1) / COMMIT_DELAY, 1), unpack_message(body)[2])),
+        node,
     )
     for sent in (1, 2, 3, 4):
         arrive(node, order(sent))

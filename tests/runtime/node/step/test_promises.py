@@ -73,8 +73,8 @@ async def test_a_message_that_comes_before_the_node_knows_what_it_has_taken(
         one = node("a-0", Directory("c"), tmp_path, start)
         if start == 1:
             one.begin()
-        one.loop.rows_arrived("b-0", 1, 1, message)
-        one.loop.batch_arrived()
+        one.loop.on_rows_arrived("b-0", 1, 1, message)
+        one.loop.on_read_finished()
         if start == 2:
             one.begin()
         await asyncio.sleep(0)

@@ -13,7 +13,7 @@ from threading import Semaphore, Timer
 import pytest
 import uvloop
 
-from bloomish.runtime.network.framing import MessageKind, pack, unpack
+from bloomish.runtime.network.framing import MessageKind, pack, unpack_message
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.step import commit_pipeline
 from bloomish.runtime.store import background_sync, store
@@ -76,7 +76,7 @@ async def ask_for_vote(node: Node, ballot: int) -> None:
 @async_test
 async def test_ticks_go_on_and_each_vote_waits_for_its_own_sync(tmp_path: Path, disk: Disk) -> None:
     node, heard = started(Voter, tmp_path), []
-    let_hear(lambda body: heard.append(unpack(body)[2]["Voter.vote"][0][1]), node)
+    let_hear(lambda body: heard.append(unpack_message(body)[2]["Voter.vote"][0][1]), node)
     for ballot in (1, 2, 3):
         await ask_for_vote(node, ballot)
     assert (len(node.evaluator.contents("voted")), heard) == (3, [])
@@ -108,7 +108,7 @@ async def test_a_node_does_not_run_far_ahead_of_its_disk(
 @async_test
 async def test_messages_of_durable_channels_wait(tmp_path: Path, disk: Disk) -> None:
     node, heard = started(Stock, tmp_path), []
-    let_hear(lambda body: heard.append(unpack(body)[0]), node)
+    let_hear(lambda body: heard.append(unpack_message(body)[0]), node)
     order = pack([MessageKind.KEPT, "stream", 1, 1, pack({"Stock.order": [["x-0", 7]]})])
     for _ in range(2):
         arrive(node, order)

@@ -400,7 +400,7 @@ async def test_with_tls_rows_flow_between_those_who_prove_their_names(tmp_path: 
 async def test_a_node_with_anothers_certificate_is_refused(tmp_path: Path) -> None:
     add_certificates(tmp_path, ["sender-0", "sender-1", "receiver-0", "client"])
     async with launch(WEATHER, tls=tmp_path) as cluster:
-        impostor = Credentials.of(tmp_path, "sender-0").client()
+        impostor = Credentials.from_folder(tmp_path, "sender-0").client()
         host, port = cluster.directory.find("receiver-0")
         peer = Peer(*await asyncio.open_connection(host, port, ssl=impostor))
         peer.hello(cluster, "sender-1", "receiver-0")

@@ -198,7 +198,7 @@ def test_a_service_gets_a_whole_deployment_whose_secrets_stay(service, tmp_path:
     assert (folder / "jobs/restore.yaml").exists()
     client = ClusterFile.read(folder / "client/cluster.toml")
     assert client.name == ClusterFile.read(folder / "cluster.toml").name
-    assert Credentials.of(client.tls, "client").days_left() > 0
+    assert Credentials.from_folder(client.tls, "client").days_left() > 0
 
 
 @pytest.mark.slow
