@@ -19,7 +19,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import HostPort, parse_host_port
 from bloomish.runtime.node.listener import node_listener
 from bloomish.runtime.node.replica.program_versions import ChangedFunction
-from bloomish.runtime.node.startup import NodeOptions, serve
+from bloomish.runtime.node.startup import NodeOptions, serve_node
 from bloomish.runtime.node.step import event_loop
 from bloomish.runtime.operate.overwrite_guard import TRACE, file_prefix_test, require_replaceable
 from bloomish.runtime.store.schema_compatibility import UpgradeRefused
@@ -169,7 +169,7 @@ def node(
     )
     try:
         return event_loop.run(
-            serve(file, name, options, lambda: node_listener(file, name, listen, insecure))
+            serve_node(file, name, options, lambda: node_listener(file, name, listen, insecure))
         )
     except BloomishError as error:
         if isinstance(error, ChangedFunction) or isinstance(error.__cause__, UpgradeRefused):

@@ -150,7 +150,7 @@ class Node:
         self.loop = loop = TickLoop(
             self, context, core, schedule, sender, self._repeats, self.observer, latencies.tick
         )
-        sender.on_undeliverable = loop.undeliverable
+        sender.on_undeliverable = loop.drop_undeliverable
         self.clients = clients = ClientRequests(
             program, values, self, loop, schedule, traffic, self.observer
         )
@@ -164,9 +164,9 @@ class Node:
         self.administration.sinks = sinks.status
         clients.verbs |= sources.verbs | sinks.verbs
         self.copies = StoreCopyServer(context.address, self, upkeep, clients.replies)
-        self.memory = MemoryMonitor(program, self, core, context, loop.wake)
+        self.memory = MemoryMonitor(program, self, core, context, loop.schedule_tick)
         self.holds = BackupBarriers(self)
-        clients.verbs |= self.administration.verbs | self.memory.request_handlers
+        clients.verbs |= self.administration.request_handlers | self.memory.request_handlers
         if disk is None:  # otherwise the storage node has the store
             clients.verbs |= self.copies.request_handlers | self.holds.request_handlers
         context.loop = loop
@@ -185,7 +185,7 @@ class Node:
             if rows is not None:
                 self.core.load(rows, self.loop.now())
         self.clients.hide_unread_outputs()
-        self.observer.event("start")
+        self.observer.trace_event("start")
         for periodic in self._periodics:
             periodic.start()
         self.loop.tick_now()
@@ -194,7 +194,7 @@ class Node:
             self.founding.begun = True
         self.clients.take_early_requests()
         if self.stopped is None:
-            self._repeats.begin()
+            self._repeats.send_loaded_messages()
 
     def why_not_ready(self) -> str:
         """Return why this node should get no requests now, or ""."""
@@ -209,7 +209,7 @@ class Node:
     def stop(self, reason: str = "") -> None:
         """Take no more ticks.  A reason means that the node has failed."""
         if self.stopped is None:
-            self.commits.before_stop(has_failed=bool(reason))
+            self.commits.commit_before_stop(has_failed=bool(reason))
         if self.stopped is not None:  # also true if the commit above has failed
             return
         self.stopped = reason
@@ -218,7 +218,7 @@ class Node:
         self._repeats.stop()
         if reason:
             self.log.error("%s", reason)
-        self.observer.event("stop", reason)
+        self.observer.trace_event("stop", reason)
         self.clients.announce_stop(reason or f"{self.address} has been stopped")
         self._on_stop(reason)
 

@@ -51,11 +51,11 @@ from bloomish.runtime.node.group.initial_store import find_initial_store, requir
 from bloomish.runtime.node.group.keeper_program import (
     ROLE,
     hosted_program,
-    hosted_text,
+    hosted_program_text,
     hosted_version,
-    keeper_program_for,
-    portable_name,
+    machine_independent_version_name,
     require_replicable,
+    storage_program_for,
 )
 from bloomish.runtime.node.group.member import (
     GroupMember,
@@ -82,11 +82,11 @@ from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
 from bloomish.runtime.node.replica.program_versions import (
     Version,
     open_version,
+    program_version,
     switch_store,
-    version_of,
 )
 from bloomish.runtime.node.replica.receiver_updates import (
-    gains_one_voice,
+    gains_output_deduplication,
     offer_when_receivers_are_updated,
 )
 from bloomish.runtime.node.replica.sender_sessions import insert_start_rows
@@ -237,7 +237,7 @@ def make_node(
         handover.evaluator = evaluator_of(newest)
     # A service keeps reporting its changes even without a store, because watched queries need them.
     # So does a storage node, whose member waits for its commits.
-    if store is None and program.service is None and not hosted_text(program):
+    if store is None and program.service is None and not hosted_program_text(program):
         evaluator.keep_to_itself()
     is_empty = store is None or store.is_new
     insert_start_rows(program, evaluator, time.time(), token_hex(8) if is_empty else "")
@@ -251,7 +251,7 @@ def make_node(
         )
     if (copied := copied_own_tables(program)) and not is_empty:
         context.log.warning("%s\n  help: %s", *lost_rows_warning(copied))
-    first_offer = version if gains_one_voice(program, newest.program) else newest
+    first_offer = version if gains_output_deduplication(program, newest.program) else newest
     for input, offered in ((RUNS, version), (OFFERS, first_offer)):
         for collection in membership_inputs(program, input):
             evaluator.insert(collection, [(offered.name,)])
@@ -264,7 +264,7 @@ def make_node(
     transport = Transport(context)
     if needs is not None:
         has_log = founding is not None
-        expected = portable_name(version) if waits else ""
+        expected = machine_independent_version_name(version) if waits else ""
         context.greeter = greetings = DiskHandshake(context, store, needs, has_log, waits, expected)
         greetings.on_loss = transport.disconnect_peers
         greetings.on_primary = transport.follow_primary
@@ -332,13 +332,13 @@ def load_node_program(
         raise BloomishError(str(fault)) from fault
     declared = target_roles(timers.target, tuple(file.nodes))
     role = declared.role_of_node(declared.node_of_process(name))
-    newest = replace(version_of(role.program, role.externals), remark=timers.remark)
+    newest = replace(program_version(role.program, role.externals), remark=timers.remark)
     for declared_role in declared.roles:
         require_replicable(declared_role)
     if role.groups:
         if refusal is not None:
             raise refusal
-        return declared, keeper_program_for(hosted_version(declared, role))
+        return declared, storage_program_for(hosted_version(declared, role))
     try:
         version = with_stored_windows(newest, file, name, data)
         version = with_stored_plan(
@@ -428,7 +428,7 @@ async def _found_or_join(node: Node, founding: LogBootstrap) -> None:
 
     for name in log_collections_named(node.program, NEW_DISK):
         node.evaluator.insert(name, [(founding.disk,)])
-    cure = health.lost_disk_cure if founding.is_member else health.newcomer_cure
+    cure = health.lost_disk_fix if founding.is_member else health.non_member_fix
     node.log.warning(
         "this replica has an empty disk, so it has no vote until it is a member of the log"
         "\n  help: %s",
@@ -460,13 +460,13 @@ async def _adopt_identity(node: Node) -> None:
     if founding is None or not (founding.may_adopt and inputs) or context.origin.name != "":
         return
     node.evaluator.insert(inputs[0], [(await founding.identity_to_adopt(),)])
-    node.loop.wake()
+    node.loop.schedule_tick()
     while not context.origin.name:
         await asyncio.sleep(RETRY)
         _read_identity(node)
 
 
-async def serve(
+async def serve_node(
     file: ClusterFile, name: str, options: NodeOptions, open_listener: Callable[[], socket.socket]
 ) -> int:
     """Run a node until SIGTERM, Ctrl-C or a failure.  Return the exit status of its process."""
@@ -478,13 +478,13 @@ async def serve(
     collect_regularly()
     running_tasks: list[Counter[str]] = []
 
-    def starts(node: Node) -> None:
+    def on_start(node: Node) -> None:
         running_tasks.append(node.administration.running_tasks)
         _freeze_gc_objects(node)
 
     with open_listener() as listener:
         gc.disable()  # almost everything that is made here stays as long as the node
-        reason = await run_until_stopped(file, name, options, listener, told_to_stop, starts)
+        reason = await run_until_stopped(file, name, options, listener, told_to_stop, on_start)
         status = 1 if reason else 0
     if any(running_tasks):
         _end_process_soon(status)
@@ -607,13 +607,13 @@ async def run_until_stopped(
                 transfers.cancel()
             if node.waiting and node.waiting.restored and not told_to_stop.is_set():
                 await node.close(LAST_WORDS)
-                node.waiting.install(group)
+                node.waiting.install_restored_store(group)
                 node.log.info("this node starts with the store of a restore")
                 handover = UpgradeHandover()
                 continue
             if transfers is not None and transfers.arrived is not None:
                 await node.close(LAST_WORDS, keep_store=True)
-                transfers.install()
+                transfers.install_received_store()
                 if node.stopped or told_to_stop.is_set():
                     return node.stopped or ""
                 # Free the old rows, or both states would be in memory.
@@ -715,7 +715,7 @@ async def _run_node(
             loop.create_task(_adopt_identity(node)),
         ]
         working.append(loop.create_task(compare_periodically(node)))
-        if gains_one_voice(node.program, newest.program):
+        if gains_output_deduplication(node.program, newest.program):
             replicas = declared.role_of_node(declared.node_of_process(node.address)).nodes
             others = [name for name in declared.nodes if name not in replicas]
             offering = offer_when_receivers_are_updated(node, others, newest.name)

@@ -39,7 +39,7 @@ from bloomish.runtime.network.node_status import LogStatus, Status
 from bloomish.runtime.node.replica.checksums import differences_text
 from bloomish.runtime.node.replica.log_lookup import log_prefixes
 from bloomish.runtime.node.replica.log_tail import backed_up_log
-from bloomish.runtime.node.replica.program_versions import Version, version_of
+from bloomish.runtime.node.replica.program_versions import Version, program_version
 from bloomish.runtime.operate.backup_files import (
     OpenedBackup,
     archive_member_name,
@@ -113,7 +113,7 @@ class BackupReplicas:
                 cure="list all groups; they are backed up and restored together",
             )
         groups = (
-            ReplicaGroup(role.name, role.nodes, version_of(role.program, role.externals))
+            ReplicaGroup(role.name, role.nodes, program_version(role.program, role.externals))
             for role in keeping
         )
         others = (role for role in declared.roles if role.durable and role not in keeping)

@@ -30,11 +30,11 @@ from bloomish.runtime.client.store_download import (
 )
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_status import Status, Statuses
-from bloomish.runtime.node.group.keeper_program import portable_name
+from bloomish.runtime.node.group.keeper_program import machine_independent_version_name
 from bloomish.runtime.node.group.standalone_store import is_member_store, write_standalone_store
 from bloomish.runtime.node.replica.log_bootstrap import IDENTITY
 from bloomish.runtime.node.replica.log_lookup import log_prefixes
-from bloomish.runtime.node.replica.program_versions import version_of
+from bloomish.runtime.node.replica.program_versions import program_version
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.node.safety_checks.requirements import fixed_rosters
 from bloomish.runtime.node.safety_checks.stored_rosters import roster_difference
@@ -254,7 +254,7 @@ def _write_archive(
             path = folder / f"{source}.sqlite"
             role = declared.role_of_node(declared.node_of_process(source))
             path = write_standalone_store(path, folder) if is_member_store(path) else path
-            version = version_of(role.program, role.externals)
+            version = program_version(role.program, role.externals)
             with open_backup(path, target, version, as_written=True) as opened:
                 rows += opened.store.count()
             require_self_contained(path, target)
@@ -319,7 +319,10 @@ def send_cluster_backup(
     with TemporaryDirectory() as folder:
         restored = restore_cluster(backup, declared, folder, progress)
         waiting = (*restored.folders, *restored.absent)
-        versions = {name: portable_name(load_node_program(file, name)[1]) for name in waiting}
+        versions = {
+            name: machine_independent_version_name(load_node_program(file, name)[1])
+            for name in waiting
+        }
         asyncio.run(require_waiting(file, versions, patience, progress))
         # A single node stops waiting when all its peers answer.  So the groups start last.
         names = sorted(restored.folders, key=lambda name: name != declared.node_of_process(name))
@@ -362,7 +365,7 @@ def _require_same_nodes(
 
 def _renew_identity(draft: Path, backup: Path, role: TargetRole, identity: str) -> None:
     """Give a store the identity of the new cluster, so that it refuses the old nodes."""
-    version = version_of(role.program, role.externals)
+    version = program_version(role.program, role.externals)
     with open_backup(draft, backup, version, as_written=True) as (node, store, program):
         notes = store.notes()
         notes[NOTE] = json.dumps(json.loads(notes.get(NOTE, "{}")) | {"history": identity})

@@ -29,7 +29,7 @@ from bloomish.runtime.network.node_status import LogStatus, SnapshotStatus
 from bloomish.runtime.network.reachability import accepts_connections
 from bloomish.runtime.node.group.keeper_program import PROGRAM as HOSTED_PROGRAM
 from bloomish.runtime.node.replica.learners import INVITE
-from bloomish.runtime.node.status.health import foreign_disk_cure, snapshot_text, stale_disk_cure
+from bloomish.runtime.node.status.health import foreign_disk_fix, snapshot_text, stale_disk_fix
 from bloomish.runtime.operate.cluster.idle_timeout import OWN_DELAY, idle_timeout
 from bloomish.runtime.operate.cluster.status_polling import as_operator
 
@@ -367,11 +367,11 @@ async def _check_disk(file: ClusterFile, log: RunningLog, name: str) -> None:
     # Connect again, because by now the node knows its identity.
     async with as_operator(name, cluster=file.path) as node:
         if node.origin.is_foreign_to(log.node.origin):
-            cure = foreign_disk_cure(name)
+            cure = foreign_disk_fix(name)
             raise BloomishError(f"{name} has a disk of another cluster", cure=cure)
         status = await node.status()
         if any(log_status.get("stale") for log_status in status["logs"]):
-            cure = stale_disk_cure(name, status)
+            cure = stale_disk_fix(name, status)
             raise BloomishError(f"{name} runs with an older copy of its disk", cure=cure)
 
 

@@ -41,7 +41,12 @@ from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.group.standalone_store import is_member_store, write_standalone_store
 from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
 from bloomish.runtime.node.reload_environment import is_reloading
-from bloomish.runtime.node.replica.program_versions import OURS, Version, find_by_digest, version_of
+from bloomish.runtime.node.replica.program_versions import (
+    OURS,
+    Version,
+    find_by_digest,
+    program_version,
+)
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import ANSWER
 from bloomish.runtime.operate.backup_files import (
@@ -184,7 +189,7 @@ def preview_upgrade(target: TargetSpec, old: str) -> UpgradePreview:
 def _load_versions(spec: TargetSpec) -> dict[str, Version]:
     declared = target_roles(load_target(spec))
     return {
-        role.name: version_of(add_pipe_rules(role.program, declared), role.externals)
+        role.name: program_version(add_pipe_rules(role.program, declared), role.externals)
         for role in declared.roles
     }
 

@@ -12,7 +12,7 @@ from bloomish.programs.serving import records
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.tokens import NEW
-from bloomish.runtime.node.replica.program_versions import Version, version_of
+from bloomish.runtime.node.replica.program_versions import Version, program_version
 from bloomish.targets.roles import target_roles
 from bloomish.targets.spec import TargetSpec
 from tests.operations.workloads import Write, ends_as
@@ -21,7 +21,7 @@ from tests.operations.workloads import Write, ends_as
 def versions_in(file: str) -> dict[str, Version]:
     """Return what each role of a cluster in this folder runs."""
     declared = target_roles(load_target(TargetSpec(str(Path(__file__).with_name(file)))))
-    return {role.name: version_of(role.program, role.externals) for role in declared.roles}
+    return {role.name: program_version(role.program, role.externals) for role in declared.roles}
 
 
 def call_of(

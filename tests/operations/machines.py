@@ -425,7 +425,7 @@ class Machine:
             "identity": self.identity,
             "unreachable": [to for sender, to in self.world.cut if sender == self.name],
             "undecided_seconds": self.core.logs.undecided_seconds(self.now),
-            "logs": [asdict(log) for log in self.core.logs.states()],
+            "logs": [asdict(log) for log in self.core.logs.log_states()],
             "differences": self.core.checksums.differences,
             "outvoted": self.core.checksums.is_outvoted,
             "repairs": [

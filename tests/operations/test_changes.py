@@ -23,7 +23,7 @@ from bloomish.ir.operation_signatures import unrecognised_retries
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.tokens import NEW
-from bloomish.runtime.node.replica.program_versions import version_of
+from bloomish.runtime.node.replica.program_versions import program_version
 from bloomish.runtime.store.migrations import needs_dry_run
 from bloomish.runtime.store.upgrade import check_upgrade, upgrade_tables
 from bloomish.targets.load import load
@@ -85,7 +85,7 @@ class Operator:
                 "replica": compile_service(source, {"pay"} if ledger.is_free else set(), "replica")
             }
         return [
-            Software(version_of(one.program, one.externals), role, [*built])
+            Software(program_version(one.program, one.externals), role, [*built])
             for role, one in built.items()
         ]
 

@@ -22,7 +22,7 @@ from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.tokens import NEW
-from bloomish.runtime.node.replica.program_versions import version_of
+from bloomish.runtime.node.replica.program_versions import program_version
 from bloomish.runtime.store.upgrade import check_upgrade, data_loss_problems
 from bloomish.targets.load import load
 from tests.operations.machines import Machine, Software
@@ -44,7 +44,9 @@ def built(release: Release, folder: Path) -> list[Software]:
         free = {one.name for one in source.program.service.operations if release.is_free}
         roles = compile_groups(source, "g") if release.groups else {}
         roles = roles or {"replica": compile_service(source, free, "replica")}
-        versions = {role: version_of(one.program, one.externals) for role, one in roles.items()}
+        versions = {
+            role: program_version(one.program, one.externals) for role, one in roles.items()
+        }
         _BUILT[release] = [Software(one, role, [*roles]) for role, one in versions.items()]
     return _BUILT[release]
 

@@ -122,10 +122,10 @@ def tokens_begin_again(patch: pytest.MonkeyPatch) -> None:
 
 
 def health_counts_no_votes(patch: pytest.MonkeyPatch) -> None:
-    states = log_state.LogStateReader.states
+    states = log_state.LogStateReader.log_states
     patch.setattr(
         log_state.LogStateReader,
-        "states",
+        "log_states",
         lambda self: (replace(s, votes=True) for s in states(self)),
     )
 

@@ -14,7 +14,7 @@ from bloomish.programs.serving import records
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
 from bloomish.runtime.client.service.tokens import NEW
-from bloomish.runtime.node.replica.program_versions import Version, version_of
+from bloomish.runtime.node.replica.program_versions import Version, program_version
 from bloomish.targets.roles import target_roles
 from bloomish.targets.spec import TargetSpec
 
@@ -54,7 +54,7 @@ class Workload:
 
 def _version(target: str, coordinate: bool) -> Version:
     (role,) = target_roles(load_target(TargetSpec(target, coordinate))).roles
-    return version_of(role.program, role.externals)
+    return program_version(role.program, role.externals)
 
 
 @cache

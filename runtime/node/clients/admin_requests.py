@@ -77,7 +77,7 @@ class AdminRequests:
         self._notices = LoadingNotices()
 
     @property
-    def verbs(self) -> dict[str, Callable[..., None]]:
+    def request_handlers(self) -> dict[str, Callable[..., None]]:
         """The function that answers each request."""
         return {
             "status": self._handle_status,
@@ -99,7 +99,7 @@ class AdminRequests:
             "learning": self._handle_learning,
             "loading": self._notices.take,
             "withheld": self._log_withheld_error,
-            **self.followers.verbs,
+            **self.followers.request_handlers,
         }
 
     def table_sizes(self) -> dict[str, int]:
@@ -144,9 +144,9 @@ class AdminRequests:
             "unanswered_inserts": self._clients.unanswered_inserts,
             "idle_seconds": self._loop.idle_seconds,
             "rejected_rows": len(core.rejected_rows.rows),
-            "clients": self._clients.connections,
+            "clients": self._clients.connection_count,
             "why_not_ready": self._node.why_not_ready(),
-            "logs": [cast(LogStatus, asdict(log)) for log in core.logs.states()],
+            "logs": [cast(LogStatus, asdict(log)) for log in core.logs.log_states()],
             "undecided_seconds": core.logs.undecided_seconds(self._loop.now()),
             "frontiers": frontier_statuses(self._program, evaluator, sources),
             "late_rows": late_row_counts(self._program, evaluator),
@@ -165,7 +165,7 @@ class AdminRequests:
             "clock": clock_status(self._program, evaluator, time.time()),
             "memory_bytes": psutil.Process().memory_info().rss,
             "memory_usage": cast(MemoryStatus, usage._asdict()) if usage else None,
-            "memory_refusal": self._node.memory.refusal,
+            "memory_refusal": self._node.memory.refusal_reason,
             "store_bytes": store.size if store is not None else 0,
             "erasure_bytes": self._upkeep.erasure_bytes,
             "disk_free_bytes": store.disk_free if store is not None else None,
@@ -200,7 +200,7 @@ class AdminRequests:
             status["loading"] = loading
         if self.group is not None:
             status["group"] = self.group()
-        if overdue := self._upkeep.overdue_erasure:
+        if overdue := self._upkeep.overdue_erasure_reason:
             status["overdue_erasure"] = overdue
 
     # -- requests
@@ -209,7 +209,7 @@ class AdminRequests:
         send_reply(client, request, json_keys.of_status({**self.status()}))
 
     def _handle_traffic(self, client: ClientConnection, request: int) -> None:
-        send_reply(client, request, self._clients.traffic.report())
+        send_reply(client, request, self._clients.traffic.report_counts())
 
     def _handle_why_not_ready(self, client: ClientConnection, request: int) -> None:
         send_reply(client, request, self._node.why_not_ready())
@@ -228,7 +228,7 @@ class AdminRequests:
         is_known = input in (name for name in names if name.endswith((INVITE, KEEP)))
         if is_known:
             evaluator.insert(input, rows)
-            self._loop.wake()
+            self._loop.schedule_tick()
         send_reply(client, request, is_known)
 
     def _log_withheld_error(
@@ -250,7 +250,7 @@ class AdminRequests:
             stops = self._node.core.checksums.pause_logs(goal)
         except ValueError as fault:
             raise RequestError(str(fault)) from fault
-        self._loop.wake()
+        self._loop.schedule_tick()
         send_reply(client, request, stops)
 
     def _handle_rejected_rows(self, client: ClientConnection, request: int, after: int) -> None:
@@ -269,7 +269,7 @@ class AdminRequests:
         size = 0
         for dropped in self._node.core.dropped_rows.in_memory:
             if dropped.serial > after and size < UPDATE_MAXIMUM // 4:
-                page.append(dropped.entry)
+                page.append(dropped.table_entry)
                 size += len(pack(page[-1]))
         send_reply(client, request, page)
 
@@ -278,7 +278,7 @@ class AdminRequests:
     ) -> None:
         """Let windows close without their failing groups.  Reply whether any window fails."""
         has_begun = self._node.core.windows.begin_skipping(collection, is_for_all)
-        self._loop.wake()
+        self._loop.schedule_tick()
         send_reply(client, request, has_begun)
 
     def _handle_skipped_groups(self, client: ClientConnection, request: int) -> None:
@@ -293,11 +293,11 @@ class AdminRequests:
         arrivals = core.evaluator.arrivals()
         arrivals += [(entry.collection, entry.row) for entry in rows]
         core.evaluator.set_arrivals(arrivals)
-        core.dropped_rows.replayed(rows)
+        core.dropped_rows.take_back_replayed(rows)
         send_reply(session, request, len(rows))
         for entry in rows:
             self._loop.on_insert(entry.collection, [entry.row])
-        self._loop.wake()
+        self._loop.schedule_tick()
 
     def _handle_disk_introduction(
         self, client: ClientConnection, request: int, replica: str, disk: str
@@ -327,7 +327,7 @@ class AdminRequests:
 
         async def accept() -> bool:
             if has_gaps := accept_gaps(self._program, self._node.core.evaluator):
-                self._loop.wake()
+                self._loop.schedule_tick()
             try:
                 return await greetings.accept_disk_loss() or has_gaps
             except StoreError as fault:

@@ -70,7 +70,7 @@ def make_backup_report(
 ) -> BackupReport | None:
     """Return a replica's answer to a backup request, or None if it lacks its log's state."""
     evaluator = core.evaluator
-    log = next(core.logs.states(), None)
+    log = next(core.logs.log_states(), None)
     if log is None or not log.members or log.slot < log.epoch:
         return None
 
@@ -116,7 +116,7 @@ class BackupFollowers:
         """The `moment` of the request that was last saved to the file."""
 
     @property
-    def verbs(self) -> dict[str, Callable[..., None]]:
+    def request_handlers(self) -> dict[str, Callable[..., None]]:
         """The function that answers each request."""
         return {"follow_log": self._handle_follow_log}
 

@@ -63,7 +63,7 @@ class ClientSession:
         self.open_questions = OpenQuestions(lambda: count_open(self))
 
     @property
-    def quota_now(self) -> int:
+    def current_question_quota(self) -> int:
         """How many questions the engine may take at once."""
         return 0 if self.open_questions.refuses else self.quota.size
 

@@ -125,7 +125,7 @@ class PendingQuestions:
         if self._traffic.counts_calls:
             self._traffic.record_question(name, input_)
 
-    def take(
+    def take_questions(
         self, evaluator: Evaluator, session: ClientSession, buffer: bytearray, span: Span
     ) -> tuple[int, int]:
         """Put the questions in the leading frames of `span` into the next tick.
@@ -137,7 +137,7 @@ class PendingQuestions:
         if take is None:
             return 0, 0
         taker = (self.inputs, self.asked, session, session.prefix, time.monotonic())
-        size, count, last = take(buffer, span, (*taker, session.quota_now))
+        size, count, last = take(buffer, span, (*taker, session.current_question_quota))
         if size:
             session.taken = last
             if self._traffic.counts_calls:
@@ -175,16 +175,16 @@ class PendingQuestions:
         for tick in ticks:
             for output in self.outputs:
                 if output in tick.events:
-                    self.answer(output, tick.events[output])
+                    self.send_answers(output, tick.events[output])
                 if output in tick.added:
-                    self.answer(output, tick.added[output])
+                    self.send_answers(output, tick.added[output])
 
     def find_old_answer(self, contents: Callable[[str], Sequence[Row]]) -> None:
         """Answer repeated questions from the rows that views already hold."""
         for output in self._views:
-            self.answer(output, contents(output))
+            self.send_answers(output, contents(output))
 
-    def answer(self, output: str, rows: Sequence[Row]) -> None:
+    def send_answers(self, output: str, rows: Sequence[Row]) -> None:
         """Send those rows of an output that answer questions."""
         now = time.monotonic()
         sessions: dict[ClientSession, None] = {}

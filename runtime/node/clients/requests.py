@@ -227,7 +227,7 @@ class ClientRequests:
         """Return whether clients will be told something about these ticks."""
         return bool(self._inserts or (done.shown and (self._watchers or self.questions)))
 
-    def expectations(self) -> ClientExpectations | None:
+    def native_expectations(self) -> ClientExpectations | None:
         """Return what the clients wait for, as the native loop needs it.
 
         Return None if some client's request needs Python to handle the next tick.
@@ -254,13 +254,13 @@ class ClientRequests:
         """
         return None if output in self._ranges.followed else self._watchers[output]
 
-    def session_of(self, client: ClientConnection) -> ClientSession | None:
+    def session_of_connection(self, client: ClientConnection) -> ClientSession | None:
         """Return the session of a connection, unless the client has a newer connection."""
         session = self._clients[client]
         return session if session.client is client else None
 
     @property
-    def connections(self) -> int:
+    def connection_count(self) -> int:
         """Number of connected clients."""
         return len(self._clients)
 
@@ -371,12 +371,12 @@ class ClientRequests:
     def take_questions(self, client: ClientConnection, buffer: bytearray, span: Span) -> int:
         """Take the leading frames in `span` that hold questions.  Return their size in bytes."""
         node = self._node
-        session = self.session_of(client)
+        session = self.session_of_connection(client)
         if not node.begun or node.stopped is not None or self._is_traced:
             return 0
         if session is None or self._core.suspended.views or self._insert_refusal_reason:
             return 0
-        size, count = self.questions.take(self._core.evaluator, session, buffer, span)
+        size, count = self.questions.take_questions(self._core.evaluator, session, buffer, span)
         if size:
             self._loop.on_question()
             self._count_questions(session, count, size)
@@ -396,7 +396,7 @@ class ClientRequests:
 
         While a backup holds back the node's answers, nearly all requests wait.
         """
-        if self._commits.is_paused:
+        if self._commits.is_paused_by_backup:
             return verb not in DURING_A_HOLD
         if verb in ("watch", "contents", "select", "program", "copy_of_store"):
             return sum(client.initial_bytes for client in self._clients) > UNREAD_CONTENTS
@@ -447,9 +447,9 @@ class ClientRequests:
     ) -> None:
         """Put rows into the next tick.  `after_ticks` sends the reply later."""
         self.put(collection, rows)
-        self.expect_insert(session, request, collection, rows)
+        self.reply_after_insert_tick(session, request, collection, rows)
 
-    def expect_insert(
+    def reply_after_insert_tick(
         self, session: ClientSession, request: int, collection: str, rows: Sequence[Row]
     ) -> None:
         """Answer an insert after the tick that has its rows."""
@@ -520,7 +520,7 @@ class ClientRequests:
         if not is_waiting:
             send_reply(client, request, False)
 
-    def tables_changed(self, packed: Mapping[str, bytes]) -> None:
+    def on_tables_changed(self, packed: Mapping[str, bytes]) -> None:
         """Tell the clients whose queries may have other answers now."""
         if self._watched_queries:
             for client, request in self._watched_queries.pop_affected_waiters(packed):
@@ -647,7 +647,9 @@ class ClientRequests:
             raise RequestError(
                 f"{self._program.name} has no collection {collection!r}; it has: {known}"
             )
-        if self._core.suspended.views and (why := self._core.suspended.why(collection)):
+        if self._core.suspended.views and (
+            why := self._core.suspended.suspension_reason(collection)
+        ):
             raise RequestError(why)
         return declared
 
@@ -660,7 +662,7 @@ class ClientRequests:
     def end_suspended_watches(self) -> None:
         """End the watches of suspended views, which would look empty."""
         for name, watchers in tuple(self._watchers.items()):
-            if why := self._core.suspended.why(name):
+            if why := self._core.suspended.suspension_reason(name):
                 for client, watch in tuple(watchers):
                     send_error(client, watch, why)
                     self._end_watch(client, watch)

@@ -57,7 +57,7 @@ class GroupCommits(CommitPipeline):
             self._hold(send)
             self._commit_soon()
 
-    def answer(self, tell: Callable[[], None]) -> None:
+    def answer_after_commit(self, tell: Callable[[], None]) -> None:
         """Call `tell` at once.
 
         The connections of clients pass all that they send to `send_after_commit`.

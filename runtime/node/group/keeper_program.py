@@ -19,7 +19,7 @@ from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
 from bloomish.runtime.node.replica.code_digests import short_hash
 from bloomish.runtime.node.replica.log_lookup import log_prefixes
-from bloomish.runtime.node.replica.program_versions import Version, version_of
+from bloomish.runtime.node.replica.program_versions import Version, program_version
 from bloomish.targets.external_lookup import find_external
 from bloomish.targets.roles import Roles, TargetRole
 
@@ -68,11 +68,11 @@ def require_replicable(role: TargetRole) -> None:
 
 def hosted_version(declared: Roles, role: TargetRole) -> Version:
     """Return the program that the primaries of a replicated role run."""
-    version = version_of(role.program, role.externals)
+    version = program_version(role.program, role.externals)
     return replace(version, program=add_pipe_rules(version.program, declared))
 
 
-def portable_text(program: ir.Program) -> str:
+def machine_independent_text(program: ir.Program) -> str:
     """Return a hosted program without the parts that may differ between machines."""
     collections = tuple(replace(collection, doc="") for collection in program.collections)
     return serialize_program(
@@ -80,12 +80,12 @@ def portable_text(program: ir.Program) -> str:
     )
 
 
-def portable_name(version: Version) -> str:
+def machine_independent_version_name(version: Version) -> str:
     """Return a name of a version that is the same on all machines.  A replica's own name is."""
-    return short_hash(portable_text(version.program))
+    return short_hash(machine_independent_text(version.program))
 
 
-def keeper_program_for(hosted: Version) -> Version:
+def storage_program_for(hosted: Version) -> Version:
     """Return the program with which the members of a group host a program."""
     program = cached_object("the keeper of a group", _storage_program_ir)
     functions = {function.name: find_external(function) for function in program.functions}
@@ -98,11 +98,11 @@ def keeper_program_for(hosted: Version) -> Version:
         program,
         name=hosted.program.name,
         collections=(*program.collections, text),
-        facts=(*program.facts, ir.Facts(PROGRAM, ((portable_text(hosted.program),),))),
+        facts=(*program.facts, ir.Facts(PROGRAM, ((machine_independent_text(hosted.program),),))),
         functions=(*program.functions, *carried),
         lattices=hosted.program.lattices,
     )
-    return version_of(program, Externals(functions, hosted.externals.lattices))
+    return program_version(program, Externals(functions, hosted.externals.lattices))
 
 
 def _storage_program_ir() -> ir.Program:
@@ -112,7 +112,7 @@ def _storage_program_ir() -> ir.Program:
     return Keeper.ir
 
 
-def hosted_text(keeper: ir.Program) -> str:
+def hosted_program_text(keeper: ir.Program) -> str:
     """Return the text of the program that a storage node hosts; "" if it is no storage node."""
     is_keeper = any(collection.name.startswith(LOG) for collection in keeper.collections)
     found = (facts.rows[0][0] for facts in keeper.facts if facts.collection == PROGRAM)
@@ -127,9 +127,9 @@ def hosted_program(keeper: Version, newest: Version) -> Version:
         if name.startswith(_PREFIX)
     }
     externals = Externals(functions, keeper.externals.lattices)
-    text = hosted_text(keeper.program)
+    text = hosted_program_text(keeper.program)
     # Only the program that was loaded from its source knows the lines of its rules.
-    is_newest = text == portable_text(newest.program)
+    is_newest = text == machine_independent_text(newest.program)
     return Version(newest.program if is_newest else parse_stored_program(text), externals)
 
 
@@ -139,7 +139,7 @@ def expand_groups(declared: Roles) -> Roles:
     for role in declared.roles:
         require_replicable(role)
         if role.groups:
-            keeper = keeper_program_for(hosted_version(declared, role))
+            keeper = storage_program_for(hosted_version(declared, role))
             layout = (keeper.program, keeper.externals)
             found += (TargetRole(node, *layout, members) for node, members in role.groups.items())
         else:

@@ -36,14 +36,14 @@ from bloomish.runtime.node.group.keeper_program import (
     SUSPECT,
     VACANCY,
     LogHead,
-    hosted_text,
-    portable_text,
+    hosted_program_text,
+    machine_independent_text,
 )
 from bloomish.runtime.node.group.replicated_disk import BEGUN, GroupDisk, tables_for_version
 from bloomish.runtime.node.group.row_encoding import decode_cells
 from bloomish.runtime.node.group.standalone_store import read_member_store
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.replica.peer_requests import ask_all
+from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.store.database import PROGRAM
@@ -85,12 +85,15 @@ def require_compatible_rows(store: Path, hosted: Version) -> None:
     """
     try:
         saved = saved_program(store) if store.exists() else None
-        if saved is None or hosted_text(saved) in ("", portable_text(hosted.program)):
+        if saved is None or hosted_program_text(saved) in (
+            "",
+            machine_independent_text(hosted.program),
+        ):
             return
         stored = read_member_store(store)
         # After a switch that has failed, the rows are still those of the version before it.
-        if portable_text(hosted.program) != stored.notes.get(PROGRAM):
-            check_upgrade(parse_stored_program(hosted_text(saved)), hosted.program, store)
+        if machine_independent_text(hosted.program) != stored.notes.get(PROGRAM):
+            check_upgrade(parse_stored_program(hosted_program_text(saved)), hosted.program, store)
         tables_for_version(hosted, stored, store)
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
@@ -141,7 +144,7 @@ class GroupMember:
 
     def _insert(self, collection: str, row: Row) -> None:
         self._keeper.evaluator.insert(collection, [row])
-        self._keeper.loop.wake()
+        self._keeper.loop.schedule_tick()
 
     async def _wait_for_news(self) -> None:
         """Wait for news, or for a moment."""
@@ -271,7 +274,7 @@ class GroupMember:
         name = self._keeper.address
         node = self._hosting.node
         others = [member for member in self._hosting.members if member != name]
-        answers = await ask_all(self._keeper.transport.context, others, has_seed)
+        answers = await ask_all_nodes(self._keeper.transport.context, others, has_seed)
         for other in filter(answers.get, answers):
             raise BloomishError(
                 f"{other} has the file {node}.sqlite with the first rows of the group, and {name} "

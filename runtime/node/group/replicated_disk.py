@@ -12,7 +12,7 @@ from pathlib import Path
 from bloomish.ir.json import parse_stored_program
 from bloomish.runtime.evaluate.changes import join_changes
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.node.group.keeper_program import LogHead, portable_text
+from bloomish.runtime.node.group.keeper_program import LogHead, machine_independent_text
 from bloomish.runtime.node.group.row_encoding import NOTES, Cell, CellWrites, HostedState
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.store.database import PROGRAM
@@ -28,7 +28,7 @@ def tables_for_version(
 ) -> Mapping[str, Iterable[Row]]:
     """Return the stored rows as a version needs them.  Raise UpgradeRefused if they do not fit."""
     text = stored.notes.get(PROGRAM, "")
-    if BEGUN not in stored.notes or text == portable_text(version.program):
+    if BEGUN not in stored.notes or text == machine_independent_text(version.program):
         return stored.tables
     tables = upgrade_tables(
         parse_stored_program(text), version.program, stored.tables, version.values, path
@@ -75,14 +75,14 @@ class GroupDisk:
         if self._rows is not stored.tables:
             self._convert_stored_rows(stored)
         self._writes.contents = {**stored.folding, **self._writes.contents}
-        self.set_note(PROGRAM, portable_text(version.program))
+        self.set_note(PROGRAM, machine_independent_text(version.program))
 
     def _convert_stored_rows(self, stored: HostedState) -> None:
         old = CellWrites(parse_stored_program(stored.notes[PROGRAM]))
         for name, rows in stored.tables.items():
-            old.change(name, (), rows)
+            old.change_rows(name, (), rows)
         for name, rows in self._rows.items():
-            self._writes.change(name, (), rows)
+            self._writes.change_rows(name, (), rows)
         contents = dict.fromkeys(old.contents, b"") | self._writes.contents
         self._writes.contents = {
             key: content for key, content in contents.items() if old.contents.get(key) != content
@@ -91,7 +91,7 @@ class GroupDisk:
     def load_initial_store(self, seed: HostedState) -> None:
         """Put the rows and notes of a single node's store into a disk that is new."""
         for name, rows in seed.tables.items():
-            self._writes.change(name, (), rows)
+            self._writes.change_rows(name, (), rows)
         for name, text in (seed.notes | {BEGUN: "yes"}).items():
             if name != PROGRAM:
                 self.set_note(name, text)
@@ -113,7 +113,7 @@ class GroupDisk:
         """Put a note into the next commit."""
         if self._notes.get(name) != text:
             self._notes[name] = text
-            self._writes.change(NOTES, (), [(name, text)])
+            self._writes.change_rows(NOTES, (), [(name, text)])
             self.on_note()
 
     def apply(self, packed: Mapping[str, bytes]) -> None:
@@ -141,7 +141,7 @@ class GroupDisk:
         require_invariant(is_idle, "a commit begins after the last one has ended", self.path)
         pending, self._pending = self._pending, []
         self._writes.append(join_changes(*pending))
-        self._parts = deque(self._writes.parts())
+        self._parts = deque(self._writes.take_command_cells())
         self.is_committing = True
         self._submit_part()
 

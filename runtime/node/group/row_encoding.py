@@ -111,7 +111,7 @@ class CellWrites:
         self.contents: dict[bytes, bytes] = {}
         """The new content for each key; empty if the row is deleted."""
 
-    def change(self, table: str, removed: Iterable[Row], added: Iterable[Row]) -> None:
+    def change_rows(self, table: str, removed: Iterable[Row], added: Iterable[Row]) -> None:
         """Delete some rows of a table, and then put others.  The journal must have none of them."""
         pack = self._pack
         contents = self.contents
@@ -143,12 +143,12 @@ class CellWrites:
         changes = unpack_changes(b"".join(net.parts()), find)
         # One key may occur twice, with different references to a long value.  So delete first.
         for name, (removed, _) in changes:
-            self.change(name, removed, ())
+            self.change_rows(name, removed, ())
         for name, (_, added) in changes:
-            self.change(name, (), added)
+            self.change_rows(name, (), added)
         self.contents |= {number.to_bytes(_NUMBER): b"" for number in range(len(journal))}
 
-    def parts(self) -> Iterator[tuple[Cell, ...]]:
+    def take_command_cells(self) -> Iterator[tuple[Cell, ...]]:
         """Yield the cells of each command of a commit, at least one, and forget them."""
         contents, self.contents = self.contents, {}
         part: list[Cell] = []

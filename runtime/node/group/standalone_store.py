@@ -10,7 +10,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import parse_stored_program
 from bloomish.lattices.values import Values
 from bloomish.runtime.network.node_directory import role_name
-from bloomish.runtime.node.group.keeper_program import STORED, hosted_text
+from bloomish.runtime.node.group.keeper_program import STORED, hosted_program_text
 from bloomish.runtime.node.group.replicated_disk import BEGUN
 from bloomish.runtime.node.group.row_encoding import HostedState, decode_cells
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
@@ -24,7 +24,7 @@ from bloomish.targets.external_lookup import find_externals
 def is_member_store(store: Path) -> bool:
     """Return whether a closed store is that of a member of a group."""
     saved = saved_program(store) if store.exists() else None
-    return saved is not None and bool(hosted_text(saved))
+    return saved is not None and bool(hosted_program_text(saved))
 
 
 def read_member_store(store: Path) -> HostedState:

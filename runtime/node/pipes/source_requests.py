@@ -251,7 +251,7 @@ class SourceRequests:
             own = [feeder for feeder in feeders if feeder.inputs & covered]
             part: Row | None = () if _has_ended(own) else None
             if end.watermark is not None:
-                mark = _watermark(own, end.watermark.type)
+                mark = _compute_watermark(own, end.watermark.type)
                 passed = self._watermark_time(end)
                 part = (mark,) if mark is not None and (passed is None or mark > passed) else None
             if part is not None and (row := end.end_row(part)):
@@ -321,7 +321,7 @@ class SourceRequests:
         for feeder in feeders:
             if self._advanced.get(feeder.name, (None,))[0] != feeder.state.newest:
                 self._advanced[feeder.name] = feeder.state.newest, time.monotonic()
-        self._clients.expect_insert(session, request, input, rows)
+        self._clients.reply_after_insert_tick(session, request, input, rows)
 
     def _insert_atomically(self, inserts: Sequence[tuple[str, Sequence[Row]]]) -> None:
         """Put all these rows into the next tick, or none."""
@@ -379,7 +379,7 @@ class SourceRequests:
         row = name, found.state.records
         marks = self._watermark_rows(self._partitions(positions, [row]), found.inputs)
         self._insert_atomically([(DECLARE_IDLE, [row]), *marks])
-        self._clients.expect_insert(session, request, DECLARE_IDLE, [row])
+        self._clients.reply_after_insert_tick(session, request, DECLARE_IDLE, [row])
 
     def status(self) -> list[SourceStatus]:
         """Return how far each partition has come, and whether it holds a watermark back."""
@@ -479,7 +479,7 @@ def _lagging_partitions(feeders: Sequence[_SourcePartition]) -> list[_SourcePart
     return [feeder for feeder in active if feeder.state.mark == least]
 
 
-def _watermark(feeders: Sequence[_SourcePartition], type_: ir.Type) -> Any:
+def _compute_watermark(feeders: Sequence[_SourcePartition], type_: ir.Type) -> Any:
     """Return the time below which these partitions have no more rows, or None."""
     if _has_ended(feeders):
         newest = _greatest_time(feeders)

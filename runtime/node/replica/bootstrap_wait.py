@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.connection_context import ConnectionContext
-from bloomish.runtime.node.replica.peer_requests import ask_all
+from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.store.disk_files import create_private_file, sync_folder
 from bloomish.runtime.store.online_copy import ENDINGS, install_store, sync_file
 
@@ -83,7 +83,9 @@ class BootstrapWait:
             return node.origin.identity
 
         while self.is_on:
-            known = await ask_all(self._context, [*self._others, *self._neighbours], identity_of)
+            known = await ask_all_nodes(
+                self._context, [*self._others, *self._neighbours], identity_of
+            )
             self._silent = [other for other in self._others if other not in known]
             self.adopt_restored_store(known.values())
             has_begun = any(known.get(other) is not None for other in self._others)
@@ -109,7 +111,7 @@ class BootstrapWait:
         if not self.restored:
             self._remove_restore_folders()
 
-    def install(self, node: str) -> None:
+    def install_restored_store(self, node: str) -> None:
         """Make the restored store that of `node`: the closed node itself, or its group."""
         assert self.restored and self._path
         path = self._path.with_stem(node)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.replica.checksums import LONGEST_PAUSE, PERIOD, differences_text
-from bloomish.runtime.node.replica.peer_requests import ask_all, connect_to_peers
+from bloomish.runtime.node.replica.peer_requests import ask_all_nodes, connect_to_peers
 
 if TYPE_CHECKING:
     from bloomish.runtime.client.client import RemoteNode
@@ -38,7 +38,7 @@ async def _sum_and_compare(node: Node) -> None:
     while True:
         await asyncio.sleep(POLL)
         if _run_timed(node, partial(core.checksums.start_if_due, time.monotonic())):
-            node.loop.wake()
+            node.loop.schedule_tick()
         if core.checksums.unmet and node.address in core.members:
             await _align_log_positions(node)
         began = time.monotonic()
@@ -58,7 +58,7 @@ def _run_timed(node: Node, work: Callable[[], bool]) -> bool:
 
 
 def _reachable_members(node: Node, members: Iterable[str]) -> list[str]:
-    silent = {member for log in node.core.logs.states() for member in log.silent}
+    silent = {member for log in node.core.logs.log_states() for member in log.silent}
     return sorted({*members} - {node.address, *silent})
 
 
@@ -78,7 +78,7 @@ async def _align_log_positions(node: Node) -> None:
 
     async def pause_all(goal: list[int] | None) -> list[int]:
         own = node.core.checksums.pause_logs(goal)
-        node.loop.wake()
+        node.loop.schedule_tick()
         theirs = await asyncio.gather(*(pause(other, goal) for other in others))
         stops = [own, *(digests for digests in theirs if len(digests) == len(own))]
         return [*map(max, zip(*stops, strict=True))]
@@ -94,9 +94,9 @@ async def _align_log_positions(node: Node) -> None:
 async def _compare_with_members(node: Node, wanted: list[str]) -> None:
     core = node.core
     others = _reachable_members(node, wanted)
-    answers = await ask_all(node.transport.context, others, lambda other: other.checksums())
+    answers = await ask_all_nodes(node.transport.context, others, lambda other: other.checksums())
     before = dict(core.checksums.differences)
     if core.compare_checksums({other: answers.get(other, {}) for other in others}):
-        node.loop.wake()
+        node.loop.schedule_tick()
     if core.checksums.differences and core.checksums.differences != before:
         node.log.error("%s; see `bloomish status`", differences_text(core.checksums.differences))

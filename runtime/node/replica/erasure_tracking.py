@@ -97,7 +97,7 @@ class ErasureTracker:
             for *kind, first, end in rows[table]
         }
 
-    def text(self) -> str:
+    def pending_removals_text(self) -> str:
         """Return, as text, the removals whose rows some holder may still have."""
         return json.dumps([*map(asdict, self._removals)])
 

@@ -37,7 +37,7 @@ from bloomish.runtime.node.replica.bootstrap_wait import BootstrapWait
 from bloomish.runtime.node.replica.peer_requests import (
     REACH,
     PeerUnreachable,
-    ask_all,
+    ask_all_nodes,
     connect_to_peer,
 )
 from bloomish.runtime.store.store import Store
@@ -186,7 +186,7 @@ class LogBootstrap:
             return read(node.origin)
 
         while True:
-            for known in (await ask_all(self._context, asked, question)).values():
+            for known in (await ask_all_nodes(self._context, asked, question)).values():
                 if known is not None:
                     return known
             if self._is_first:

@@ -195,11 +195,11 @@ class LogStateReader:
         """Return the members of all logs."""
         return frozenset(node for log in self.prefixes for node in self._column(log, MEMBERS))
 
-    def follows(self) -> bool:
+    def is_follower_only(self) -> bool:
         """Return whether the node has logs, and leads none of them."""
         return bool(self.prefixes) and not any(self._rows(log, READY) for log in self.prefixes)
 
-    def states(self) -> Iterator[LogState]:
+    def log_states(self) -> Iterator[LogState]:
         """Yield the state of each log."""
         yield from map(self._declared_state, self._declared)
         for log in self.prefixes:
@@ -305,7 +305,7 @@ class LogStateReader:
 
     def why_not_ready(self, now: float) -> str:
         """Return why the node should get no requests now, or ""."""
-        why = why_not_ready(self.states())
+        why = why_not_ready(self.log_states())
         if not why and (waited := self.undecided_seconds(now)) > STUCK:
             return f"no command of this node has got through the log for {waited:.0f} s"
         return why
@@ -313,7 +313,7 @@ class LogStateReader:
 
 def log_states(program: ir.Program, evaluator: Evaluator) -> Iterator[LogState]:
     """Yield the state of each log."""
-    return LogStateReader(program, evaluator).states()
+    return LogStateReader(program, evaluator).log_states()
 
 
 def why_not_ready(logs: Iterable[LogState]) -> str:

@@ -82,7 +82,7 @@ class MigrationDryRun:
             self._result = None  # another group has cancelled the upgrade
         return bool(wanted)
 
-    def new_problems(self) -> list[str]:
+    def take_abort_reasons(self) -> list[str]:
         """Return why the upgrade was called off, if that has happened since the last call."""
         known, self._outcomes = self._outcomes, {*self._evaluator.contents(OUTCOME)}
         ended = () if known is None else self._outcomes - known

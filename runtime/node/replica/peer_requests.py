@@ -59,7 +59,7 @@ async def connect_to_peers(
         yield nodes
 
 
-async def ask_all(
+async def ask_all_nodes(
     context: ConnectionContext,
     others: Sequence[str],
     question: Callable[[RemoteNode], Awaitable[Answer]],

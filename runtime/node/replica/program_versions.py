@@ -115,7 +115,7 @@ class Version:
         return run_migrations(old, self.program, tables, self.externals, is_backup=True)
 
 
-def version_of(program: ir.Program, externals: Externals) -> Version:
+def program_version(program: ir.Program, externals: Externals) -> Version:
     """Return a program as a version.
 
     For a replica of a log, the version includes the digests of its functions, and leaves out the

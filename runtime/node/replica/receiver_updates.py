@@ -16,7 +16,7 @@ from bloomish.ir.origins import OUTPUT_DEDUPLICATION
 from bloomish.ir.walk import walk_expressions
 from bloomish.programs.log.interface import OFFERS
 from bloomish.runtime.node.replica.log_lookup import membership_inputs
-from bloomish.runtime.node.replica.peer_requests import ask_all
+from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.store.upgrade import release_numbers
 from bloomish.version import __version__
 
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 POLL_SECONDS = 1.0
 
 
-def gains_one_voice(running: ir.Program, newest: ir.Program) -> bool:
+def gains_output_deduplication(running: ir.Program, newest: ir.Program) -> bool:
     """Return whether a new version deduplicates a channel, and the running one does not."""
     if running is newest:
         return False
@@ -52,7 +52,7 @@ async def offer_when_receivers_are_updated(
     """Offer a version to the log, as soon as no receiver answers with an earlier release."""
     context = node.transport.context
     while True:
-        statuses = await ask_all(context, receivers, lambda receiver: receiver.status())
+        statuses = await ask_all_nodes(context, receivers, lambda receiver: receiver.status())
         context.outdated_receivers = [
             name
             for name, status in statuses.items()
@@ -63,4 +63,4 @@ async def offer_when_receivers_are_updated(
         await asyncio.sleep(POLL_SECONDS)
     for collection in membership_inputs(node.program, OFFERS):
         node.evaluator.insert(collection, [(version,)])
-    node.loop.wake()
+    node.loop.schedule_tick()

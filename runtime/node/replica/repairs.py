@@ -76,7 +76,7 @@ class Repairs:
         self._before: _StateBeforeRepair | None = None
         self._tries = 0
 
-    def begin(self, givers: Sequence[str]) -> bool:
+    def begin_repair(self, givers: Sequence[str]) -> bool:
         """Begin to take the state of one of the `givers`.
 
         Return whether this has inserted a row, so that the node must tick.

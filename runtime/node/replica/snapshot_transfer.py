@@ -29,7 +29,11 @@ from bloomish.runtime.node.clients.replies import send_reply
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.replica.file_snapshots import FileSnapshots
 from bloomish.runtime.node.replica.learners import KEEP
-from bloomish.runtime.node.replica.peer_requests import PeerUnreachable, ask_all, connect_to_peer
+from bloomish.runtime.node.replica.peer_requests import (
+    PeerUnreachable,
+    ask_all_nodes,
+    connect_to_peer,
+)
 from bloomish.runtime.node.replica.snapshots import SnapshotProgress
 from bloomish.runtime.node.status import loading_notices
 from bloomish.runtime.node.step.durable_delivery import TABLES
@@ -84,7 +88,7 @@ class SnapshotTransfers:
     def enable(node: Node, values: Values, has_installed: bool) -> SnapshotTransfers | None:
         """Enable snapshots by file for a node; return None if it cannot use them.
 
-        The caller must `install` a store that arrives.
+        The caller must `install_received_store` a store that arrives.
         """
         store = node.upkeep.store
         if store is None or (files := FileSnapshots.enable(node.evaluator)) is None:
@@ -127,7 +131,7 @@ class SnapshotTransfers:
             except RequestError as fault:
                 node.log.warning("a snapshot travels as rows: %s", fault)
             snapshots.copy_tables(log)
-            node.loop.wake()
+            node.loop.schedule_tick()
         self._is_opening = False
 
     def close_outdated_copy(self) -> None:
@@ -154,7 +158,7 @@ class SnapshotTransfers:
             send_reply(client, request, node.copies.describe_copy(given))
         else:
             self._files.invalidate_offer()
-            node.loop.wake()
+            node.loop.schedule_tick()
             send_reply(client, request, False)
 
     # -- the receiver
@@ -277,14 +281,14 @@ class SnapshotTransfers:
 
         members = Configuration(*reached.configuration).members
         others = [member for member, _ in members if member != address]
-        await ask_all(self._node.transport.context, others, ask)
+        await ask_all_nodes(self._node.transport.context, others, ask)
 
     def cancel(self) -> None:
         """End the work of a node that has stopped."""
         if self._taking is not None:
             self._taking.cancel()
 
-    def install(self) -> None:
+    def install_received_store(self) -> None:
         """Replace the store of the closed node by the one that has arrived, and close both."""
         arrived = self.arrived
         own = self._store

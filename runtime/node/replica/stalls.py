@@ -110,7 +110,7 @@ class Stalls:
         reason = (place + failure.message)[:LONGEST_REASON]
         return self._inputs[skip], (rank, reason, round(pause / BEAT_SECONDS))
 
-    def end_search(self) -> None:
+    def forget_tick_faults(self) -> None:
         """Forget the faults of a tick, so that the next one calls the functions again."""
         self.watch.faults = []
         self.watch.interrupts = True

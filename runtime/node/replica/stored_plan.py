@@ -29,7 +29,7 @@ from bloomish.ir.walk import atoms_of, walk_expressions
 from bloomish.programs.log.interface import FOUNDERS, LOCAL_ORDER
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
-from bloomish.runtime.node.replica.program_versions import Version, saved_version, version_of
+from bloomish.runtime.node.replica.program_versions import Version, program_version, saved_version
 from bloomish.runtime.store.format2 import read_format_2
 from bloomish.runtime.store.upgrade import is_format_2, saved_program
 from bloomish.targets.load import load
@@ -67,7 +67,7 @@ def with_stored_plan(
                 "one node's data to a new cluster, with `bloomish data export` and `import`",
                 name,
             )
-        if _unvoted(saved, newest.program):
+        if _channels_replaced_by_parts(saved, newest.program):
             return plan_like_stored(saved, newest.program, file, name, own_timers) or newest
         return newest
     version = (
@@ -102,7 +102,7 @@ def _with_logs_of_format_2(newest: Version, file: ClusterFile, path: Path) -> Ve
         return newest
     target = load_target(replace(file.spec, mechanism="paxos"))
     role = target_roles(target, tuple(file.nodes)).role_of_node(path.stem)
-    return version_of(role.program, role.externals)
+    return program_version(role.program, role.externals)
 
 
 def plan_like_stored(
@@ -113,7 +113,9 @@ def plan_like_stored(
     The version's remark has the needs that this plan leaves open.
     """
     kept = replace(
-        stored_mechanisms(saved, name), unvoted=_unvoted(saved, newest), own_timers=own_timers
+        stored_mechanisms(saved, name),
+        unvoted=_channels_replaced_by_parts(saved, newest),
+        own_timers=own_timers,
     )
     if not kept.logs:
         kept = replace(kept, commands=kept.commands - _commit_texts(newest))
@@ -136,7 +138,7 @@ def plan_like_stored(
         for warning in target.warnings
         if warning.startswith(OPEN_NEED)
     )
-    return replace(version_of(role.program, role.externals), remark="; ".join(open_needs))
+    return replace(program_version(role.program, role.externals), remark="; ".join(open_needs))
 
 
 def stored_mechanisms(program: ir.Program, node: str) -> StoredPlan:
@@ -151,7 +153,12 @@ def stored_mechanisms(program: ir.Program, node: str) -> StoredPlan:
     parts = frozenset(_transaction_channels(program))
     has_seal = any(guard.sealed for guard in program.guards)
     return StoredPlan(
-        _logs(program), queues, commands, parts, has_seal=has_seal, has_two_queues=has_two_queues
+        _inserted_log_paths(program),
+        queues,
+        commands,
+        parts,
+        has_seal=has_seal,
+        has_two_queues=has_two_queues,
     )
 
 
@@ -159,7 +166,7 @@ def _inserted_paths(program: ir.Program) -> set[str]:
     return {rule.head.partition(".")[0] for rule in program.rules if rule.origin == ORDER}
 
 
-def _logs(program: ir.Program) -> dict[str, str]:
+def _inserted_log_paths(program: ir.Program) -> dict[str, str]:
     """Return the path of each inserted log that a program keeps or submits to, by its role."""
     paths = _inserted_paths(program)
     return {
@@ -180,8 +187,10 @@ def dropped_coordination(saved: ir.Program, program: ir.Program) -> set[str]:
     """
     modules = _durable_modules(saved) - _durable_modules(program) - _queue_scopes(saved)
     # The log of another role may have taken the path of a stored log.
-    owners = {path: role for role, path in _logs(program).items()}
-    modules |= {path for role, path in _logs(saved).items() if owners.get(path, role) != role}
+    owners = {path: role for role, path in _inserted_log_paths(program).items()}
+    modules |= {
+        path for role, path in _inserted_log_paths(saved).items() if owners.get(path, role) != role
+    }
     before, after = _command_kinds(saved), _command_kinds(program)
     if _queue_scopes(saved) - _queue_scopes(program):
         modules |= _queue_scopes(saved) if _queue_scopes(program) else set()
@@ -192,7 +201,7 @@ def dropped_coordination(saved: ir.Program, program: ir.Program) -> set[str]:
     )
 
 
-def _unvoted(saved: ir.Program, program: ir.Program) -> frozenset[str]:
+def _channels_replaced_by_parts(saved: ir.Program, program: ir.Program) -> frozenset[str]:
     """Return the channels that a stored program reads, and a new one takes only as parts."""
     return frozenset(
         (_read_channels(saved) - _read_channels(program)) & _transaction_channels(program)

@@ -18,7 +18,7 @@ from bloomish.analysis.load import load_with_legacy_windows, without_waiting_loo
 from bloomish.checks.watermarks import declared_watermarks
 from bloomish.ir.inserted_waits import inserted_paths
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.replica.program_versions import Version, version_of
+from bloomish.runtime.node.replica.program_versions import Version, program_version
 from bloomish.runtime.store.upgrade import saved_program
 from bloomish.runtime.store.window_compatibility import has_same_windows
 from bloomish.targets.roles import target_roles
@@ -59,5 +59,5 @@ def with_stored_windows(
         if load_earlier is without_waiting_lookups and not has_waits:
             return newest
         log.warning("%s %s", name, remark)
-        return replace(version_of(role.program, role.externals), remark=remark)
+        return replace(program_version(role.program, role.externals), remark=remark)
     return newest  # `open_version` reports what does not fit

@@ -32,7 +32,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.connection_context import ConnectionContext, Primary
 from bloomish.runtime.network.node_status import GuardsStatus
 from bloomish.runtime.node.replica.bootstrap_wait import BootstrapWait
-from bloomish.runtime.node.replica.peer_requests import ask_all
+from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.node.safety_checks.requirements import Rosters
 from bloomish.runtime.node.safety_checks.stored_rosters import (
     SAME_NODES,
@@ -76,7 +76,7 @@ def history_mismatch_text(first: str, second: str) -> str:
     )
 
 
-def disk_loss_cure(name: str) -> str:
+def disk_loss_fix(name: str) -> str:
     """Return the fix for a node without a log that runs with another disk."""
     return (
         f"start {name} with its own data folder. If that is gone, accept the loss of its rows: "
@@ -161,7 +161,7 @@ class DiskHandshake:
     def _disk_loss_message(self) -> str:
         name = self._context.address
         text = disk_loss_text(sorted(self._lost), self._is_guarded)
-        return f"{name} {text}\n  help: {disk_loss_cure(name)}"
+        return f"{name} {text}\n  help: {disk_loss_fix(name)}"
 
     def why_not_ready(self) -> str:
         """Return why this node should get no requests now, or ""."""
@@ -234,7 +234,7 @@ class DiskHandshake:
             )
             return self._other_rosters
         if greeting["guarded"] and (is_other or greeting["lost"]):
-            return f"{peer} has lost its disk, so it gets no rows\n  help: {disk_loss_cure(peer)}"
+            return f"{peer} has lost its disk, so it gets no rows\n  help: {disk_loss_fix(peer)}"
         return self.refusal_reason
 
     def _record_peer_history(self, peer: str, history: str | None) -> str:
@@ -288,7 +288,7 @@ class DiskHandshake:
             except UnknownRequest:  # an earlier release knows no disks
                 return
 
-        answered = await ask_all(self._context, peers, exchange)
+        answered = await ask_all_nodes(self._context, peers, exchange)
         return [peer for peer in peers if peer not in answered]
 
     # -- the life of a node

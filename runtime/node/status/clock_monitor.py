@@ -12,7 +12,7 @@ from bloomish import ir
 from bloomish.ir.walk import mentions
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.replica.log_lookup import log_prefixes
-from bloomish.runtime.node.replica.peer_requests import REACH, ask_all
+from bloomish.runtime.node.replica.peer_requests import REACH, ask_all_nodes
 from bloomish.runtime.node.status.clocks import NOTICED, agreed_time_tables, format_duration, uptime
 from bloomish.targets.roles import Roles
 
@@ -86,7 +86,9 @@ class ClockMonitor:
             if node.loop.clock.record_offsets(offsets, len(keepers)):
                 self._has_compared.set()
 
-        await ask_all(node.transport.context, sorted({*keepers} - {node.address}), ask_peer_clock)
+        await ask_all_nodes(
+            node.transport.context, sorted({*keepers} - {node.address}), ask_peer_clock
+        )
 
     def _warn_of_skew(self, ahead: float) -> None:
         side = "ahead of" if ahead > 0 else "behind"

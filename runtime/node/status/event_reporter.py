@@ -71,12 +71,12 @@ class EventReporter:
         cause = f" with {failure.cause}" if failure.cause else ""
         return f"{failure.place} fails{cause}{HIDDEN}"
 
-    def event(self, what: str, text: str = "") -> None:
+    def trace_event(self, what: str, text: str = "") -> None:
         """Write an event other than a tick into the trace, if the node has a trace."""
         if self.recorder is not None:
-            self.recorder.event(what, text)
+            self.recorder.record_event(what, text)
 
-    def refused(self, sender: str, refused: Sequence[Refusal]) -> None:
+    def report_refused_rows(self, sender: str, refused: Sequence[Refusal]) -> None:
         """Count and log rows that do not fit this program."""
         context = self._context
         for refusal in refused:
@@ -96,10 +96,10 @@ class EventReporter:
 
     # -- the moments of a step
 
-    def before_commit(self, ready: StepResult) -> Sequence[RejectedRow]:
+    def report_before_commit(self, ready: StepResult) -> Sequence[RejectedRow]:
         """Log what was unusual about a series.  Return the rows that it has rejected."""
         for sender, refused in ready.refused:
-            self.refused(sender, refused)
+            self.report_refused_rows(sender, refused)
         departed = self._context.departed
         if ready.departed or departed:
             departed.update(ready.departed)
@@ -129,7 +129,7 @@ class EventReporter:
                 return True
         return False
 
-    def after_sends(self, done: Series, now: float) -> None:
+    def report_after_sends(self, done: Series, now: float) -> None:
         """Log the edits and the broken invariants of a series, and trace it."""
         if self.recorder is not None:
             self.recorder.tick_number = done.number
@@ -141,7 +141,7 @@ class EventReporter:
         if self.recorder is not None:
             self.recorder.record_tick(done.shown[0] if done.shown else Tick(done.number), now)
 
-    def after_answers(self, ticks: Sequence[Tick]) -> None:
+    def stop_if_version_changes(self, ticks: Sequence[Tick]) -> None:
         """Stop if a log demands another version of the program, and this node has it."""
         version, possible = demanded_version(self._switches, ticks, self._core.evaluator)
         if possible:
@@ -193,12 +193,12 @@ class EventReporter:
             elif any(commands.skip == f"{ORDER}.{SKIP}" for commands in recovery.skipped_commands):
                 what = "skipped a row in the order of time, which `bloomish rejected` prints"
             warn(f"skipped {skipped.rule}", f"{what}: {self.failure_text(skipped)}")
-            self.event("skipped", str(skipped))
+            self.trace_event("skipped", str(skipped))
         counters.commands_skipped_alone += recovery.skipped_only_here
         if (stalled := recovery.stalled) is not None:
             counters.ticks_failed += 1
             warn("stalled", f"cannot finish a command of a log: {self.failure_text(stalled)}")
-            self.event("stalled", str(stalled))
+            self.trace_event("stalled", str(stalled))
         counters.rows_rejected += len(rejected)
         for entry, why in zip(rejected, failures, strict=False):
             warn(
@@ -209,7 +209,7 @@ class EventReporter:
         if len(rejected) > len(failures):
             context.log.warning("rejected a whole batch: %s rows", f"{len(rejected):,}")
         for entry in rejected:
-            self.event("rejected", f"{entry.collection}{entry.row!r}: {entry.reason}")
+            self.trace_event("rejected", f"{entry.collection}{entry.row!r}: {entry.reason}")
         return rejected
 
     def _report_edits(self, rows: Sequence[Any]) -> None:
@@ -224,7 +224,7 @@ class EventReporter:
             rows = [*tick.events.get(name, ()), *tick.added.get(name, ())]
             context.counters.violations += len(rows)
             for row in rows:
-                self.event("violated", f"invariant violated: {row_text(name, row)}")
+                self.trace_event("violated", f"invariant violated: {row_text(name, row)}")
                 context.warn(
                     f"invariant {name}",
                     f"invariant violated at tick {tick.number}: {name}"

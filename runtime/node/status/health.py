@@ -39,7 +39,7 @@ from bloomish.runtime.node.replica.command_retention import lost_rows_warning
 from bloomish.runtime.node.replica.log_state import SAME_VERSION, STUCK
 from bloomish.runtime.node.safety_checks.disk_handshake import (
     ONE_HISTORY,
-    disk_loss_cure,
+    disk_loss_fix,
     disk_loss_text,
     history_mismatch_text,
 )
@@ -271,22 +271,22 @@ def fully_stopped_groups(statuses: Statuses) -> dict[str, list[str]]:
     }
 
 
-def lost_disk_cure(name: str) -> str:
+def lost_disk_fix(name: str) -> str:
     """Return the fix for a member that runs with an empty disk."""
     return f"if its disk was lost, `bloomish members replace {name}`"
 
 
-def newcomer_cure(name: str) -> str:
+def non_member_fix(name: str) -> str:
     """Return the fix for a replica that is no member."""
     return f"`bloomish members add {name}`, or delete it from the cluster file"
 
 
-def unlisted_cure(name: str) -> str:
+def unlisted_member_fix(name: str) -> str:
     """Return the fix for a member that the cluster file lacks."""
     return f"write it into the file, or `bloomish members remove {name}`"
 
 
-def foreign_disk_cure(name: str) -> str:
+def foreign_disk_fix(name: str) -> str:
     """Return the fix for a replica that runs with a disk of another cluster."""
     return (
         f"start {name} with its own data folder. If that is lost, start it with an empty "
@@ -294,7 +294,7 @@ def foreign_disk_cure(name: str) -> str:
     )
 
 
-def stale_disk_cure(name: str, status: Status) -> str:
+def stale_disk_fix(name: str, status: Status) -> str:
     """Return the fix for a replica that runs with an older copy of its disk."""
     pending = service_status_of(status).get("pending")
     wait = f"wait until the log has its {pluralize(pending, 'free call')}; then " if pending else ""
@@ -330,7 +330,7 @@ def _identity_findings(statuses: Statuses) -> Iterator[Finding]:
     blamed = [name for name, count in foes.items() if 2 * count > len(origins) + silent]
     if len(blamed) < len(origins):
         for name in blamed:
-            yield Finding(f"has a disk of another cluster; {mixed}", foreign_disk_cure(name), name)
+            yield Finding(f"has a disk of another cluster; {mixed}", foreign_disk_fix(name), name)
     if any(foes.values()) and len(blamed) in (0, len(origins)):
         cure = "change no disk yet. Look which data folder each replica was started with"
         yield Finding(f"{mixed}; no majority shows which one is right", cure)
@@ -348,7 +348,7 @@ def _disk_and_roster_findings(guards: Mapping[str, GuardsStatus]) -> Iterator[Fi
         )
         if witnesses := sorted({*own["witnesses"], *(untold if own["disk"] else ())}):
             text = disk_loss_text(witnesses, own["guarded"])
-            yield Finding(text, disk_loss_cure(name), name, is_warning=not own["guarded"])
+            yield Finding(text, disk_loss_fix(name), name, is_warning=not own["guarded"])
     histories = {guards_status.get("history"): name for name, guards_status in guards.items()}
     histories.pop(None, None)
     if len(histories) > 1:
@@ -526,7 +526,7 @@ def _hidden_data_findings(up: Mapping[str, Status]) -> Iterator[Finding]:
         )
 
 
-def _restart_cure(name: str, statuses: Statuses) -> str:
+def _restart_fix(name: str, statuses: Statuses) -> str:
     """Return the fix for a node that is down.  The others may show whether it keeps a log."""
     role = role_name(name)
     up = {other: status for other, status in statuses.items() if not isinstance(status, str)}
@@ -555,7 +555,7 @@ def _node_problems(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
     status = _status_with_heartbeat_hint(name, statuses)
     if isinstance(status, str):
         cure = status.cure if isinstance(status, NoAnswer) else ""
-        yield str(status), cure or _restart_cure(name, statuses)
+        yield str(status), cure or _restart_fix(name, statuses)
         return
     if rejected := status["rejected_rows"] - status.get("rejected_log_rows", 0):
         yield (
@@ -761,7 +761,7 @@ def _all_log_findings(statuses: Statuses) -> tuple[list[Finding], set[str]]:
             is_spare = len(members) >= SURVIVES or isinstance(statuses[name], str)
             spare |= {name} if is_spare else set()
             if not unknown:
-                found.append(Finding("no member of the log", newcomer_cure(name), name, is_spare))
+                found.append(Finding("no member of the log", non_member_fix(name), name, is_spare))
     return found, spare
 
 
@@ -823,12 +823,12 @@ def _member_problems(
     """Yield each reason why a running member cannot do its part, with the fix."""
     versions = {states[voter]["version"] for voter in voters}
     if status is None:
-        yield "a member, but not in the cluster file", unlisted_cure(name)
+        yield "a member, but not in the cluster file", unlisted_member_fix(name)
     elif name in states and states[name].get("stale"):
         yield (
             "has no vote, because its disk is an older copy; a later state is known "
             f"to {', '.join(states[name]['stale'])}",
-            stale_disk_cure(name, status),
+            stale_disk_fix(name, status),
         )
     elif name in states and versions and states[name]["version"] not in versions:
         yield (
@@ -839,7 +839,7 @@ def _member_problems(
     elif name not in voters:
         yield (
             "has no vote, because it runs with another disk or lacks the state yet",
-            lost_disk_cure(name),
+            lost_disk_fix(name),
         )
     else:
         if states[name].get("unconfirmed"):

@@ -16,7 +16,7 @@ from bloomish.runtime.network.connection_context import ClientConnection, Connec
 from bloomish.runtime.network.node_status import LoadingStatus
 from bloomish.runtime.node.clients.incremental_reads import RequestError
 from bloomish.runtime.node.clients.replies import send_reply
-from bloomish.runtime.node.replica.peer_requests import ask_all
+from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 
 if TYPE_CHECKING:
     from bloomish.runtime.client.client import RemoteNode
@@ -49,7 +49,7 @@ async def announce_loading(context: ConnectionContext, what: str, size: int) -> 
     others = [name for name in context.directory.nodes if name != context.address]
     with suppress(TimeoutError):
         async with asyncio.timeout(DELAY if what else None):
-            await ask_all(context, others, notify_peer)
+            await ask_all_nodes(context, others, notify_peer)
 
 
 class LoadingNotices:

@@ -14,7 +14,7 @@ from bloomish.ir.service import SERVING, Written
 from bloomish.runtime.network.connection_context import ClientConnection, ConnectionContext
 from bloomish.runtime.node.clients.replies import send_reply
 from bloomish.runtime.node.replica.admission_control import DIRE_SHORTAGE, SHORTAGE
-from bloomish.runtime.node.replica.peer_requests import ask_all
+from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.node.status import memory_usage
 from bloomish.runtime.node.step.core import Core
 from bloomish.runtime.node.step.lifecycle import Lifecycle
@@ -94,7 +94,7 @@ class MemoryMonitor:
             )
 
     @property
-    def refusal(self) -> str:
+    def refusal_reason(self) -> str:
         """Why the replica turns away calls that add rows, if it does."""
         return self._levels[0].refusal
 
@@ -108,7 +108,7 @@ class MemoryMonitor:
         try:
             while True:
                 share = self._check_usage()
-                pause = LOOK if share > 0.5 or self.refusal else RELAXED_LOOK
+                pause = LOOK if share > 0.5 or self.refusal_reason else RELAXED_LOOK
                 await asyncio.sleep(CLOSE_LOOK if share >= memory_usage.WARNING else pause)
         finally:
             for telling in filter(None, (level.telling for level in self._levels)):
@@ -153,7 +153,7 @@ class MemoryMonitor:
         if now - level.told >= TELL and (level.telling is None or level.telling.done()):
             others = sorted(self._core.members - {self._context.address})
             level.told = now
-            level.telling = asyncio.create_task(ask_all(self._context, others, notify_peer))
+            level.telling = asyncio.create_task(ask_all_nodes(self._context, others, notify_peer))
 
     def _handle_shortage_report(
         self, level: _ShortageLevel, client: ClientConnection, request: int, member: str, usage: str

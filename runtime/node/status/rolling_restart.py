@@ -16,7 +16,7 @@ from pathlib import Path
 from bloomish.ir.errors import HELP
 from bloomish.runtime.network.cluster_file import BadClusterFile, ClusterFile
 from bloomish.runtime.network.node_status import LogStatus, Status
-from bloomish.runtime.node.status.health import SURVIVES, unlisted_cure
+from bloomish.runtime.node.status.health import SURVIVES, unlisted_member_fix
 
 
 class RolloutGate:
@@ -45,7 +45,7 @@ class RolloutGate:
             return ""
         if unlisted:
             what = "deleted from the cluster file"
-            cure = unlisted_cure(min(unlisted))
+            cure = unlisted_member_fix(min(unlisted))
         elif self._has_passed or not log["votes"]:
             return ""
         else:

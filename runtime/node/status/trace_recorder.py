@@ -47,7 +47,7 @@ class NodeTraceRecorder:
         frame = frame_id(sender, incarnation, self._context.address, number)
         self._receives.append(tracing.Receive(frame, sender, rows))
 
-    def sent(self, peer: str, number: int, body: bytes, resend: bool) -> None:
+    def record_sent_frame(self, peer: str, number: int, body: bytes, resend: bool) -> None:
         """Note a frame to a peer."""
         frame = self._frame_id(peer, number)
         self._sends.append(tracing.Send(frame, peer, rows_in_frame(body), resend))
@@ -64,7 +64,7 @@ class NodeTraceRecorder:
     def record_drop(self, peer: str, first: int, count: int) -> None:
         """Record in the trace that frames to a peer were dropped."""
         frames = [self._frame_id(peer, first + place) for place in range(count)]
-        self.event("lost", f"to {peer}", frames)
+        self.record_event("lost", f"to {peer}", frames)
 
     def record_resends(self) -> None:
         """Write the repetitions of standing sends, which belong to no new tick."""
@@ -74,7 +74,7 @@ class NodeTraceRecorder:
         """Write the record of a tick, with the rows and frames noted since the previous tick."""
         added, removed = self._table_changes.since_last_tick(self._evaluator)
         for name in self._table_changes.too_large:
-            self.event("unrecorded", name)
+            self.record_event("unrecorded", name)
         self.file.write(
             tracing.TickRecord(
                 self._context.address,
@@ -93,7 +93,7 @@ class NodeTraceRecorder:
         self._receives = []
         self._sends = []
 
-    def event(self, what: str, text: str = "", ids: Sequence[str] = ()) -> None:
+    def record_event(self, what: str, text: str = "", ids: Sequence[str] = ()) -> None:
         """Write the record of an event other than a tick."""
         address = self._context.address
         self.file.write(

@@ -66,7 +66,7 @@ class TrafficCounters:
         """Why the last failed call of each operation has failed."""
         self._rows = Counter[str]()
 
-    def report(self) -> TrafficStatus:
+    def report_counts(self) -> TrafficStatus:
         """Return the counts so far, and keep counting for `LEASE` more seconds.
 
         If `id` differs from that of an earlier report, the counts have restarted from zero.
@@ -155,7 +155,7 @@ class TrafficCounters:
         self._outcomes[operation][outcome] += times
         self._durations[operation].add(seconds, times)
 
-    def sent(self, frames: Sequence[tuple[str, bytes]]) -> None:
+    def count_sent_rows(self, frames: Sequence[tuple[str, bytes]]) -> None:
         """Count the rows in frames that leave."""
         for _, body in frames:
             with suppress(MalformedMessage):

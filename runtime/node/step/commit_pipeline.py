@@ -117,7 +117,7 @@ class CommitPipeline:
         require_invariant(is_in_order, "messages wait in the order of their commits", "the node")
         self._held.append((self._needed, send))
 
-    def answer(self, tell: Callable[[], None]) -> None:
+    def answer_after_commit(self, tell: Callable[[], None]) -> None:
         """Like `send_after_commit`, for a function that writes to clients."""
         self.send_after_commit(tell)
 

@@ -40,7 +40,7 @@ class CommitSchedule:
         """
 
     @property
-    def is_paused(self) -> bool:
+    def is_paused_by_backup(self) -> bool:
         """Whether a backup holds back all that the node says."""
         return self._commits.is_paused
 
@@ -49,7 +49,7 @@ class CommitSchedule:
         before = self._counters.commits
         acknowledgements = self._commits.commit(wait or self._always_waits)
         if self._counters.commits > before or self._commits.is_syncing:
-            self._upkeep.after_commit()
+            self._upkeep.schedule_after_commit()
         if acknowledgements and self._life.stopped is None:
             self._sender.send(acknowledgements)
 
@@ -97,7 +97,7 @@ class CommitSchedule:
         except Exception:
             self._life.stop(f"a commit ended in a bug of bloomish:\n{traceback.format_exc()}")
 
-    def before_stop(self, has_failed: bool) -> None:
+    def commit_before_stop(self, has_failed: bool) -> None:
         """Commit, so that held answers leave before clients are told that the node stops.
 
         After a failure, drop these answers instead.

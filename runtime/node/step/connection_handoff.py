@@ -93,11 +93,17 @@ class ConnectionHandoff:
         if connection.peer:
             peer = connection.peer, connection.rows_prefix
             return LentConnection(tls, peer, has_checksums=connection.has_checksums)
-        if (session := self._clients.session_of(connection)) is None or connection.has_checksums:
+        if (
+            session := self._clients.session_of_connection(connection)
+        ) is None or connection.has_checksums:
             return None  # the engine reads no questions with checksums
         self._sessions[socket] = session
         return LentConnection(
-            tls, None, session.prefix, connection.reads_batches, quota=session.quota_now
+            tls,
+            None,
+            session.prefix,
+            connection.reads_batches,
+            quota=session.current_question_quota,
         )
 
     def socket_to(self, peer: str) -> int | None:
@@ -165,7 +171,7 @@ class ConnectionHandoff:
 
     # -- after a run
 
-    def take_back(self, use: ConnectionUsage) -> None:
+    def take_back_connection(self, use: ConnectionUsage) -> None:
         """Record a connection's traffic during the run, and write its unsent bytes."""
         connection = self._lent[use.socket]
         counters = self._transport.context.counters
@@ -192,7 +198,9 @@ class ConnectionHandoff:
     def take_inserts(self, inserts: Sequence[tuple[int, int, bytes]]) -> None:
         """Let Python answer the inserts whose rows the native loop has put into a tick."""
         for socket, number, request in inserts:
-            self._clients.expect_insert(self._sessions[socket], number, *unpack_message(request)[3])
+            self._clients.reply_after_insert_tick(
+                self._sessions[socket], number, *unpack_message(request)[3]
+            )
 
     def deliver_unhandled_bytes(self, used: Sequence[ConnectionUsage]) -> None:
         """Let the connections handle the bytes that the native loop has read but not handled."""

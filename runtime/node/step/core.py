@@ -281,7 +281,7 @@ class Core:
     def compare_checksums(self, others: Mapping[str, Mapping[str, Sums]]) -> bool:
         """Compare with the checksums of other members.  Return whether a repair needs a tick."""
         self.checksums.compare(others, self.members)
-        return self.checksums.is_outvoted and self._repairs.begin(
+        return self.checksums.is_outvoted and self._repairs.begin_repair(
             agreeing_majority(self.checksums.sums, others, len(self.members))
         )
 
@@ -306,15 +306,15 @@ class Core:
             if done is None:
                 done = self._run_until_stable(now) if self.commits_series else self._run_series(now)
         except TickFailed as failure:
-            recovery = self._recover(failure, now)
+            recovery = self._recover_failed_tick(failure, now)
             done = single_tick_series(recovery.tick)
             self._hold_until_synced(done)
         finally:
             WATCH.reset(watching)
         if recovery or (self.stalls.watch.faults and not done.again):
-            self.stalls.end_search()
+            self.stalls.forget_tick_faults()
         for sender, refusals in refused:
-            self.dropped_rows.remember(self.dropped_rows.of_refusals(sender, refusals))
+            self.dropped_rows.remember_in_memory(self.dropped_rows.of_refusals(sender, refusals))
         self.tick_number = done.number
         again = done.again or bool(delivery.waiting)
         if recovery or self.windows.is_active:
@@ -353,7 +353,7 @@ class Core:
             self.tail.clear()
         if self._trial is not None:
             ready.again |= self._trial.run_if_requested()
-            ready.called_off = self._trial.new_problems()
+            ready.called_off = self._trial.take_abort_reasons()
         if repaired := self._repairs.advance_repair(self.checksums):
             ready.repaired = repaired
             self.checksums = Checksums(self._program, self.evaluator, self.has_disk)
@@ -402,7 +402,7 @@ class Core:
 
     # -- the native core
 
-    def policy(self) -> NativePolicy:
+    def native_policy(self) -> NativePolicy:
         """Return what the native core must know about the program."""
         seconds = WHOLE_SERIES_SECONDS if self.commits_series else SERIES_SECONDS
         return NativePolicy(
@@ -489,7 +489,7 @@ class Core:
             self._send_before_commit(first)
         return concatenate_series(first, more)
 
-    def _recover(self, failure: TickFailed, now: float) -> RecoveredTick:
+    def _recover_failed_tick(self, failure: TickFailed, now: float) -> RecoveredTick:
         if self._skips and not self.stalls:  # the watch then only detects local faults
             self.stalls.watch.stop_interrupting()
             WATCH.set(self.stalls.watch)
@@ -637,7 +637,7 @@ class Core:
         self.stalls.reset_limit_if_passed(now)
         if self.has_disk and self.logs.prefixes:
             self._absences.update_awaited_members(now, self.checksums.tables)
-        self.follows = self.logs.follows()
+        self.follows = self.logs.is_follower_only()
         before, self.members = self.members, self.logs.members()
         if self.members in (before, frozenset()):
             return []

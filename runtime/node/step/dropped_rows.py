@@ -81,7 +81,7 @@ class DroppedRow(NamedTuple):
     rows: int = 1
 
     @property
-    def entry(self) -> Row:
+    def table_entry(self) -> Row:
         """The form in which the table `ASIDE` keeps the row."""
         return self[:-1]
 
@@ -106,20 +106,20 @@ class DroppedRows:
     def add(self, dropped: Sequence[DroppedRow]) -> None:
         """Count and keep some rows.  A node that `has_tables` needs a tick afterwards."""
         self.insert(dropped)
-        self.remember(dropped)
+        self.remember_in_memory(dropped)
 
     def insert(self, dropped: Sequence[DroppedRow]) -> None:
         """Put some rows into the next tick, if the node has the tables.  That tick may fail."""
         if not self.has_tables:
             return
-        for row in _latest(dropped):
+        for row in _latest_rows(dropped):
             try:
-                self._evaluator.insert(DROP, [(row.entry, row.rows)])
+                self._evaluator.insert(DROP, [(row.table_entry, row.rows)])
             except RowRefused:  # such as a value that is nested too deeply
                 as_text = row._replace(row=_as_text(row.row), reason=ascii(row.reason))
-                self._evaluator.insert(DROP, [(as_text.entry, row.rows)])
+                self._evaluator.insert(DROP, [(as_text.table_entry, row.rows)])
 
-    def remember(self, dropped: Iterable[DroppedRow]) -> None:
+    def remember_in_memory(self, dropped: Iterable[DroppedRow]) -> None:
         """Keep some rows in memory, unless the node has the tables."""
         if self.has_tables or self._program.service:
             return
@@ -152,7 +152,7 @@ class DroppedRows:
         """
         if not self.has_tables:
             return
-        self.insert([self._of_rejected(row) for row in rejected if self._is_loss(row)])
+        self.insert([self._from_rejected(row) for row in rejected if self._is_loss(row)])
         for commands in skipped:
             if commands.end == END_RANK and commands.skip == f"{ORDER}.{SKIP}":
                 self._evaluator.insert(POSTPONE, [(commands.start,)])
@@ -163,9 +163,11 @@ class DroppedRows:
     def after_retry(self, skipped: Sequence[SkippedCommands]) -> None:
         """Remember the commands that the last tick has skipped."""
         if not (self.has_tables or self._program.service):
-            self.remember(row for commands in skipped for row in self._of_skipped(commands))
+            self.remember_in_memory(
+                row for commands in skipped for row in self._from_skipped(commands)
+            )
 
-    def replayed(self, rejected: Sequence[RejectedRow]) -> None:
+    def take_back_replayed(self, rejected: Sequence[RejectedRow]) -> None:
         """Take back rejected rows, because the next tick tries them again."""
         if not self.has_tables:
             return
@@ -186,7 +188,7 @@ class DroppedRows:
         name = rejected.collection
         return not (self._program.service or name in self._logs.repeated or name.startswith(PIPES))
 
-    def _of_rejected(self, rejected: RejectedRow) -> DroppedRow:
+    def _from_rejected(self, rejected: RejectedRow) -> DroppedRow:
         name = rejected.collection
         row = rejected.row
         reason = rejected.reason
@@ -196,7 +198,7 @@ class DroppedRows:
         reason = f"rejected: {origin.partition}, {origin.place_name} {origin.place}: {reason}"
         return dropped._replace(reason=reason, partition=origin.partition, place=origin.place)
 
-    def _of_skipped(self, commands: SkippedCommands) -> Iterator[DroppedRow]:
+    def _from_skipped(self, commands: SkippedCommands) -> Iterator[DroppedRow]:
         scope = commands.skip.removesuffix(SKIP)
         reason = _why_skipped(commands)
         if not any(
@@ -217,7 +219,7 @@ class DroppedRows:
     # -- rows between nodes
 
     @cached_property
-    def _channels(self) -> dict[str, str]:
+    def _channel_by_wire_name(self) -> dict[str, str]:
         """The name of each channel, by its name on the wire."""
         return {
             collection.wire or collection.name: collection.name
@@ -229,7 +231,7 @@ class DroppedRows:
         """Return the rows of a peer that do not fit this program.  They are kept as texts."""
         dropped = []
         for refusal in refusals:
-            name = self._channels.get(refusal.channel, UNKNOWN)
+            name = self._channel_by_wire_name.get(refusal.channel, UNKNOWN)
             # During an upgrade, the replicas of a log may differ in their channels.
             is_of_log = self._logs.prefixes and name == UNKNOWN
             if refusal.channel and not (is_of_log or refusal.channel in self._logs.channels):
@@ -246,7 +248,11 @@ class DroppedRows:
         reason = _printable(f"undeliverable: {why}")
         return [
             DroppedRow(
-                next(self._serials), self._channels[wire], _as_text(row), reason, "undeliverable"
+                next(self._serials),
+                self._channel_by_wire_name[wire],
+                _as_text(row),
+                reason,
+                "undeliverable",
             )
             for wire, rows in rows_in_frame(frame).items()
             if wire in durable
@@ -254,7 +260,7 @@ class DroppedRows:
         ]
 
 
-def _latest(dropped: Sequence[DroppedRow]) -> list[DroppedRow]:
+def _latest_rows(dropped: Sequence[DroppedRow]) -> list[DroppedRow]:
     """Return the last `KEPT` rows.  One earlier row of each collection and kind counts the rest."""
     earlier: dict[tuple[str, str], DroppedRow] = {}
     for row in dropped[:-KEPT]:

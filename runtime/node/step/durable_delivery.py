@@ -361,12 +361,12 @@ class DurableDelivery:
                 self._early[peer] = stream, {}
             self._early[peer][1][number] = content
             if number <= max(below + 1, content.first):
-                self._admit_buffered(peer, stream, number)
+                self._admit_buffered_message(peer, stream, number)
 
     def _is_fifo(self, message: PendingMessage) -> bool:
         return bool(self._fifo) and not self._fifo.isdisjoint(channels_in_frame(message.frame))
 
-    def _admit_buffered(self, sender: str, stream: str, number: int) -> None:
+    def _admit_buffered_message(self, sender: str, stream: str, number: int) -> None:
         """If message `number` has arrived out of order earlier, move it to `waiting`."""
         known, early = self._early.get(sender, (None, {}))
         if known == stream and number in early:
@@ -417,7 +417,7 @@ class DurableDelivery:
                         if early_number >= first
                     },
                 )
-            self._admit_buffered(sender, stream, taken[0] + 1)
+            self._admit_buffered_message(sender, stream, taken[0] + 1)
         self._offered = 0
 
     def _taken_by_stream(self, sender: str) -> dict[str, Taken]:

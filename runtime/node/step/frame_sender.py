@@ -27,7 +27,7 @@ class FrameSender:
         recorder: NodeTraceRecorder | None,
         to_self: Callable[[bytes], None],
     ) -> None:
-        self.leave = commits.answer
+        self.leave = commits.answer_after_commit
         """Lets an answer to clients wait in the same queue as the frames."""
         self.bundles: FrameBatcher | None = None
         """Holds some frames back, at the primary of a group."""
@@ -51,14 +51,14 @@ class FrameSender:
         context = self._transport.context
         counters = context.counters
         if self._traffic.counts_rows:
-            self._traffic.sent(frames)
+            self._traffic.count_sent_rows(frames)
         for peer, body in frames:
             if peer == context.address:
                 self._send_to_self(body)
                 continue
             outbound = transport.outbound.get(peer)
             if outbound is None or len(body) > FRAME_MAXIMUM:
-                if not self._is_deliverable(peer, body, resend):
+                if not self._check_frame_deliverable(peer, body, resend):
                     continue
                 outbound = transport.outbound_to(peer)
             if resend and outbound.queue:
@@ -72,9 +72,9 @@ class FrameSender:
             else:
                 self.bundles.send(peer, body)
             if self._recorder is not None:
-                self._recorder.sent(peer, outbound.last_number, body, resend)
+                self._recorder.record_sent_frame(peer, outbound.last_number, body, resend)
 
-    def _is_deliverable(self, peer: str, body: bytes, resend: bool) -> bool:
+    def _check_frame_deliverable(self, peer: str, body: bytes, resend: bool) -> bool:
         """Return whether a frame can be sent.  If not, count its rows as lost, and log them.
 
         Rows that are sent again are counted only once.

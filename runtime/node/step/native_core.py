@@ -55,7 +55,7 @@ class NativeCore(Core):
     ) -> None:
         super().__init__(program, evaluator, nodes, stream, is_lent=True, **options)
         assert isinstance(self.delivery, NativeDelivery)
-        self._native = _engine.NativeCore(evaluator.engine, self.delivery, self.policy())
+        self._native = _engine.NativeCore(evaluator.engine, self.delivery, self.native_policy())
 
     def knows(self, node: str) -> bool:
         """Tell the engine whether a node belongs to the cluster."""

@@ -151,7 +151,7 @@ class NativeLoop:
             node.evaluator.engine,
             node.core.delivery,
             asked,
-            node.core.policy(),
+            node.core.native_policy(),
             ([*self._questions.inputs], inputs),
             answering,
         )
@@ -182,7 +182,7 @@ class NativeLoop:
             return None
         if node.gate.is_paused or node.loop.on_changes is not None:
             return None
-        if (awaited := node.clients.expectations()) is None or not (
+        if (awaited := node.clients.native_expectations()) is None or not (
             store is None or store.can_lend
         ):
             return None
@@ -223,27 +223,27 @@ class NativeLoop:
         # Do this first.  Otherwise the error message after a failed commit could land in the middle
         # of a frame that is partly written.
         for use in run.used:
-            self._lender.take_back(use)
+            self._lender.take_back_connection(use)
         self._update_counters(run)
         node.clients.traffic.add(run.traffic)
         if node.upkeep.store is not None and (run.commits or run.fault is not None):
             node.upkeep.store.record_native_commits(run.commits, run.fault)
-            node.upkeep.after_commit()
+            node.upkeep.schedule_after_commit()
         if node.core.delivery.unfinished:
             node.commits.commit_soon()
         elif run.unsaved.unsynced:
             node.commits.commit_soon(COMMIT_DELAY)
         self._lender.take_inserts(run.inserts)
         for packed in run.unsaved.writes:
-            node.clients.tables_changed(packed)
+            node.clients.on_tables_changed(packed)
         for output, rows in run.untold:
-            self._questions.answer(output, rows)
+            self._questions.send_answers(output, rows)
         sent = [("", body) for use in run.used for body in use.sent]
         node.loop.after_native_steps(run.has_news, sent, run.unsent, run.has_standing_sends)
         if run.unfinished is not None:
             node.loop.step(*run.unfinished)
         if run.wants_tick:
-            node.loop.wake()
+            node.loop.schedule_tick()
         elif run.ticks and run.unfinished is None:
             node.loop.settled += 1
         if node.stopped is None:

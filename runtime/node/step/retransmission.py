@@ -53,7 +53,7 @@ class Retransmitter:
         self._found: tuple[Frames, int] = [], 0
         """The frames of standing sends that the timer is about to repeat, and their rows."""
 
-    def begin(self) -> None:
+    def send_loaded_messages(self) -> None:
         """Send the unacknowledged messages that were loaded from the disk."""
         if self._core.delivery.unacknowledged():
             self._sender.send(self._core.delivery.due())

@@ -63,7 +63,7 @@ class StoreMaintenance:
             if not store.is_new and number != str(store.number):
                 erasures.assume_all_removed()
 
-    def after_commit(self) -> None:
+    def schedule_after_commit(self) -> None:
         """Plan the work that a commit causes."""
         if self.store is not None and self.store.needs_checkpoint:
             asyncio.get_running_loop().call_soon(
@@ -81,7 +81,7 @@ class StoreMaintenance:
         return sum(size for began, size in self._erased if time.monotonic() - began < HOUR)
 
     @property
-    def overdue_erasure(self) -> str:
+    def overdue_erasure_reason(self) -> str:
         """Why deleted rows stay on the disk for longer than promised, or ""."""
         if self.store is None:
             return ""
@@ -124,7 +124,7 @@ class StoreMaintenance:
         If that file is missing, the next start assumes that any row may have been removed, and
         erases.
         """
-        text = f"{number}\n{self._erasures.text()}"
+        text = f"{number}\n{self._erasures.pending_removals_text()}"
         path = store.path.with_suffix(".erase")
         if text != self._saved:
             with suppress(OSError):

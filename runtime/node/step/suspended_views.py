@@ -126,7 +126,7 @@ class SuspendedViews:
         is_live = any(self.view_of.get(rule) in self.live for rule in failure.rule.split(", "))
         return self.suspend(failure, False) if is_live else []
 
-    def retry_suspended(self, evaluator: Evaluator, now: float) -> None:
+    def resume_working_views(self, evaluator: Evaluator, now: float) -> None:
         """Let the next tick resume the views that work again."""
         self.retries += 1
         paths = {waiting.path for waiting in self.waiting_rules}
@@ -138,7 +138,7 @@ class SuspendedViews:
                 evaluator.insert(RESUME, [(view,)])
                 del self.views[view]
 
-    def why(self, collection: str) -> str:
+    def suspension_reason(self, collection: str) -> str:
         """Return why a collection lacks rows now, or ""."""
         for view, failure in self.views.items():
             if collection in self.readers[view]:

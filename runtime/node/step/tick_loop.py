@@ -67,7 +67,7 @@ class LoopClients(Protocol):
         Call it once the ticks are committed.
         """
 
-    def tables_changed(self, packed: Mapping[str, bytes]) -> None:
+    def on_tables_changed(self, packed: Mapping[str, bytes]) -> None:
         """Tell the clients whose queries may have other answers now."""
 
     def notify_watch_gap(self) -> None:
@@ -154,7 +154,7 @@ class TickLoop:
         counters.frames_in += 1
         counters.bytes_in += len(body)
         if body.startswith(START_OF_DURABLE):
-            self._durable_arrived(sender, body)
+            self._on_durable_frame(sender, body)
         else:
             received = self._core.evaluator.receive(body)
             if received.rows:
@@ -168,28 +168,28 @@ class TickLoop:
         """Keep rows that the node has sent to itself for its next tick."""
         address = self._context.address
         if body.startswith(START_OF_DURABLE):
-            self._durable_arrived(address, body)
+            self._on_durable_frame(address, body)
             if self._has_new_rows:
-                self.wake()
+                self.schedule_tick()
         else:
             if refusals := self._core.evaluator.receive(body).refused:
                 self._refuse(address, refusals)
-            self.wake()
+            self.schedule_tick()
 
     def _refuse(self, sender: str, refusals: Sequence[Refusal]) -> None:
-        self._observer.refused(sender, refusals)
+        self._observer.report_refused_rows(sender, refusals)
         self._drop(self._core.dropped_rows.of_refusals(sender, refusals))
 
-    def undeliverable(self, body: bytes, why: str) -> None:
+    def drop_undeliverable(self, body: bytes, why: str) -> None:
         """Drop the rows of a frame that cannot be sent."""
         self._drop(self._core.dropped_rows.of_undeliverable(body, why))
 
     def _drop(self, dropped: Sequence[DroppedRow]) -> None:
         self._core.dropped_rows.add(dropped)
         if dropped and self._core.dropped_rows.has_tables:
-            self.wake()
+            self.schedule_tick()
 
-    def _durable_arrived(self, sender: str, body: bytes) -> None:
+    def _on_durable_frame(self, sender: str, body: bytes) -> None:
         """Keep the rows of a durable channel for the next tick, or handle an acknowledgement."""
         if not self._life.begun:
             return  # the tables are not loaded yet, and the sender repeats its message
@@ -210,7 +210,7 @@ class TickLoop:
         if (self._ticks_at_once or self._core.follows) and not self.tick_wanted:
             self.tick_now()
         else:
-            self.wake()
+            self.schedule_tick()
 
     def resend_to(self, peer: str) -> None:
         """Repeat standing sends and durable rows, which the peer may have lost."""
@@ -233,18 +233,18 @@ class TickLoop:
     def on_question(self) -> None:
         """Take a tick soon, because the evaluator has taken questions of a client."""
         self._last_progress = time.monotonic()
-        self.wake()
+        self.schedule_tick()
 
     def on_timer(self, periodic: str, number: int) -> None:
         """Put the row of a timer into the next tick."""
         self._core.evaluator.insert(periodic, [(number,)])
         if self._observer.recorder is not None:
             self._observer.recorder.record_insert(periodic, [(number,)])
-        self.wake()
+        self.schedule_tick()
 
     # -- a step
 
-    def wake(self) -> None:
+    def schedule_tick(self) -> None:
         """Take a tick at the end of the event loop's turn, so that other arrivals share it."""
         if not self.tick_wanted:
             self.tick_wanted = True
@@ -301,7 +301,7 @@ class TickLoop:
         done = ready.done
         counters = self._context.counters
         is_traced = observer.recorder is not None
-        rejected = observer.before_commit(ready)
+        rejected = observer.report_before_commit(ready)
         if core.suspended.views:
             self._retry_suspended_soon()
         if ready.sync is not _NO:
@@ -321,7 +321,7 @@ class TickLoop:
             # Answer clients first, because they wait and peers mostly do not.
             self._sender.leave(tell)
         for packed in ready.changes:
-            audience.tables_changed(packed)
+            audience.on_tables_changed(packed)
         if ready.changes and self.on_changes is not None:
             self._sender.leave(self.on_changes())
         if done.rows_out or ready.rows_early:
@@ -330,12 +330,12 @@ class TickLoop:
                 self._sender.send(frames)
             self._repeats.on_send()
         if is_traced or (done.shown and observer.is_affected_by(done.shown)):
-            observer.after_sends(done, now)
+            observer.report_after_sends(done, now)
             if tell and is_traced:
                 self._sender.leave(tell)
-            observer.after_answers(done.shown)
+            observer.stop_if_version_changes(done.shown)
         if ready.again or core.delivery.waiting:
-            self.wake()
+            self.schedule_tick()
         else:
             self.settled += 1
         is_news = done.shown or ready.changes or rejected
@@ -375,5 +375,5 @@ class TickLoop:
 
     def _retry_suspended(self) -> None:
         self._retry = None
-        self._core.suspended.retry_suspended(self._core.evaluator, self.now())
+        self._core.suspended.resume_working_views(self._core.evaluator, self.now())
         self.tick_now()

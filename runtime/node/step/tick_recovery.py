@@ -172,7 +172,7 @@ def recover_failed_tick(
     arrivals = evaluator.arrivals()
     has_met_fault = bool(stalls and stalls.watch.faults)
     remedies = _RemedySearch(evaluator, now, skips, suspend, stalls)
-    remedy_rows = remedies.find()
+    remedy_rows = remedies.find_remedy_rows()
     log_outcomes = remedies.skipped, remedies.stalled, remedies.skipped_only_here, remedies.commands
     if stalls:
         stalls.watch.stop_interrupting()  # only functions that a command calls have a time limit
@@ -301,7 +301,7 @@ class _RemedySearch:
         self.skipped_only_here = 0
         self.commands: list[SkippedCommands] = []
 
-    def find(self) -> list[Arrival]:
+    def find_remedy_rows(self) -> list[Arrival]:
         """Return the rows that suspend views, skip commands and stall logs."""
         while True:
             try:
@@ -315,7 +315,7 @@ class _RemedySearch:
             more = [] if self._is_interruption(failure) else self._suspension_rows(failure, False)
             if not more:
                 try:
-                    return self._suspending + self._skipping_rows(failure)
+                    return self._suspending + self._command_skipping_rows(failure)
                 except UnrecoverableTick as stuck:  # a view may fail as well
                     if self._is_interruption(failure) or self._is_interruption(stuck.failure):
                         raise _InterruptedOutsideCommand from None
@@ -347,7 +347,7 @@ class _RemedySearch:
     def _can_stall(self, name: str) -> bool:
         return self._stalls is not None and self._stalls.can_stall(name)
 
-    def _skipping_rows(self, failure: TickFailed) -> list[Arrival]:
+    def _command_skipping_rows(self, failure: TickFailed) -> list[Arrival]:
         """Return the rows with which the logs skip the commands to blame, or stall in them."""
         skips = self._skips
         if not skips or (is_too_large(failure) and LOCAL_SKIP not in skips and not self._stalls):

@@ -21,7 +21,7 @@ from bloomish.runtime.node.status.health import (
     is_silent_but_maybe_running,
     latest_members,
     log_states_by_replica,
-    lost_disk_cure,
+    lost_disk_fix,
     service_status_of,
     statuses_without_stale_claims,
 )
@@ -127,7 +127,7 @@ def _add_peer_reports(name: str, statuses: Statuses) -> Status | str:
     return NoAnswer(
         "is starting with an empty disk, and has not joined the running log yet",
         "ask again in a few seconds. If this stays, look at its log, and at its network to the "
-        f"other replicas. Then, {lost_disk_cure(name)}",
+        f"other replicas. Then, {lost_disk_fix(name)}",
     )
 
 

@@ -270,7 +270,7 @@ class _ReplayReplica:
             raise self._replay_error(fault) from fault
         if recovery.stalled or recovery.rejected or recovery.skipped_only_here:
             raise self._replay_error(recovery.stalled or failure)
-        self._stalls.end_search()
+        self._stalls.forget_tick_faults()
         return single_tick_series(recovery.tick)
 
     @staticmethod

@@ -24,7 +24,7 @@ from bloomish.runtime.node.group.keeper_program import (
     STORED,
     VACANCY,
     LogHead,
-    keeper_program_for,
+    storage_program_for,
 )
 from bloomish.runtime.node.group.replicated_disk import GroupDisk
 from bloomish.runtime.node.group.row_encoding import GONE, decode_cells
@@ -69,7 +69,7 @@ def survives_a_fault(member: ClusterMember) -> bool:
 
 
 def _storage_cluster(node: ClusterMember) -> SimulatedCluster:
-    keeper = keeper_program_for(Version(node.program, node.externals))
+    keeper = storage_program_for(Version(node.program, node.externals))
     names = tuple(f"{ROLE}-{number}" for number in range(node.group_size))
     members = tuple(ClusterMember(name, keeper.program, keeper.externals) for name in names)
     return SimulatedCluster(node.node, members, {ROLE: names})

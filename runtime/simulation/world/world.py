@@ -272,7 +272,7 @@ class World:
     def _retry_suspended(self, node: SimulatedNode, incarnation: int) -> None:
         self._retrying.remove((node.name, incarnation))
         if node.incarnation == incarnation and node.up and not (node.paused or node.stopped):
-            node.core.suspended.retry_suspended(node.evaluator, node.clock(self.now))
+            node.core.suspended.resume_working_views(node.evaluator, node.clock(self.now))
             self._tick_soon(node)
 
     def _schedule_view_retry(self, node: SimulatedNode) -> None:
@@ -287,7 +287,7 @@ class World:
             is_known = any(
                 violation.property == ("suspended:", name) for violation in self.violations
             )
-            if not is_known and (why := node.core.suspended.why(name)):
+            if not is_known and (why := node.core.suspended.suspension_reason(name)):
                 self._record_violation("suspended:", node, name, None, Message.of(why).headline)
 
     def _tick_synchronously(self, node: SimulatedNode, incarnation: int) -> None:

@@ -13,7 +13,7 @@ from bloomish.analysis.coordination.commit.transaction_detection import Transact
 from bloomish.analysis.report.plan_report import render
 from bloomish.cli.coordinate import coordinate as command
 from bloomish.cli.show import as_source_text
-from bloomish.runtime.node.replica.program_versions import version_of
+from bloomish.runtime.node.replica.program_versions import program_version
 from bloomish.targets.load import load
 from tests.analysis.coordination.case_files import Case
 
@@ -180,7 +180,9 @@ def test_the_plan_begins_with_its_guess_and_both_lines_settle_it():
 def test_a_line_that_changes_no_plan_changes_no_version():
     def version(text):
         deployed = coordinate(cluster(text)).deployed
-        return version_of(deployed.deployment.roles[0].program, deployed.externals["server"]).name
+        return program_version(
+            deployed.deployment.roles[0].program, deployed.externals["server"]
+        ).name
 
     assert version(STORE + TO_ALL) == version(STORE + '    assume("copies", value)\n' + TO_ALL)
 

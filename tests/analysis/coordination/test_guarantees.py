@@ -297,7 +297,7 @@ def test_a_receiver_forgets_the_slots_that_all_replicas_have_passed():
     assert world.rows("worker-0", "other") == [(0, 3 * BEAT)]
     assert len(world.rows("worker-0", "voice_server_to_worker.seen")) <= BEAT + 2
     server = world.nodes["server-0"]
-    (log,) = LogStateReader(server.member.program, server.evaluator).states()
+    (log,) = LogStateReader(server.member.program, server.evaluator).log_states()
     assert log.own_tables == ("value",)  # `members replace` does not ask for the stamps
 
 

@@ -8,7 +8,7 @@ import pytest
 from bloomish import coordinate
 from bloomish.analysis.coordination.log import log_insertion
 from bloomish.runtime.node.replica import stored_plan
-from bloomish.runtime.node.replica.program_versions import version_of
+from bloomish.runtime.node.replica.program_versions import program_version
 from bloomish.targets.load import load
 from bloomish.targets.spec import TargetSpec
 
@@ -34,7 +34,7 @@ def target(tmp_path):
 
 
 def version(deployed):
-    return version_of(deployed.deployment.roles[0].program, deployed.externals["server"])
+    return program_version(deployed.deployment.roles[0].program, deployed.externals["server"])
 
 
 def chosen(saved, newest, target, monkeypatch, tmp_path):

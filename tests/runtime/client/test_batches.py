@@ -67,7 +67,7 @@ async def test_both_sides_use_batches_only_if_the_other_one_knows_them(
     other: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if other == "in Python":
-        monkeypatch.setattr(pending_questions.PendingQuestions, "take", lambda *_: (0, 0))
+        monkeypatch.setattr(pending_questions.PendingQuestions, "take_questions", lambda *_: (0, 0))
     if other.startswith("an old"):
         monkeypatch.setattr(connection, "hello_message", lambda *said, **more: hello_message(*said))
     if other == "an old node":

@@ -175,7 +175,7 @@ async def test_answers_that_a_client_does_not_read_are_bounded(
     async with running(ConnectionLimits(client_backlog=1 << 20)) as (receiver, place):
         rows = [("receiver-0", "sender-0", number, "x" * 1000) for number in range(4_000)]
         receiver.evaluator.insert("note", rows)
-        receiver.loop.wake()
+        receiver.loop.schedule_tick()
         lazy, other = await client_of(place), await client_of(place)
         for number in range(15):
             lazy.send(MessageKind.REQUEST, number, "contents", ["kept"])
@@ -232,7 +232,7 @@ async def test_a_client_that_reads_nothing_is_disconnected() -> None:
 
         async def disconnected() -> bool:
             receiver.evaluator.insert("note", [("receiver-0", "sender-0", 1, "x")])
-            receiver.loop.wake()
+            receiver.loop.schedule_tick()
             return receiver.counters.clients_disconnected == 1
 
         await until(disconnected)
@@ -249,7 +249,7 @@ async def test_a_client_that_does_not_keep_up_is_disconnected_and_told() -> None
         while not receiver.counters.clients_disconnected:
             row = ("receiver-0", "sender-0", 1, "x" * 100_000)
             receiver.evaluator.insert("note", [row])
-            receiver.loop.wake()
+            receiver.loop.schedule_tick()
             await asyncio.sleep(0)
         slow._session._connection.transport.resume_reading()
         with pytest.raises(NodeUnavailable, match="reads too slowly"):

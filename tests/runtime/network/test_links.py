@@ -123,7 +123,7 @@ async def test_whatever_breaks_each_row_arrives_once() -> None:
     sent = 0
     while breaker.broken < 10:
         sender.evaluator.insert("say", [("receiver-0", sent, "x" * (sent % 997))])
-        sender.loop.wake()
+        sender.loop.schedule_tick()
         sent += 1
         await asyncio.sleep(0.0005)
     breaker.whole = True
@@ -180,7 +180,7 @@ async def test_whatever_bit_is_flipped_each_row_arrives_as_it_was_sent() -> None
     while garbler.broken < 30:
         sent.add(row := (len(sent), "x" * (len(sent) % 20)))
         sender.evaluator.insert("say", [("receiver-0", *row)])
-        sender.loop.wake()
+        sender.loop.schedule_tick()
         await asyncio.sleep(0.001)
     garbler.whole = True
 
@@ -410,7 +410,7 @@ async def test_rows_to_oneself_arrive_at_the_next_tick() -> None:
     directory.nodes["sender-0"] = await listen(one)
     one.begin()
     one.evaluator.insert("say", [("sender-0", 5, "to myself")])
-    one.loop.wake()
+    one.loop.schedule_tick()
 
     async def there() -> bool:
         return one.counters.rows_in == 2
@@ -435,7 +435,7 @@ async def test_what_arrives_in_one_turn_shares_a_tick() -> None:
         for sender in senders:
             rows = [("receiver-0", round_ * 100 + n, "x") for n in range(50)]
             sender.evaluator.insert("say", rows)
-            sender.loop.wake()
+            sender.loop.schedule_tick()
 
         async def there(wanted: int = (round_ + 1) * 200) -> bool:
             return receiver.counters.rows_in >= wanted

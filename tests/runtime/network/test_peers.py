@@ -132,7 +132,7 @@ async def test_a_row_that_nobody_can_get_is_lost_once_however_often_it_is_repeat
     one = node(Standing, "a-0", Directory("c"), ConnectionLimits(resend_first=0.01))
     one.begin()
     one.evaluator.insert("know", [("nobody-0", 7)])
-    one.loop.wake()
+    one.loop.schedule_tick()
 
     async def repeated() -> bool:
         return one.counters.rows_resent > 2
@@ -152,7 +152,7 @@ async def test_a_row_that_waits_for_its_peer_is_not_repeated() -> None:
     )
     one.begin()
     one.evaluator.insert("know", [("b-0", 7)])
-    one.loop.wake()
+    one.loop.schedule_tick()
 
     async def held_back() -> bool:
         return one.counters.resends_held_back > 2
@@ -169,7 +169,7 @@ async def test_a_node_that_stops_repeats_nothing() -> None:
     one = node(Standing, "a-0", directory, ConnectionLimits(resend_first=1e6))
     one.begin()
     one.evaluator.insert("know", [("b-0", 7)])
-    one.loop.wake()
+    one.loop.schedule_tick()
 
     async def sent() -> bool:
         return len(one.transport.outbound_to("b-0").queue) == 1
@@ -197,7 +197,7 @@ async def test_a_peer_that_starts_again_hears_at_once_what_stands() -> None:
 
     for incarnation in (1, 2, 3):
         sender.evaluator.insert("know", [("b-0", incarnation)])
-        sender.loop.wake()
+        sender.loop.schedule_tick()
         receiver = node(Standing, "b-0", directory, limits)
         receiver.transport.context.incarnation = incarnation
         directory.nodes["b-0"] = await listen(receiver)
@@ -217,7 +217,7 @@ async def test_a_peer_that_starts_again_is_told_although_there_is_nothing_new() 
     directory.nodes |= {"a-0": await listen(sender), "b-0": ("127.0.0.1", 1)}
     sender.begin()
     sender.evaluator.insert("know", [("b-0", 7)])
-    sender.loop.wake()
+    sender.loop.schedule_tick()
 
     async def confirmed() -> bool:
         return not sender.transport.outbound_to("b-0").outstanding
@@ -243,7 +243,7 @@ async def test_a_peer_that_starts_late_hears_at_once_what_stands() -> None:
     sender.begin()
     receiver.begin()
     sender.evaluator.insert("know", [("b-0", 7)])
-    sender.loop.wake()
+    sender.loop.schedule_tick()
 
     async def dropped() -> bool:
         return sender.counters.rows_lost == 1
@@ -344,7 +344,7 @@ async def test_the_trace_shows_durable_rows_at_both_ends(
         directory.nodes[each.address] = await listen(each)
         each.begin()
     shop.evaluator.insert("buy", [("stock-0", 7)])
-    shop.loop.wake()
+    shop.loop.schedule_tick()
 
     async def taken() -> bool:
         return bool(stock.evaluator.contents("orders"))

@@ -23,7 +23,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.reachability import accepts_connections
 from bloomish.runtime.network.transport import open_listener
 from bloomish.runtime.node.joined_node import JoinedNode
-from bloomish.runtime.node.startup import NodeOptions, serve
+from bloomish.runtime.node.startup import NodeOptions, serve_node
 from bloomish.runtime.trace.trace import EventRecord, read
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.runtime.node.replicas import free_port
@@ -350,7 +350,7 @@ async def test_a_node_with_a_process_of_its_own_runs_with_its_options_until_the_
     file, trace = ClusterFile.read(path), tmp_path / "trace.jsonl"
     listener = open_listener(*file.nodes["hopeless-0"])
     options = NodeOptions(evaluator="reference", trace=str(trace))
-    serving = asyncio.ensure_future(serve(file, "hopeless-0", options, lambda: listener))
+    serving = asyncio.ensure_future(serve_node(file, "hopeless-0", options, lambda: listener))
     async with connect("hopeless-0", cluster=path) as client:
         assert (await client.status())["evaluator"] == "reference" and gc.isenabled()
         if end == "a failure":

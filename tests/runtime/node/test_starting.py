@@ -13,7 +13,7 @@ from bloomish import BloomishError, Program, input, join, protocol, table, varia
 from bloomish.notation.program import compile
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.replica.program_versions import version_of
+from bloomish.runtime.node.replica.program_versions import program_version
 from bloomish.runtime.node.startup import NodeOptions, make_node, run_until_stopped, start_node
 from bloomish.targets.spec import TargetSpec
 from tests.runtime.node.replicas import free_port
@@ -41,7 +41,7 @@ class Replica(Program):
 def replica(folder: Path, *others: str, doc: str = "") -> Node:
     """Make b-0, whose role is not the first one.  Another `doc` makes another version."""
     compiled = compile(Replica)
-    version = version_of(compiled.program, compiled.externals)
+    version = program_version(compiled.program, compiled.externals)
     version = replace(version, program=replace(version.program, doc=doc))
     rosters = {"a": ("a-0",), "b": ("b-0", *others)}
     return make_node(FILE, "b-0", NodeOptions(data=folder), (rosters, version))
@@ -71,7 +71,7 @@ async def test_a_founder_has_no_new_disk_and_asks_nobody_when_it_starts_again(
 @in_virtual_time
 async def test_a_node_without_durable_tables_needs_no_folder() -> None:
     compiled = compile(Echoed)
-    loaded = {"b": ("b-0",)}, version_of(compiled.program, compiled.externals)
+    loaded = {"b": ("b-0",)}, program_version(compiled.program, compiled.externals)
     await make_node(FILE, "b-0", NodeOptions(), loaded).close()
 
 

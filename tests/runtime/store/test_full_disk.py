@@ -263,7 +263,7 @@ async def test_a_message_whose_effect_was_not_stored_is_not_remembered_as_taken(
         patch.setattr(Store, "apply", no_space)
         rows = pack({"Stock.order": [["stock-0", 7]]})
         stock.loop.on_rows_arrived("shop-0", 1, 1, pack([MessageKind.KEPT, "stream", 1, 1, rows]))
-        stock.loop.wake()
+        stock.loop.schedule_tick()
 
         async def has_stopped() -> bool:
             return stock.stopped is not None

@@ -59,7 +59,7 @@ async def test_an_insert_whose_wait_ends_during_a_tick_is_answered_after_its_own
     assert caller.holds
     peer.unreachable = True
     node.evaluator.insert("say", [("x-0", 8)])
-    node.loop.wake()
+    node.loop.schedule_tick()
     await ticks()
     assert noted == [[(7,), (8,)]]
     await node.close()
@@ -143,6 +143,6 @@ async def test_a_tick_that_no_client_has_caused_answers_those_who_wait_for_a_dec
     gone.cut()
     assert await waiting.answers() == []
     node.evaluator.insert("accept", [(2,)])
-    node.loop.wake()
+    node.loop.schedule_tick()
     assert (await waiting.answers(), gone.got) == ([(1, None, None)], [])
     await node.close()

@@ -13,7 +13,7 @@ from bloomish.ir.externals import Externals
 from bloomish.runtime.evaluate.changes import join_changes, pack_changes
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.node.group import row_encoding
-from bloomish.runtime.node.group.keeper_program import LogHead, portable_text
+from bloomish.runtime.node.group.keeper_program import LogHead, machine_independent_text
 from bloomish.runtime.node.group.replicated_disk import GroupDisk
 from bloomish.runtime.node.replica.program_versions import Version
 
@@ -73,13 +73,13 @@ class Notes(Program):
 def test_a_fold_follows_the_long_values_that_an_evaluator_packs():
     node, chance = make_evaluator(Notes.ir, node="notes-0"), random.Random(0)
     writes, stored = row_encoding.CellWrites(Notes.ir), {}
-    writes.change(row_encoding.NOTES, (), [("program", portable_text(Notes.ir))])
+    writes.change_rows(row_encoding.NOTES, (), [("program", machine_independent_text(Notes.ir))])
     for step in range(200):
         title = chance.choice("abc") * 5_000
         row = chance.choice([(title,), (title, chance.choice("xy") * 5_000)])
         node.insert("drop" if len(row) == 1 else "put", [row])
         writes.append(join_changes(node.series(float(step), 9, 1e6).packed or {}))
-        stored |= {one[0]: one for part in writes.parts() for one in part}
+        stored |= {one[0]: one for part in writes.take_command_cells() for one in part}
         found = row_encoding.decode_cells(
             one for one in stored.values() if one[1] != row_encoding.GONE
         )

@@ -214,7 +214,7 @@ async def test_an_outvoted_replica_fails_its_metric_and_is_not_ready(tmp_path, c
         for name, port in ports.items():
             await site.start(name, http=f"127.0.0.1:{port}")
         with monkeypatch.context() as unrepaired:
-            unrepaired.setattr(Repairs, "begin", lambda *given: False)
+            unrepaired.setattr(Repairs, "begin_repair", lambda *given: False)
             await site.nodes[A].ask("add", "slip", timeout=60)
             await until(partial(shows, (200, 1), (200, 1), (503, 2)))
         await until(partial(shows, (200, 0), (200, 0), (200, 0)))

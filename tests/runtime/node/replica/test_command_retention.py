@@ -14,7 +14,7 @@ from bloomish.checks.snapshot_coverage import log_dependents
 from bloomish.programs.log.interface import ADD
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.node.replica import command_retention
-from bloomish.runtime.node.replica.program_versions import version_of
+from bloomish.runtime.node.replica.program_versions import program_version
 from bloomish.runtime.node.status.health import assess_health
 from tests.operations.machines import Machine, Machines, Software
 from tests.operations.test_commands import HERE, Site
@@ -30,7 +30,9 @@ def mixed(as_released=False):
             patch.setattr(log_insertion, "without_node_local_snapshots", lambda program: program)
             patch.setattr(log_insertion, "log_dependents", lambda program: {})
         deployed = coordinate(f"{HERE}/mixed.py").deployed
-    return Software(version_of(deployed.deployment.roles[0].program, deployed.externals["replica"]))
+    return Software(
+        program_version(deployed.deployment.roles[0].program, deployed.externals["replica"])
+    )
 
 
 def started(software, seed=1):

@@ -84,10 +84,15 @@ def test_a_replica_that_is_behind_takes_the_file_and_keeps_what_is_its_own(site,
 
 
 def test_the_log_waits_for_a_taker_whose_start_is_slow(site, caplog, monkeypatch):
-    install, first = snapshot_transfer.SnapshotTransfers.install, site.nodes["replica-0"]
+    install, first = (
+        snapshot_transfer.SnapshotTransfers.install_received_store,
+        site.nodes["replica-0"],
+    )
     leave_behind(site)
     monkeypatch.setattr(
-        snapshot_transfer.SnapshotTransfers, "install", lambda one: (install(one), time.sleep(6.5))
+        snapshot_transfer.SnapshotTransfers,
+        "install_received_store",
+        lambda one: (install(one), time.sleep(6.5)),
     )
     with ThreadPoolExecutor(1) as thread:
         starting = thread.submit(site.start, "replica-2")
@@ -282,7 +287,7 @@ def test_the_log_and_the_metrics_show_the_progress_of_a_snapshot(site, caplog, m
 def test_probes_are_answered_although_a_snapshot_restarts_the_node(site, monkeypatch):
     probe, install = (
         HTTPConnection("127.0.0.1", port := free_port()),
-        snapshot_transfer.SnapshotTransfers.install,
+        snapshot_transfer.SnapshotTransfers.install_received_store,
     )
     asked = threading.Event()
 
@@ -291,7 +296,9 @@ def test_probes_are_answered_although_a_snapshot_restarts_the_node(site, monkeyp
         asked.set()
         install(self)
 
-    monkeypatch.setattr(snapshot_transfer.SnapshotTransfers, "install", probed_install)
+    monkeypatch.setattr(
+        snapshot_transfer.SnapshotTransfers, "install_received_store", probed_install
+    )
     monkeypatch.setattr("bloomish.runtime.node.status.http_endpoints.EVENT_LOOP_TIMEOUT", 60)
     leave_behind(site)
     name = "replica-2"

@@ -16,8 +16,8 @@ from bloomish.runtime.evaluate.evaluator import Tick
 from bloomish.runtime.node.replica.program_versions import (
     Version,
     open_version,
+    program_version,
     version_adoption_row_rewrites,
-    version_of,
 )
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.errors import StoreError
@@ -83,7 +83,7 @@ def installed(folder: Path, text: str) -> Version:
     sys.modules["priced"] = module
     exec(builtins.compile(text, str(file), "exec"), module.__dict__)
     made = compile(module.Priced)
-    return version_of(made.program, made.externals)
+    return program_version(made.program, made.externals)
 
 
 def test_comments_make_no_new_version(store: Path) -> None:
@@ -158,7 +158,7 @@ def test_a_canary_commits_a_replica_to_nothing_until_the_log_demands_it(store: P
 def test_a_node_without_a_log_runs_the_newest_version_at_once(tmp_path: Path) -> None:
     made = compile(Desk)
     for program in (made.program, replace(made.program, rules=made.program.rules[1:])):
-        newest = version_of(program, made.externals)
+        newest = program_version(program, made.externals)
         version, data = open_version(tmp_path / "desk-0.sqlite", "desk-0", newest)
         commit(data, Tick(1))
         data.close()

@@ -201,7 +201,7 @@ async def test_the_handshake_alone_tells_a_node_of_its_loss(tmp_path, monkeypatc
     async def nobody_answers(*_):
         return {}
 
-    monkeypatch.setattr(disk_handshake, "ask_all", nobody_answers)
+    monkeypatch.setattr(disk_handshake, "ask_all_nodes", nobody_answers)
     async with Nodes(tmp_path) as nodes:
         await nodes.use()
         await nodes.lose(SHARD)

@@ -118,7 +118,9 @@ class Twin:
                 self.inserts.append(number)
             else:
                 data = bytearray(add_length_prefix(body))
-                assert self.questions.take(self.evaluator, self.session, data, (0, len(data)))[0]
+                assert self.questions.take_questions(
+                    self.evaluator, self.session, data, (0, len(data))
+                )[0]
         return self.finish(now, None)
 
     def is_seen(self, done):
@@ -179,7 +181,7 @@ class NativeTwin(Twin):
             self.evaluator.engine,
             self.core.delivery,
             self.asked,
-            self.core.policy(),
+            self.core.native_policy(),
             inputs,
             [*self.questions.outputs],
         )

@@ -60,7 +60,7 @@ async def test_two_reads_share_a_tick_unless_the_node_has_few_peers_and_no_disk(
     monkeypatch.setattr(tick_loop, "FEW_NODES", few)
     node = started(Busy, tmp_path if disk else None)
     if woken:
-        node.loop.wake()
+        node.loop.schedule_tick()
     for _read in range(2):
         arrive(node, frame("Busy.do", (1,)))
     await ticks()
@@ -178,7 +178,7 @@ async def test_a_long_series_gives_others_their_turn_and_goes_on_until_nothing_c
     await asyncio.sleep(1)
     before = node.core.tick_number
     Caller(node).ask(1, "insert", "goal", ((12,),))
-    node.loop.wake()  # a second reason to tick adds no second series to this turn
+    node.loop.schedule_tick()  # a second reason to tick adds no second series to this turn
     await asyncio.sleep(0)
     assert node.core.tick_number - before == first_series
     await asyncio.sleep(1)
@@ -194,7 +194,7 @@ async def test_a_trace_has_every_tick_and_each_is_committed(tmp_path: Path) -> N
     await ticks()
     before = node.counters.commits
     node.evaluator.insert("goal", [(3,)])
-    node.loop.wake()
+    node.loop.schedule_tick()
     await ticks()
     assert node.counters.commits == before + 3
     await node.close()

@@ -99,7 +99,7 @@ async def test_questions_that_come_together_get_the_same_replies(
     together = await replies(requests)
     assert len(together) == len(requests) and len(one_by_one) == 7
     assert sum("the node rejected it" in reply for reply in together.values()) == 1
-    monkeypatch.setattr(pending_questions.PendingQuestions, "take", lambda *_: (0, 0))
+    monkeypatch.setattr(pending_questions.PendingQuestions, "take_questions", lambda *_: (0, 0))
     monkeypatch.setattr(pending_questions, "_answered", pending_questions.match_answers_in_python)
     assert await replies(requests) == together
 

@@ -91,7 +91,7 @@ async def test_a_node_that_starts_again_gets_at_once_what_it_has_not_taken() -> 
     sender.begin()
     for start in (1, 2):
         sender.evaluator.insert("say", [("b-0", start)])
-        sender.loop.wake()
+        sender.loop.schedule_tick()
         receiver = node("b-0", directory, start=start)
         directory.nodes["b-0"] = await listen(receiver)
         if start == 2:
@@ -112,7 +112,7 @@ async def test_a_node_that_is_stopped_keeps_what_nobody_has_seen(tmp_path: Path)
     one = node("a-0", Directory("c"), tmp_path)
     one.begin()
     one.evaluator.insert("note", [(7,)])
-    one.loop.wake()
+    one.loop.schedule_tick()
     await asyncio.sleep(0)
     assert one.evaluator.contents("noted") == [(7,)]
     await one.close()
@@ -127,7 +127,7 @@ async def test_what_a_client_has_read_is_committed(tmp_path: Path) -> None:
     one.begin()
     async with connect(host_port_text(directory.nodes["a-0"])) as client:
         one.evaluator.insert("note", [(7,)])
-        one.loop.wake()
+        one.loop.schedule_tick()
         assert await client.contents("noted") == [(7,)]
         one.stop("the machine fails")
     await one.close()

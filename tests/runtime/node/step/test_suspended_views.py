@@ -130,7 +130,7 @@ class Stepped:
         raise AssertionError("the node does not come to rest")
 
     def try_again(self) -> None:
-        self.suspended.retry_suspended(self.node, 0.0)
+        self.suspended.resume_working_views(self.node, 0.0)
         self.rest()
 
 

@@ -108,7 +108,7 @@ async def test_no_receiver_keeps_rows_from_the_others_and_all_is_counted() -> No
         "repairs": [], "backup": None, "guards": None, "unanswered_inserts": 0,
         "release": __version__,
     }  # fmt: skip
-    node.loop.wake()
+    node.loop.schedule_tick()
     assert node.administration.status()["pending"]
     await node.close()
 
@@ -278,7 +278,7 @@ async def test_a_node_that_counts_or_sends_is_not_idle(monkeypatch: pytest.Monke
     Queue(node, "y-0")
     await asyncio.sleep(0.2)
     node.evaluator.insert("know", [("y-0", 1)])
-    node.loop.wake()
+    node.loop.schedule_tick()
     await ticks()
     assert (node.stopped, node.administration.status()["idle_seconds"]) == (None, 0)
     await node.close()

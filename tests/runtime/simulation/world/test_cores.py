@@ -69,10 +69,10 @@ def test_a_simulated_disk_syncs_when_the_engine_says_so(monkeypatch, forgets_the
     """With the mistake, only the engine believes that peers can give the table back."""
 
     def mistaken(core):
-        return Core.policy(core)._replace(recoverable={"saved"})
+        return Core.native_policy(core)._replace(recoverable={"saved"})
 
     if forgets_the_sync:
-        monkeypatch.setattr(NativeCore, "policy", mistaken)
+        monkeypatch.setattr(NativeCore, "native_policy", mistaken)
 
     @simulate(Cluster(node=Telling * 2), seeds=1, faults="none")
     def tell(run):
