@@ -26,7 +26,11 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.backup import BackupReplicas
 from bloomish.runtime.operate.backup_files import is_cluster_backup
 from bloomish.runtime.operate.backup_restore import restore_backup
-from bloomish.runtime.operate.bootstrap import require_waiting, running_replicas, send_stores
+from bloomish.runtime.operate.bootstrap import (
+    require_waiting_replicas,
+    running_replicas,
+    send_stores,
+)
 from bloomish.runtime.operate.cluster_backup import restore_cluster, send_cluster_backup
 from bloomish.runtime.operate.continuous.backup_folder import INDEX, BackupFolder
 from bloomish.runtime.operate.continuous.damaged_backups import intact_index, intact_restore_point
@@ -245,7 +249,7 @@ def _destination_stores(
         return
     with ProgressLine() as line:
         versions = {name: group.version.name for group in replicas.groups for name in group.names}
-        asyncio.run(require_waiting(file, versions, PATIENCE, line))
+        asyncio.run(require_waiting_replicas(file, versions, PATIENCE, line))
     with TemporaryDirectory() as folder:
         stores = {name: Path(folder, f"{name}.sqlite") for name in names}
         yield stores, deliver

@@ -58,7 +58,7 @@ async def bootstrap_logs(
     return True
 
 
-async def require_waiting(
+async def require_waiting_replicas(
     file: ClusterFile, versions: Mapping[str, str], patience: float, tell: Progress
 ) -> None:
     """Raise BloomishError unless some replicas can take the stores of a restore.

@@ -55,7 +55,7 @@ from bloomish.runtime.operate.backup_restore import (
     temporary_restore_folder,
 )
 from bloomish.runtime.operate.backup_rotation import read_store_marks, replace_backup
-from bloomish.runtime.operate.bootstrap import require_waiting, send_stores
+from bloomish.runtime.operate.bootstrap import require_waiting_replicas, send_stores
 from bloomish.runtime.operate.cluster.status_polling import as_operator, fetch_statuses
 from bloomish.runtime.store.disk_files import create_private_file
 from bloomish.runtime.store.online_copy import require_self_contained
@@ -323,7 +323,7 @@ def send_cluster_backup(
             name: machine_independent_version_name(load_node_program(file, name)[1])
             for name in waiting
         }
-        asyncio.run(require_waiting(file, versions, patience, progress))
+        asyncio.run(require_waiting_replicas(file, versions, patience, progress))
         # A single node stops waiting when all its peers answer.  So the groups start last.
         names = sorted(restored.folders, key=lambda name: name != declared.node_of_process(name))
         stores = {name: Path(folder, f"{declared.node_of_process(name)}.sqlite") for name in names}

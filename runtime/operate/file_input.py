@@ -215,7 +215,9 @@ async def run_feed(
     async for batch in _read_batches(option, report):
         await share(jumps.filter_rows(batch), holds_back)
         yield batch
-    await share(jumps.end(), lambda row, names: False)  # these rows move no watermark
+    await share(
+        jumps.remaining_held_rows(), lambda row, names: False
+    )  # these rows move no watermark
 
 
 async def insert_rows(

@@ -36,7 +36,7 @@ class InputOutlierFilter:
             decision for row in rows for decision in self._jumps.add_row(row[self._place], row)
         )
 
-    def end(self) -> Sorted:
+    def remaining_held_rows(self) -> Sorted:
         """Return the rows that are still held at the end of the file input."""
         return _split_by_plausibility(self._jumps.decide_held_rows())
 

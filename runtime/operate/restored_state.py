@@ -7,7 +7,7 @@ Each new replica gets the same state, but nothing that belonged to the old disk:
 - Each sender gets a new session, so that the log does not mistake its commands for repetitions.
 - Messages of durable channels that were on their way are dropped.
 - Each replica counts and stamps its own messages anew: see `own_counter_tables`.
-- Fencing tokens and the numbers of commands jump ahead: see `unreachable_number`.
+- Fencing tokens and the numbers of commands jump ahead: see `number_beyond_lost_cluster`.
 - The agreed time of an inserted log goes back to the clock, if it is ahead.
 - An attempt at a migration is forgotten.
 """
@@ -47,7 +47,7 @@ OWN_COUNTS = {"Stamps.copy": ("latest",), "Marks.mark": ("sent", "taken", "dropp
 """For a channel of `sieve.py` or `backlog.py`: its tables that have rows of one replica."""
 
 
-def unreachable_number(number: int, now: float) -> int:
+def number_beyond_lost_cluster(number: int, now: float) -> int:
     """Return a number that the lost cluster cannot have reached by counting on from `number`.
 
     That number is the time in microseconds, because no cluster counts faster.  A fixed jump would
@@ -101,12 +101,12 @@ def restored_replica_tables(
     for table in program.collections:
         if table.kind == "table" and table.durable and table.columns == FENCE:
             shared[table.name] = [
-                (unreachable_number(row[0], now),) for row in tables.get(table.name, ())
+                (number_beyond_lost_cluster(row[0], now),) for row in tables.get(table.name, ())
             ]
     for name in agreed_time_tables(program):
         shared[name] = [(min(row[0], now),) for row in tables.get(name, ())]
     logs = log_prefixes(program)
-    jump = partial(unreachable_number, now=now)
+    jump = partial(number_beyond_lost_cluster, now=now)
     for log in logs:
         if not has_state(log, tables):
             raise BloomishError(

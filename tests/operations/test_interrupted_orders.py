@@ -125,7 +125,7 @@ def source(folder, patch):
 
     patch.setattr(node_connections, "PATIENCE", 1.0)
     with windows(folder) as (site, feeding):
-        patch.setattr(node_connections.WaitReporter, "waits", gives_up)
+        patch.setattr(node_connections.WaitReporter, "report_waiting", gives_up)
         yield Order(site, feeding, "node-0", (folder / "given.jsonl").read_text)
         assert sorted(site.rows("rows")) == [(n, 1, n) for n in range(30)]
         assert not site.nodes["node-0"].rejected_rows()

@@ -501,7 +501,7 @@ class RunningCluster:
             if (
                 all(member.state != "starting" for member in self.members.values())
                 and self._have_all_answered(statuses)
-                and rest.is_reached(nodes, before, loop.time())
+                and rest.is_quiescent(nodes, before, loop.time())
             ):
                 return statuses
             await asyncio.sleep(poll)

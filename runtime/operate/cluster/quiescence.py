@@ -29,7 +29,7 @@ class QuiescenceDetector:
         self._since = 0.0
         """When the `_first` statuses were asked for."""
 
-    def is_reached(self, statuses: Statuses, asked: float, answered: float) -> bool:
+    def is_quiescent(self, statuses: Statuses, asked: float, answered: float) -> bool:
         """Take the statuses of all running nodes, and when they were asked for and answered."""
         has_restarted = _incarnations(statuses) != _incarnations(self._first)
         if has_restarted or not self._all_nodes_are_idle(statuses, answered - self._since):

@@ -71,7 +71,7 @@ class _RolePlacement:
     machines: dict[str, str] = field(default_factory=dict)
     choosing: asyncio.Lock = field(default_factory=asyncio.Lock)
 
-    def apart(self, node: str) -> dict[str, str]:
+    def anti_affinity_selector(self, node: str) -> dict[str, str]:
         """Return a label selector for the machines without another node of this role, if any."""
         taken = {machine for other, machine in self.machines.items() if other != node}
         usable = {
@@ -129,7 +129,7 @@ class RayNodeSlot:
             await self._create(resources={self._node: 1})
             return
         async with self._role.choosing:
-            apart = self._role.apart(self._node)
+            apart = self._role.anti_affinity_selector(self._node)
             await self._create(scheduling_strategy="SPREAD", label_selector=apart)
 
     async def _create(self, **where: object) -> None:

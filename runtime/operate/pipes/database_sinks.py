@@ -97,15 +97,15 @@ class _TableSink(UpsertingSink):
         """Return a connection that begins no transaction by itself."""
 
     @abstractmethod
-    def _begin(self) -> None:
+    def _begin_transaction(self) -> None:
         """Begin a transaction."""
 
     @abstractmethod
-    def _version(self, table: str) -> object:
+    def _table_version(self, table: str) -> object:
         """Return a value that changes when a table is replaced; None if the table is missing."""
 
     @abstractmethod
-    def _count(self) -> int | None:
+    def _count_rows(self) -> int | None:
         """Return how many rows the table has, or None if that cannot be found out."""
 
     def _commit(self) -> None:
@@ -120,11 +120,11 @@ class _TableSink(UpsertingSink):
         """Return an error of the driver as `Unreachable` or as another `BloomishError`."""
 
     @abstractmethod
-    def _converter(self, kind: str) -> Callable[[Any], Any] | None:
+    def _value_converter(self, kind: str) -> Callable[[Any], Any] | None:
         """Return the function that prepares a plain value for the driver, if it needs one."""
 
     @abstractmethod
-    def _insert(self, target: str, rows: Iterable[Sequence[Any]]) -> None:
+    def _insert_rows(self, target: str, rows: Iterable[Sequence[Any]]) -> None:
         """Add rows to `TABLE (COLUMNS)`."""
 
     @contextmanager
@@ -132,7 +132,7 @@ class _TableSink(UpsertingSink):
         try:
             self._database = self._database or self._connect()
             with self._deadline():
-                self._begin()
+                self._begin_transaction()
                 yield self._database
                 self._commit()
         except Exception as fault:
@@ -186,7 +186,7 @@ class _TableSink(UpsertingSink):
 
     def _check_table(self) -> None:
         """Raise Incomplete if the table is gone.  Warn if it has fewer rows than it has got."""
-        version = self._version(self._name)
+        version = self._table_version(self._name)
         stored = sum(cursor.number for cursor in self._cursors)
         if version is None:
             raise Incomplete(
@@ -200,7 +200,7 @@ class _TableSink(UpsertingSink):
         # With `upsert`, many results share a row.
         if self.upsert or not (is_new and stored) or any(cursor.since for cursor in self._cursors):
             return
-        if (rows := self._count()) is None:
+        if (rows := self._count_rows()) is None:
             log.warning(
                 "NOTE: cannot count the rows of %s, so missing ones go unnoticed", self._target
             )
@@ -232,7 +232,7 @@ class _TableSink(UpsertingSink):
                 self._replace_rows(self.upsert, results.rows)
             elif results.rows:
                 target = f"{self._name} ({_column_list(self._columns)})"
-                self._insert(target, self._prepare_rows(results.rows, self._columns))
+                self._insert_rows(target, self._prepare_rows(results.rows, self._columns))
         self._cursors = {*cursors}
 
     def _replace_rows(self, upsert: Upsert, results: Sequence[tuple[Any, ...]]) -> None:
@@ -274,7 +274,7 @@ class _TableSink(UpsertingSink):
             if kind == JSON or kind not in self.TYPES:
                 values = (json_value(value, column.type) for value in columns[place])
                 columns[place] = [None if value is None else json.dumps(value) for value in values]
-            elif convert := self._converter(kind):
+            elif convert := self._value_converter(kind):
                 columns[place] = [
                     None if value is None else convert(value) for value in columns[place]
                 ]
@@ -311,7 +311,7 @@ class SqliteSink(_TableSink):
         self._file = os.stat(self._place)
         return database
 
-    def _begin(self) -> None:
+    def _begin_transaction(self) -> None:
         self._require_same_file()
         self._database.execute("BEGIN IMMEDIATE")
 
@@ -324,7 +324,7 @@ class SqliteSink(_TableSink):
         if not has_name(self._file, self._place):
             raise Unreachable(f"{self._place} was moved, replaced or removed")
 
-    def _version(self, table: str) -> object:
+    def _table_version(self, table: str) -> object:
         try:
             self._database.execute(f"SELECT 1 FROM {table} LIMIT 0").fetchall()
         except sqlite3.OperationalError as fault:
@@ -333,17 +333,17 @@ class SqliteSink(_TableSink):
             raise
         return self._database.execute("PRAGMA schema_version").fetchone()
 
-    def _count(self) -> int | None:
+    def _count_rows(self) -> int | None:
         return int(self._database.execute(f"SELECT count(*) FROM {self._name}").fetchone()[0])
 
     def _translate_error(self, fault: Exception) -> Exception:
         is_of_driver = isinstance(fault, sqlite3.Error)
         return self._explain(SQLITE, fault, self._place) if is_of_driver else fault
 
-    def _converter(self, kind: str) -> Callable[[Any], Any] | None:
+    def _value_converter(self, kind: str) -> Callable[[Any], Any] | None:
         return json_value if kind in self.AS_TEXT else None
 
-    def _insert(self, target: str, rows: Iterable[Sequence[Any]]) -> None:
+    def _insert_rows(self, target: str, rows: Iterable[Sequence[Any]]) -> None:
         marks = ", ".join("?" * len(self._columns))
         self._database.executemany(f"INSERT INTO {target} VALUES ({marks})", rows)
 
@@ -416,7 +416,7 @@ class PostgresqlSink(_TableSink):
             finally:
                 timer.cancel()
 
-    def _begin(self) -> None:
+    def _begin_transaction(self) -> None:
         self._database.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
         # A commit that the server has confirmed must not be lost: the nodes drop its results.  And
         # the lock of a sink that hangs must not keep its successor out.
@@ -434,14 +434,14 @@ class PostgresqlSink(_TableSink):
     def _create_table(self, table: str, statement: str) -> None:
         """Create a table only if it is missing, so that a user without that right can write."""
         self._database.execute("SELECT pg_advisory_xact_lock(hashtext('bloomish_cursors'))")
-        if self._version(table) is None:
+        if self._table_version(table) is None:
             self._database.execute(statement)
 
-    def _version(self, table: str) -> object:
+    def _table_version(self, table: str) -> object:
         select = "SELECT oid, relfilenode FROM pg_class WHERE oid = to_regclass(%s)"
         return self._database.execute(select, [table]).fetchone()  # TRUNCATE changes the file
 
-    def _count(self) -> int | None:
+    def _count_rows(self) -> int | None:
         database = self._database
         errors = self._driver.errors
         database.execute("SAVEPOINT counting")
@@ -457,10 +457,10 @@ class PostgresqlSink(_TableSink):
         is_of_driver = isinstance(fault, self._driver.Error)
         return self._explain(POSTGRESQL, fault, POSTGRESQL) if is_of_driver else fault
 
-    def _converter(self, kind: str) -> Callable[[Any], Any] | None:
+    def _value_converter(self, kind: str) -> Callable[[Any], Any] | None:
         return _without_nul if kind == "str" else None
 
-    def _insert(self, target: str, rows: Iterable[Sequence[Any]]) -> None:
+    def _insert_rows(self, target: str, rows: Iterable[Sequence[Any]]) -> None:
         with self._database.cursor().copy(f"COPY {target} FROM STDIN") as copy:
             for row in rows:
                 copy.write_row(row)

@@ -37,24 +37,24 @@ class DropWatch:
         self._looking = asyncio.Lock()
 
     @asynccontextmanager
-    async def running(self) -> AsyncIterator[int]:
+    async def watch_periodically(self) -> AsyncIterator[int]:
         """Look at the nodes now and then.  Yield how many rows they had dropped before.
 
         All rows of a node that is down now will count as new.
         """
         statuses = await self._statuses()
         self._known = {name: drop_counts(status) for name, status in statuses.items()}
-        task = asyncio.create_task(self._keep_looking())
+        task = asyncio.create_task(self._poll_forever())
         try:
             yield sum(known.total() for known in self._known.values())
         finally:
             task.cancel()
             await asyncio.gather(task, return_exceptions=True)
 
-    async def _keep_looking(self) -> None:
+    async def _poll_forever(self) -> None:
         while True:
             await asyncio.sleep(LOOK_EVERY)
-            await self.look()
+            await self.count_new_drops()
 
     async def _statuses(self) -> dict[str, Status]:
         statuses = {}
@@ -63,7 +63,7 @@ class DropWatch:
                 statuses[name] = await self._nodes.ask(name, "status")
         return statuses
 
-    async def look(self) -> dict[str, Status]:
+    async def count_new_drops(self) -> dict[str, Status]:
         """Count the rows that were dropped since the last look.  Return the statuses."""
         async with self._looking:
             statuses = await self._statuses()
@@ -72,18 +72,18 @@ class DropWatch:
                 for key, rows in (current - self._known.get(name, Counter())).items():
                     if (name, key) not in self.counted_elsewhere:
                         self._counts[DROPPED] += rows
-                        self._notes.say_once(
+                        self._notes.report_once(
                             (name, key), f"{name} has dropped {drop_text(key, rows)}"
                         )
                 self._known[name] = current
         return statuses
 
-    async def look_until_rest(self) -> None:
+    async def watch_until_quiescent(self) -> None:
         """Look until the running nodes have no work left.  A busy cluster may never get there."""
         rest = QuiescenceDetector(NAP)
         end = time.monotonic() + PATIENCE
         while (asked := time.monotonic()) < end:
-            if rest.is_reached(await self.look(), asked, time.monotonic()):
+            if rest.is_quiescent(await self.count_new_drops(), asked, time.monotonic()):
                 return
             await asyncio.sleep(NAP)
         self._notes.say(

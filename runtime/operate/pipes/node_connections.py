@@ -28,15 +28,15 @@ class WaitReporter:
         self.say = say
         self._said = set[object]()
 
-    def say_once(self, subject: object, text: str) -> None:
+    def report_once(self, subject: object, text: str) -> None:
         """Say something, unless that was done for this subject since it last went on."""
         if subject not in self._said:
             self._said.add(subject)
             self.say(text)
 
-    def waits(self, subject: object, why: object) -> None:
+    def report_waiting(self, subject: object, why: object) -> None:
         """Say the first line of the reason why a subject waits, once."""
-        self.say_once(subject, f"waiting: {Message.of(why).headline}")
+        self.report_once(subject, f"waiting: {Message.of(why).headline}")
 
     def clear_waiting(self, subject: object) -> None:
         """Note that a subject no longer waits."""
@@ -90,7 +90,7 @@ class NodeConnections:
             try:
                 found = await attempt()
             except NodeUnavailable as fault:
-                self._notes.waits("nodes", fault)
+                self._notes.report_waiting("nodes", fault)
                 await asyncio.sleep(RETRY)
             else:
                 self._notes.clear_waiting("nodes")
@@ -112,7 +112,7 @@ class NodeConnections:
                     *dict.fromkeys(group if name in members else name for name in self.names)
                 ]
 
-    async def nodes_having(
+    async def find_role_nodes(
         self, who: str, what: str, has: Callable[[RemoteNode], bool]
     ) -> list[str]:
         """Return the nodes of the one role that `has` something.  `who` names a node or a role."""

@@ -114,7 +114,7 @@ class RecordAdmission:
         self.floor: Any = None
         """The node's watermark.  It is ahead of a partition's mark only after that was idle."""
 
-    def admit(self, state: Partition, chunk: Chunk, batch: SourceBatch) -> Partition:
+    def admit_chunk(self, state: Partition, chunk: Chunk, batch: SourceBatch) -> Partition:
         """Add the records of a chunk to a batch.  Return the state of their partition."""
         before = batch.counts.copy()
         records = [*chunk.records]
@@ -224,7 +224,7 @@ class RecordAdmission:
         """Return the present as a time of the first change log, or None if that is unknown."""
         return next((reader.read_clock() for reader in self._change_readers.values()), None)
 
-    def end(self, state: Partition, batch: SourceBatch) -> Partition:
+    def end_partition(self, state: Partition, batch: SourceBatch) -> Partition:
         """End a partition, and decide its held rows."""
         return self._decide_held_rows(state, OutlierFilter.decide_held_rows, batch)._replace(
             has_ended=True
@@ -370,7 +370,7 @@ class RecordAdmission:
         partition = _record_excerpt(partition_name(self._source, state.name))
         if isinstance(places, range) and places.step == 1:
             return Span(partition, self._place_name, len(places), places.start)
-        return Span(partition, self._place_name, len(places), [*map(_place, places)])
+        return Span(partition, self._place_name, len(places), [*map(_storable_place, places)])
 
     def _reject(
         self,
@@ -384,7 +384,7 @@ class RecordAdmission:
     ) -> None:
         partition = partition_name(self._source, state.name)
         reason = _record_excerpt(f"{kind}: {partition}, {self._place_name} {place}: {why}")
-        at = _place(place)
+        at = _storable_place(place)
         rejected = RejectedRecord(input.name, row, reason, kind, _record_excerpt(partition), at)
         batch.aside.append(rejected)
         batch.counts[kind] += 1
@@ -409,7 +409,7 @@ def _add_counts(state: Partition, more: Counter[str]) -> Partition:
     )
 
 
-def _place(place: object) -> int | str:
+def _storable_place(place: object) -> int | str:
     """Return a place as a node can store it."""
     if type(place) is int and 0 <= place < 2**63:
         return place

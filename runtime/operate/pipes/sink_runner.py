@@ -78,11 +78,11 @@ async def run_sink(
     drops = DropWatch(nodes, notes, dropped)
     try:
         await writer.prepare(output.rpartition(":")[0], since)
-        async with drops.running() as earlier:
+        async with drops.watch_periodically() as earlier:
             if earlier:
                 say(f"NOTE: the nodes have dropped {pluralize(earlier, 'row')} earlier; {LISTED}")
             await writer.run(until_quiet)
-            await drops.look()
+            await drops.count_new_drops()
     finally:
         await nodes.close()
         writer.close()
@@ -124,7 +124,7 @@ class _SinkRunner:
         def has_sink(node: RemoteNode) -> bool:
             return f"{outbox_path(output)}.waiting" in node.collections
 
-        self._names = await nodes.nodes_having(who, f"the output {output}", has_sink)
+        self._names = await nodes.find_role_nodes(who, f"the output {output}", has_sink)
         if not self._names:
             raise BloomishError(
                 f"{who or 'the cluster'} has no output {output!r} for a sink",
@@ -197,7 +197,7 @@ class _SinkRunner:
         if reason != self._last_wait:
             self._last_wait = reason
             self._notes.clear_waiting("sink")
-        self._notes.waits("sink", fault)
+        self._notes.report_waiting("sink", fault)
         await asyncio.sleep(RETRY)
 
     def close(self) -> None:
@@ -208,12 +208,12 @@ class _SinkRunner:
         if others := sorted(self._cursors.keys() - {*self._names}):
             return f"it has results of {others[0]}, which it is not asked to follow now"
         for name in self._names:
-            cursor = self._cursor(name)
+            cursor = self._node_cursor(name)
             if await self._fetch_results(cursor) is None:
                 return _history_mismatch_text(cursor)
         return ""
 
-    def _cursor(self, name: str) -> Cursor:
+    def _node_cursor(self, name: str) -> Cursor:
         """Return a node's cursor.  A file may know only the nodes that have had a result."""
         since = next((cursor.since for cursor in self._cursors.values()), "")
         return self._cursors.get(name) or Cursor(name, "", 0, since)
@@ -268,11 +268,11 @@ class _SinkRunner:
 
     async def _move_next_results(self, name: str) -> int:
         """Store the next results of a node.  Return how many it had."""
-        cursor = self._cursor(name)
+        cursor = self._node_cursor(name)
         try:
             found = await self._fetch_results(cursor)
         except NodeUnavailable as fault:
-            self._notes.waits(name, fault)
+            self._notes.report_waiting(name, fault)
             return 0
         self._notes.clear_waiting(name)
         if found is None:
@@ -300,7 +300,7 @@ class _SinkRunner:
             statuses = {name: await self._nodes.ask(name, "status") for name in self._nodes.names}
             own = (sink for name in self._names for sink in statuses[name]["sinks"])
             is_empty = not any(sink["lag"] for sink in own if sink["output"] == self._output)
-            if not (rest.is_reached(statuses, asked, time.monotonic()) and is_empty):
+            if not (rest.is_quiescent(statuses, asked, time.monotonic()) and is_empty):
                 return False
             for name, status in statuses.items():
                 for view in status.get("suspended", ()):

@@ -27,7 +27,7 @@ async def find_inputs(
     def has_input(node: RemoteNode) -> bool:
         return first in node.collections and node.collections[first].kind == "input"
 
-    found = await nodes.nodes_having(who, f"the input {first}", has_input)
+    found = await nodes.find_role_nodes(who, f"the input {first}", has_input)
     if not found:
         raise BloomishError(
             f"{who or 'the cluster'} has no input {first!r}",

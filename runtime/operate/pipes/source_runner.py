@@ -127,10 +127,10 @@ async def run_sources(
             await nodes.retry_until_up(reader.register_with_node)
         drops = DropWatch(nodes, notes, counts)
         drops.counted_elsewhere = {(reader.node, reader.rejected) for reader in readers}
-        async with drops.running():
+        async with drops.watch_periodically():
             tasks += (asyncio.create_task(reader.run(unread)) for reader in readers)
             await asyncio.gather(*tasks)
-            await drops.look_until_rest()
+            await drops.watch_until_quiescent()
     finally:
         for task in tasks:
             task.cancel()
@@ -197,7 +197,7 @@ class _SourceRunner:
             try:
                 await self._open()
             except Transient as fault:  # any other fault may come from a wrong URL
-                self._notes.waits(self.name, f"{self.name}: {fault}")
+                self._notes.report_waiting(self.name, f"{self.name}: {fault}")
                 await asyncio.sleep(RETRY)
         is_old = DROP not in (await self._nodes.get(self.node)).collections
         if is_old and (self._feeding.other_inputs or self._feeding.idle_after is not None):
@@ -207,7 +207,7 @@ class _SourceRunner:
             )
         if not self._version:
             try:
-                await self._commit({}, SourceBatch())
+                await self._commit_batch({}, SourceBatch())
             except RequestFailed as fault:
                 if str(fault) != MOVED_ON:
                     raise
@@ -253,9 +253,9 @@ class _SourceRunner:
                 return
             except (RequestFailed, Unreachable) as fault:
                 if isinstance(fault, NodeUnavailable | Unreachable):
-                    self._notes.waits(self.name, f"{self.name}: {fault}")
+                    self._notes.report_waiting(self.name, f"{self.name}: {fault}")
                 elif str(fault) == MOVED_ON:
-                    self._notes.say_once((self.name, MOVED_ON), f"NOTE: {self.name}: {fault}")
+                    self._notes.report_once((self.name, MOVED_ON), f"NOTE: {self.name}: {fault}")
                 elif str(fault) != PASSED:
                     raise
                 is_in_doubt = True
@@ -281,13 +281,13 @@ class _SourceRunner:
         idle = self._find_idle_partitions(chunks)
         if is_read and self._stop.ends_input:
             partitions = {
-                name: self._admission.end(partition, batch)
+                name: self._admission.end_partition(partition, batch)
                 for name, partition in partitions.items()
             }
         else:
             partitions = self._confirm_held_rows(partitions, idle, batch)
         if has_moved := partitions != self._partitions:
-            await self._commit(partitions, batch)
+            await self._commit_batch(partitions, batch)
         self._idle = [(name, partitions[name].records) for name in idle]
         if is_read:
             self._report_held_rows()
@@ -319,7 +319,7 @@ class _SourceRunner:
         for chunk in chunks:
             state = partitions.get(chunk.partition) or Partition(chunk.partition)
             state = state._replace(other_inputs=self._feeding.other_inputs)
-            moved = self._admission.admit(state, chunk, batch)
+            moved = self._admission.admit_chunk(state, chunk, batch)
             is_same = not chunk.records and moved.position == state.position
             partitions[chunk.partition] = state if is_same else moved
         return partitions
@@ -354,7 +354,9 @@ class _SourceRunner:
                 "records and go on, add --allow-unreadable",
             )
         self._undecided += (chunk for chunk in chunks if chunk.records)
-        self._notes.say_once((self.name, "undecided"), f"waiting: for a readable record\n  {first}")
+        self._notes.report_once(
+            (self.name, "undecided"), f"waiting: for a readable record\n  {first}"
+        )
 
     def _confirm_held_rows(
         self, partitions: dict[str, Partition], idle: Sequence[str], batch: SourceBatch
@@ -401,7 +403,7 @@ class _SourceRunner:
             if partition.held and partition.newest is not None:
                 input, row, place = self._admission.unpack_held_row(partition.held[0][1])
                 what = f"{self._source.place_name} {place}: {row_text(input.name, row)}"
-                self._notes.say_once(
+                self._notes.report_once(
                     f"held {name}",
                     f"NOTE: {name}, {what} is held, because it jumps ahead by more than "
                     f"--max-jump. It passes if {FOLLOWERS} later rows in a row jump, too, or if "
@@ -410,7 +412,7 @@ class _SourceRunner:
             else:
                 self._notes.clear_waiting(f"held {name}")
 
-    async def _commit(self, partitions: dict[str, Partition], batch: SourceBatch) -> None:
+    async def _commit_batch(self, partitions: dict[str, Partition], batch: SourceBatch) -> None:
         """Let the node store a batch and the position behind it, or raise RequestFailed."""
         for name, old in self._partitions.items():
             goes_on = name in partitions and partitions[name].records >= old.records
@@ -436,10 +438,10 @@ class _SourceRunner:
         self._partitions = partitions
         self._rows_since += batch.size
         for subject, record in batch.firsts.items():
-            self._notes.say_once((self.name, *subject), _rejection_text(record))
+            self._notes.report_once((self.name, *subject), _rejection_text(record))
         for row, reason in reasons[:1]:
             text = f"rejected: {' '.join(reason.split())}\n  {row_text(self._feeding.input, row)}"
-            self._notes.say_once((self.name, "rejected"), text)
+            self._notes.report_once((self.name, "rejected"), text)
         self._counts.update(batch.counts, inserted=batch.size - rejected, rejected=rejected)
 
     async def _report_lag(self) -> None:

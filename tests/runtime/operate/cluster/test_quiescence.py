@@ -14,7 +14,7 @@ def node(idle=10.0, pending=False, settled=1, **more):
 def verdicts(*polls):
     """Return the verdict after each poll.  The polls are a second apart."""
     rest = QuiescenceDetector(0.5)
-    return [rest.is_reached(one, at, at + 0.1) for at, one in enumerate(polls)]
+    return [rest.is_quiescent(one, at, at + 0.1) for at, one in enumerate(polls)]
 
 
 def test_nodes_that_only_follow_their_timers_are_at_rest_although_a_tick_is_always_due():

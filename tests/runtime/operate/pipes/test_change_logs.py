@@ -81,8 +81,10 @@ def admitted(records, size=100, floor=None, unit="s", **more):
         admission = RecordAdmission(SOURCE, [input], options)
         admission.floor = floor
         chunk = decode_chunk(Chunk(records[start : start + size], 0), 1, ["customer"], None, False)
-        state = Partition(*unpack_value(pack(admission.admit(state, chunk, batch).as_stored())))
-    admission.end(state, batch)
+        state = Partition(
+            *unpack_value(pack(admission.admit_chunk(state, chunk, batch).as_stored()))
+        )
+    admission.end_partition(state, batch)
     rows = sorted(unpack_value(batch.inputs["customer"].all_rows()), key=lambda x: (x[-1], x[0]))
     return [row[1:] for row in rows], [rejected.reason for rejected in batch.aside]
 

@@ -103,7 +103,7 @@ class Case:
             reading = SourceOptions(lateness, max_jump=50, id_column=self.id)
             admit = RecordAdmission(
                 self.source, [SourceInput(self.input, self.time)], reading
-            ).admit
+            ).admit_chunk
             while records := self.records[start : min(end, start + sizes.randint(1, most))]:
                 start += len(records)
                 state = admit(state, Chunk(records, start, header=self.header), batch)
@@ -158,7 +158,9 @@ def test_a_greater_lateness_does_not_take_a_mark_back():
         Partition(""),
     )
     for lateness, records in ((0, ["[9]", "[10]"]), (5, ["[8]", "[11]"])):
-        admit = RecordAdmission(source, [SourceInput(input, 0)], SourceOptions(lateness)).admit
+        admit = RecordAdmission(
+            source, [SourceInput(input, 0)], SourceOptions(lateness)
+        ).admit_chunk
         state = admit(state, Chunk(records, lateness), SourceBatch())
     assert (state.late, state.mark) == (1, 10)
 

@@ -30,7 +30,9 @@ def admitted(records, sizes):
     while some := records[start : start + next(sizes)]:
         start += len(some)
         admission = RecordAdmission(SOURCE, [SourceInput(INPUT, 1)], READING)
-        state = Partition(*unpack_value(pack(admission.admit(state, Chunk(some, start), batch))))
+        state = Partition(
+            *unpack_value(pack(admission.admit_chunk(state, Chunk(some, start), batch)))
+        )
     given = batch.inputs["click"]
     spans = (Span(*span) for span in unpack_value(given.all_spans()))
     places = [place for span in spans for place in span.all_places()]
@@ -65,7 +67,7 @@ def test_batches_and_restarts_change_nothing(seed):
 def test_a_held_row_passes_at_the_end_unless_a_later_row_is_behind_it():
     state, batch = admitted(["[1]", "[2]", "[9000]", "[3]", "[7000]"], iter(lambda: 2, 0))
     assert [time for _, time in batch.inputs["click"].rows] == [1, 2, 3] and state.mark == -2
-    state = RecordAdmission(SOURCE, [SourceInput(INPUT, 1)], READING).end(state, batch)
+    state = RecordAdmission(SOURCE, [SourceInput(INPUT, 1)], READING).end_partition(state, batch)
     assert [time for _, time in batch.inputs["click"].rows] == [1, 2, 3, 7000]
     assert (state.implausible, state.has_ended, state.held) == (1, True, ())
     assert batch.aside[0][2].endswith("offset 3: 1 later row stayed far behind its time")
@@ -86,8 +88,8 @@ def test_a_time_whose_window_cannot_close_is_implausible(type_, usual, great):
         admission = RecordAdmission(SOURCE, [SourceInput(input, 0)], SourceOptions(5, max_jump))
         state, batch = Partition("0"), SourceBatch()
         for time in (usual, usual, great, great, great):
-            state = admission.admit(state, Chunk([json.dumps([time])], 0), batch)
-        state = admission.end(state, batch)
+            state = admission.admit_chunk(state, Chunk([json.dumps([time])], 0), batch)
+        state = admission.end_partition(state, batch)
         assert (batch.size, state.implausible) == (2, 3) and "never close" in batch.aside[0][2]
 
 

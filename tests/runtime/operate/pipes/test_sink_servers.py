@@ -160,7 +160,7 @@ def test_a_new_sink_waits_for_the_transaction_of_the_old_one(postgresql):
     sinks = [PostgresqlSink(postgresql.url, "together") for _ in range(2)]
     with closing(sinks[0]) as old, closing(sinks[1]) as new, ThreadPoolExecutor(1) as pool:
         assert old.open("out", COLUMNS) == []
-        old._insert = meet
+        old._insert_rows = meet
         old.write(*batch(1, "a"))
         assert opening[0].result() == [Cursor("node-0", "life", 1)]
 

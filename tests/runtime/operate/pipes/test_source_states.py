@@ -122,7 +122,7 @@ def test_a_source_whose_partition_goes_back_stores_nothing(tmp_path, monkeypatch
         pipeline.append("orders.jsonl", ["[1, 1]", "[2, 2]"])
         run()
         pipeline.append("orders.jsonl", ["[3, 3]"])
-        monkeypatch.setattr(RecordAdmission, "admit", lambda *_: Partition(""))
+        monkeypatch.setattr(RecordAdmission, "admit_chunk", lambda *_: Partition(""))
         with pytest.raises(BrokenInvariant, match="no partition goes back"):
             run()
 
