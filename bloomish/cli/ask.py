@@ -61,7 +61,7 @@ def _load_catalog(target: str) -> Catalog:
         return Catalog(*analyse(loaded))
     inference = infer_modes(AnalysisGraph(checking.load_for_analysis(loaded).data))
     report = parts.empty_report if parts.others is None else analyse(parts.others)[1]
-    return Catalog(inference, with_verdicts(report, parts.reports()))
+    return Catalog(inference, with_verdicts(report, parts.service_reports()))
 
 
 def _answer_table_lines(answers: Answers) -> list[str]:

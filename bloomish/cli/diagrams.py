@@ -24,7 +24,7 @@ def render_diagram(
     else:
         empty = Picture(parts.name, (), (), (), parts.empty_report)
         others = _build_diagram(parts.others, replicas, explore) if parts.others else empty
-        drawn = add_to_picture(others, parts.reports())
+        drawn = add_to_picture(others, parts.service_reports())
     return FORMATS[form](drawn), drawn.report
 
 

@@ -12,7 +12,7 @@ from bloomish.analysis.induction.report import report_data, report_text_lines
 from bloomish.cli.options import TARGET, IntegerType
 from bloomish.cli.printing import print_json
 from bloomish.cli.progress import ProgressLine
-from bloomish.runtime.simulation.claims.prover_replay import prover_of
+from bloomish.runtime.simulation.claims.prover_replay import claims_prover
 from bloomish.targets.load import load
 
 
@@ -56,7 +56,7 @@ def prove(target: str, form: str, seed: int) -> int:
     """
     loaded = load(_resolve_proof_module(target))
     with ProgressLine() as progress:
-        proof = prover_of(loaded, seed, progress).prove()
+        proof = claims_prover(loaded, seed, progress).prove()
     cluster = loaded.cluster
     assert cluster is not None and cluster.claims is not None
     if form == "html":

@@ -15,7 +15,7 @@ from bloomish.runtime.simulation.explain.target_parts import TargetParts
 def print_plan(parts: TargetParts, form: str) -> None:
     """Print the classes of the services."""
     with showing_progress():
-        services = parts.reports()
+        services = parts.service_reports()
     if form == "json":
         print_json({"name": parts.name, "services": [*map(reports.as_data, services)]})
     else:

@@ -20,9 +20,11 @@ def load_validated_target(target: Target) -> Target:
 
     def why() -> str:
         # Late: the explorer is slow to import, and only the first start of a program needs it.
-        from bloomish.runtime.simulation.explore.plan_refutation import refusals_of
+        from bloomish.runtime.simulation.explore.plan_refutation import (
+            contradicted_verdict_refusals,
+        )
 
-        refusals = refusals_of(target)
+        refusals = contradicted_verdict_refusals(target)
         return refusals_text(refusals) if refusals else ""
 
     if found := cached_json(

@@ -116,7 +116,7 @@ def compute_coverage(
         claims = cluster.judge.claims
         properties = (*properties, *claims.invariants)
         judge = _InvariantCoverage(claims.source.program, cluster.judge.fired_rules())
-        names = (name for name in claims.invariants if not judge.has_tested(name))
+        names = (name for name in claims.invariants if not judge.was_invariant_tested(name))
         broken = " and ".join(
             f"`{assumption}`" for assumption in claims.assumptions if judge.has_derived(assumption)
         )
@@ -234,7 +234,7 @@ def _untested_invariants(cluster: SimulatedCluster, fired: Fired) -> Iterator[Un
     for name in dict.fromkeys(
         collection.name for _, collection in cluster.collections("invariant")
     ):
-        if not any(judge.has_tested(name) for judge in judges):
+        if not any(judge.was_invariant_tested(name) for judge in judges):
             reasons = [why for judge in judges if (why := judge.why_untested(name))]
             yield UntestedProperty(name, [*reasons, "no rule derives it"][0], bool(reasons))
 
@@ -246,7 +246,7 @@ class _InvariantCoverage:
     program: ir.Program
     fired: Fired
 
-    def has_tested(self, collection: str, above: tuple[str, ...] = ()) -> bool:
+    def was_invariant_tested(self, collection: str, above: tuple[str, ...] = ()) -> bool:
         """Return whether some rule of an invariant, or of a view that it reads, was tested."""
         return any(
             self._has_tested_rule(rule, (*above, collection))
@@ -279,7 +279,7 @@ class _InvariantCoverage:
             return self._has_fired(premises_probe(rule.name))
         return all(
             self._has_fired(any_row_probe(part.collection))
-            or (part.collection not in above and self.has_tested(part.collection, above))
+            or (part.collection not in above and self.was_invariant_tested(part.collection, above))
             for part in rule.body
             if is_positive(part)
         )

@@ -17,7 +17,7 @@ from bloomish.runtime.simulation.story.measured import Measured
 from bloomish.runtime.simulation.story.play import Played, play
 from bloomish.runtime.simulation.story.play_on_processes import play_on_processes
 from bloomish.runtime.simulation.story.story import Story
-from bloomish.runtime.simulation.story.transcript import transcript
+from bloomish.runtime.simulation.story.transcript import transcript_lines
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.trace.html_page import render_page as trace_page
 from bloomish.runtime.trace.layout import lay_out_diagram
@@ -117,7 +117,7 @@ def _play_stories(
     runs = [(story, player(story, cluster)) for story in system.stories(cluster)[which]]
     for story, run in runs:
         click.echo(f"The story: {story.title}")
-        lines = list(transcript(run.records, cluster))
+        lines = list(transcript_lines(run.records, cluster))
         print_lines(lines[:LINES])
         if len(lines) > LINES:
             click.echo(f"          ... and {len(lines) - LINES} more lines")

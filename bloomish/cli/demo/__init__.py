@@ -129,7 +129,7 @@ def _run_shop_demo(evaluator: str, form: str, web: str | None) -> int:
     say(f"1. The shop is written for one machine. `bloomish check {shop.TARGET}` says:\n")
     parts = split_target(shop.TARGET)
     assert parts is not None
-    (explained,) = parts.reports()
+    (explained,) = parts.service_reports()
     say(textwrap.indent(services.render_text(explained), "  ").rstrip())
     story = asyncio.run(shop.play_shop(evaluator, say, then))
     if form == "json":

@@ -23,7 +23,7 @@ from bloomish.runtime.simulation.claims.observing_evaluator import ObservedCrash
 from bloomish.targets.load import Target
 
 
-def prover_of(
+def claims_prover(
     target: Target, seed: int = 0, show: Callable[[str], None] = lambda text: None
 ) -> InductionProver:
     """Return the prover for the claims of a target."""

@@ -281,7 +281,7 @@ class _ExampleNamer:
 
     def _column_noun(self, name: str, column: int) -> str:
         collection = self._machine.schemas[name].collection
-        return self._nouns.noun_for(self._machine.program, collection, column)
+        return self._nouns.noun_for_column(self._machine.program, collection, column)
 
 
 def _unused_text(noun: str, taken: list[Any]) -> str:

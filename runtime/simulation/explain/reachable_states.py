@@ -133,12 +133,12 @@ class StateTour:
         """Return a function that draws the values of a parameter, mostly from the tables."""
         place = self._machine.program, self._machine.schemas[name].collection, column
         stored = self._stored(state).get(self._nouns.group_key(*place), [])
-        known = self._constants.for_column(*place)
+        known = self._constants.constants_for_column(*place)
         constants = [*known.named, *(value for value in known.values if not isinstance(value, str))]
         if chance.random() > SHARE_OF_CONSTANTS:
             constants.clear()
         new = values_near_constants(
-            ("somebody",), constants, chance, (1, 2), self._nouns.noun_for(*place)
+            ("somebody",), constants, chance, (1, 2), self._nouns.noun_for_column(*place)
         )
 
         def draw(type_: ir.PlainName) -> object:

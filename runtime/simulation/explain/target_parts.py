@@ -54,7 +54,7 @@ class TargetParts:
             diagnostics = self.diagnostics.get(service.program.name, ())
             yield ServiceExplainer(service, thorough, (*diagnostics, *_impurity_warnings(service)))
 
-    def reports(self, thorough: bool = False) -> list[Explained]:
+    def service_reports(self, thorough: bool = False) -> list[Explained]:
         """Return the whole report on each service."""
         return [explainer.full_report() for explainer in self.service_explainers(thorough)]
 

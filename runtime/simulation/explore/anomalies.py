@@ -54,7 +54,7 @@ class ComparisonView:
         self._hidden: dict[str, set[int]] = {}
         self._held: dict[int, tuple[Content, Held]] = {}
 
-    def hide_noise(self, first: Content, second: Content) -> None:
+    def hide_idle_tick_differences(self, first: Content, second: Content) -> None:
         """Hide the columns in which two runs differ whose only difference is an idle tick."""
         others = {(node, name): rows for node, name, rows in second}
         for node, name, rows in first:
@@ -113,7 +113,7 @@ def broken_invariants(run: ScriptedRun) -> Iterator[Anomaly]:
         yield Anomaly("broken invariant", place[1], (run,), (place,), describe, until=state)
 
 
-def replicated_pairs(
+def always_equal_collection_pairs(
     view: ComparisonView, serial: ScriptedRun
 ) -> list[tuple[NodeCollection, NodeCollection]]:
     """Return the pairs of collections that change, but are equal in a quiescent serial run."""
@@ -175,7 +175,7 @@ def repeated_effects(
         yield Anomaly("repeated effect", subject, (run, serial), (place,), partial(describe, place))
 
 
-def interferences(
+def find_interfering_runs(
     view: ComparisonView,
     run: ScriptedRun,
     serials: Sequence[ScriptedRun],
@@ -201,7 +201,10 @@ def interferences(
         return  # an output may skip a row that would soon be out of date
     own = [[place for place in mine if place not in in_both] for mine in gains]
     if twins := [
-        (a, b) for a in own[0] for b in own[1] if a[1] == b[1] and _only_gains(held, a, b)
+        (a, b)
+        for a in own[0]
+        for b in own[1]
+        if a[1] == b[1] and _some_serial_run_leaves_empty(held, a, b)
     ]:
         places = twins[0]
 
@@ -224,7 +227,7 @@ def interferences(
     yield Anomaly("interference", places[0][1], (run, *serials), places, describe)
 
 
-def _only_gains(held: Sequence[Held], *places: NodeCollection) -> bool:
+def _some_serial_run_leaves_empty(held: Sequence[Held], *places: NodeCollection) -> bool:
     """Return whether some serial run leaves each of these collections empty."""
     return all(any(place not in other for other in held[1:]) for place in places)
 

@@ -38,7 +38,7 @@ from bloomish.runtime.simulation.explore.assumption_checks import (
     keeps_assumptions,
 )
 from bloomish.runtime.simulation.explore.counterexamples import TickSchedule, schedule_of
-from bloomish.runtime.simulation.explore.outcomes import content_of
+from bloomish.runtime.simulation.explore.outcomes import state_contents
 from bloomish.runtime.simulation.explore.race_diagnosis import confirmed_warning
 from bloomish.runtime.simulation.explore.races import (
     DELIVERY,
@@ -47,7 +47,7 @@ from bloomish.runtime.simulation.explore.races import (
     RaceTrial,
     TrialRuns,
     feeding_collections,
-    heads_of,
+    point_nodes_and_heads,
 )
 from bloomish.runtime.simulation.explore.schedule_replay import ReplayedRun, replay_schedules
 from bloomish.runtime.simulation.explore.schedule_shrinking import shrink_schedules
@@ -59,7 +59,7 @@ from bloomish.runtime.simulation.explore.scripted_runs import (
     ScriptWalker,
 )
 from bloomish.runtime.simulation.world.program_slicing import Dependencies, NodeCollection
-from bloomish.runtime.simulation.world.scenarios import Scenario, scenarios
+from bloomish.runtime.simulation.world.scenarios import Scenario, generate_scenarios
 from bloomish.runtime.simulation.world.workload import Insert
 
 AT_ONCE = (Script("interleaved"), Script("crossed"), Script("overtaken"), Script("batched"))
@@ -117,9 +117,11 @@ class AnomalySearch:
             place for place, collection in declared.items() if collection.kind == "table"
         }
         heads = {
-            (node, head.name) for point in points for node, head in heads_of(point, self._cluster)
+            (node, head.name)
+            for point in points
+            for node, head in point_nodes_and_heads(point, self._cluster)
         }
-        stated = [place for place in declared if self._is_stated("copies", *place)]
+        stated = [place for place in declared if self._has_stated_intent("copies", *place)]
         compared = (heads & self._tables) | search.judged
         shown = (
             place for place in declared if place in compared and declared[place].kind != "channel"
@@ -132,7 +134,7 @@ class AnomalySearch:
             if first[1] == second[1] and self._program(first[0]) == self._program(second[0])
         ]
         self._dependencies = Dependencies(self._cluster)
-        self._readers = cache(self._points_reading)
+        self._readers = cache(self._points_triggered_by_row)
         self._ways: set[Hashable] = set()
         self._whole: set[tuple[str, frozenset[str]]] = set()
         """Each input, with two collections whose messages have both taken effect for one row."""
@@ -141,7 +143,7 @@ class AnomalySearch:
         """Return the anomalies, the worst first, and the races that their runs show."""
         found: dict[tuple[Key, object], FoundAnomaly] = {}
         restless = 0
-        for scenario in scenarios(self._cluster):
+        for scenario in generate_scenarios(self._cluster):
             if self._search.ticks >= ticks or restless >= RESTLESS:
                 break
             seen = self._search_scenario(scenario)
@@ -200,13 +202,17 @@ class AnomalySearch:
         found = None
         if (serial := self._play_script(walker, Script())) is not None:
             if walker.volatile and (late := self._play_script(walker, Script("late"))):
-                self._view.hide_noise(serial.end.content, late.end.content)
+                self._view.hide_idle_tick_differences(serial.end.content, late.end.content)
             seen = (self._concurrent_anomalies if tested > 1 else self._single_request_anomalies)(
                 walker, serial
             )
             found = [
                 FoundAnomaly(
-                    sighting, scenario, walker, serial, self._causing_points(sighting, serial)
+                    sighting,
+                    scenario,
+                    walker,
+                    serial,
+                    self._points_causing_anomaly(sighting, serial),
                 )
                 for sighting in seen
             ]
@@ -216,7 +222,7 @@ class AnomalySearch:
                 for anomaly in found
                 if is_honest or (anomaly.points and anomaly.is_interference)
             ]
-        search.count(walker, walker.rows)
+        search.count_walker_work(walker, walker.rows)
         return [] if found is None and any(node.failed for node in walker.space.nodes) else found
 
     def _keeps_client_promises(self, inserts: Sequence[Insert]) -> bool:
@@ -224,7 +230,7 @@ class AnomalySearch:
 
     def _play_script(self, walker: ScriptWalker, script: Script) -> ScriptedRun | None:
         """Return a run, unless a rule fails in it, or its rows break a promise."""
-        run = walker.play(script)
+        run = walker.play_script(script)
         is_fair = (
             run
             and is_covered_by_verdicts(walker.space, run.end)
@@ -233,10 +239,10 @@ class AnomalySearch:
         return run if is_fair else None
 
     def _replicated_pairs(self, serial: ScriptedRun) -> list[tuple[NodeCollection, NodeCollection]]:
-        seen = anomalies.replicated_pairs(self._view, serial)
+        seen = anomalies.always_equal_collection_pairs(self._view, serial)
         return [
             *self._stated_copies,
-            *(key for key in seen if not self._is_stated("varies", *key[0])),
+            *(key for key in seen if not self._has_stated_intent("varies", *key[0])),
         ]
 
     def _concurrent_anomalies(self, walker: ScriptWalker, serial: ScriptedRun) -> Iterator[Anomaly]:
@@ -268,7 +274,9 @@ class AnomalySearch:
             ]
             yield from seen
             if not seen and not has_key_conflict(run.end):
-                yield from anomalies.interferences(view, run, (serial, reverse), self._tables)
+                yield from anomalies.find_interfering_runs(
+                    view, run, (serial, reverse), self._tables
+                )
 
     def _single_request_anomalies(
         self, walker: ScriptWalker, serial: ScriptedRun
@@ -298,12 +306,12 @@ class AnomalySearch:
             if run := self._play_script(walker, Script(twice=name)):
                 yield from anomalies.repeated_effects(view, run, serial, self._tables)
             is_part = len(parts) > 1 and name in _collection_names(parts)
-            if (is_part or self._sending_points(name)) and (
+            if (is_part or self._points_sending_once(name)) and (
                 run := self._play_script(walker, Script(lost=name))
             ):
                 yield from self._torn_requests(walker, run)
-                if self._sending_points(name):
-                    copies = anomalies.replicated_pairs(view, serial)
+                if self._points_sending_once(name):
+                    copies = anomalies.always_equal_collection_pairs(view, serial)
                     yield from anomalies.differing_copies(view, run, copies)
 
     # ------------------------------------------------------------- torn requests
@@ -321,16 +329,17 @@ class AnomalySearch:
             program = self._program(node)
             columns = range(len(declared.columns))
             has_amount = any(
-                self._cluster.nouns.is_amount(program, declared, column) for column in columns
+                self._cluster.value_names.is_summed_column(program, declared, column)
+                for column in columns
             )
             is_onward = delivery.depth == 1 or (has_amount and not delivery.is_reply)
-            is_part = is_onward and self._writing_points(node, name)
-            if is_part or self._is_stated("together", node, name):
+            is_part = is_onward and self._points_writing_table(node, name)
+            if is_part or self._has_stated_intent("together", node, name):
                 parts.setdefault((name, order_key(delivery.message.row[1:])), delivery)
         return [
             delivery
             for delivery in parts.values()
-            if not self._is_stated("apart", *self._delivery_target(delivery))
+            if not self._has_stated_intent("apart", *self._delivery_target(delivery))
         ]
 
     def _torn_requests(self, walker: ScriptWalker, run: ScriptedRun) -> Iterator[Anomaly]:
@@ -368,13 +377,13 @@ class AnomalySearch:
         """Return the first table that a message changes, with its rows before that."""
         states = (part.before, part.after)
         before, after = (
-            self._view.compared_rows(content_of(walker.space, state)) for state in states
+            self._view.compared_rows(state_contents(walker.space, state)) for state in states
         )
         tables = (place for place in self._view.compared if place in self._tables)
         changed = [place for place in tables if before.get(place) != after.get(place)]
         return {place: before.get(place, frozenset()) for place in changed[:1]}
 
-    def _writing_points(self, node: str, name: str) -> list[Point]:
+    def _points_writing_table(self, node: str, name: str) -> list[Point]:
         """Return the points of order that write a table of a node when a collection gets a row."""
         points = self._readers(node, name)
         return [point for point in points if (node, self._rule(node, point).head) in self._tables]
@@ -386,7 +395,7 @@ class AnomalySearch:
             for collection in self._program(node).collections
             if collection.kind == "scratch"
         }
-        for point in self._writing_points(node, name):
+        for point in self._points_writing_table(node, name):
             read = feeding_collections(self._program(node), point.rule) & views
             rules = (rule for rule in self._program(node).rules if rule.head in read)
             if any(rule.body[1:] for rule in (self._rule(node, point), *rules)):
@@ -395,10 +404,14 @@ class AnomalySearch:
 
     # ------------------------------------------------------------- blame
 
-    def _points_reading(self, node: str, name: str) -> list[Point]:
+    def _points_triggered_by_row(self, node: str, name: str) -> list[Point]:
         """Return the points of order that run at a node in the tick in which a row arrives."""
         program = self._program(node)
-        own = (point for point in self._points if node in dict(heads_of(point, self._cluster)))
+        own = (
+            point
+            for point in self._points
+            if node in dict(point_nodes_and_heads(point, self._cluster))
+        )
         ordered = (point for point in own if point.kind not in DELIVERY)
         return [
             point
@@ -406,22 +419,25 @@ class AnomalySearch:
             if name in feeding_collections(program, point.rule, through_tables=False)
         ]
 
-    def _sending_points(self, name: str) -> list[Point]:
+    def _points_sending_once(self, name: str) -> list[Point]:
         """Return the points of order that send on a channel only once."""
         once = (point for point in self._points if point.kind == PointKind.SENT_ONCE.value)
         return [
             point
             for point in once
-            if any(collection.name == name for _, collection in heads_of(point, self._cluster))
+            if any(
+                collection.name == name
+                for _, collection in point_nodes_and_heads(point, self._cluster)
+            )
         ]
 
-    def _causing_points(self, sighting: Anomaly, serial: ScriptedRun) -> tuple[Point, ...]:
+    def _points_causing_anomaly(self, sighting: Anomaly, serial: ScriptedRun) -> tuple[Point, ...]:
         """Return the points of order that have led to an anomaly, the likeliest first."""
         run = sighting.runs[0]
         if sighting.parts:
-            return tuple(self._writing_points(*self._delivery_target(sighting.parts[0])))
+            return tuple(self._points_writing_table(*self._delivery_target(sighting.parts[0])))
         if run.script.lost:
-            return tuple(self._sending_points(run.script.lost))
+            return tuple(self._points_sending_once(run.script.lost))
         arrived = dict.fromkeys(map(self._delivery_target, run.deliveries))
         twice = run.script.twice
         reading = {
@@ -453,8 +469,9 @@ class AnomalySearch:
             later = (
                 (node, point)
                 for point in self._points
-                for node, _ in heads_of(point, self._cluster)
-                if point.kind not in DELIVERY and self._is_fed(node, point.rule, arrived)
+                for node, _ in point_nodes_and_heads(point, self._cluster)
+                if point.kind not in DELIVERY
+                and self._can_arrivals_reach_rule(node, point.rule, arrived)
             )
             ranked = sorted(
                 (reader for reader in later if distance(*reader)[0] < 2),
@@ -462,7 +479,9 @@ class AnomalySearch:
             )
         return tuple(point for _, point in ranked[:1])
 
-    def _is_fed(self, node: str, rule: str, arrived: Iterable[NodeCollection]) -> bool:
+    def _can_arrivals_reach_rule(
+        self, node: str, rule: str, arrived: Iterable[NodeCollection]
+    ) -> bool:
         """Return whether rows that have arrived can reach a rule of a node."""
         read = feeding_collections(self._program(node), rule)
         return any(name in read for own, name in arrived if own == node)
@@ -494,7 +513,8 @@ class AnomalySearch:
         states[0] = states[0] if sighting.until is None else sighting.until
         nodes = {node for node, _ in sighting.places}
         schedules = [
-            schedule_of(space, space.path_to(state)).causal_past(nodes, rows) for state in states
+            schedule_of(space, space.moves_to_state(state)).causal_past(nodes, rows)
+            for state in states
         ]
         full = replay_schedules(search.nodes, rows, schedules)
         if full is None or not (end := sighting.describe(full)):
@@ -527,10 +547,12 @@ class AnomalySearch:
             return None
         runs[0].hurried.clear()  # only rules that do not matter here keep a node busy
         shown = runs[0].brief_schedule(schedules[0], keeps_idle=False, timed=())
-        evidence = Counterexample((Schedule(shown.texts, end),), inputs=shown.inputs(rows))
+        evidence = Counterexample(
+            (Schedule(shown.arrival_texts, end),), inputs=shown.input_texts(rows)
+        )
         if found.is_interference and len(evidence.inputs) < 2:
             return None  # one request alone ends so, as when a timer repeats its message
-        reading = self._diagnosis(found, runs[0], shown)
+        reading = self._diagnose_anomaly(found, runs[0], shown)
         evidence = replace(
             evidence, shares_an_id=not self._keeps_client_promises(rows), reading=reading
         )
@@ -544,14 +566,14 @@ class AnomalySearch:
             self._suggested_fix(found),
         )
 
-    def _diagnosis(
+    def _diagnose_anomaly(
         self, found: FoundAnomaly, run: ReplayedRun, shown: TickSchedule
     ) -> RunDescription:
         """Return what the run of an anomaly says about its point of order."""
         if not found.points:
             return RunDescription()
         point = found.points[0]
-        heads = [*heads_of(found.points[0], self._search.whole)]
+        heads = [*point_nodes_and_heads(found.points[0], self._search.whole)]
         if found.sighting.kind == "lost message":
             return RunDescription(point.why)
         if found.sighting.kind == "copies differ":
@@ -577,7 +599,11 @@ class AnomalySearch:
             for rule in self._program(node).rules
             if rule.head == name
         ]
-        fed = (rule.span for node, rule in rules if self._is_fed(node, rule.name, arrived))
+        fed = (
+            rule.span
+            for node, rule in rules
+            if self._can_arrivals_reach_rule(node, rule.name, arrived)
+        )
         spans = (*(point.span for point in found.points), *fed, *(rule.span for _, rule in rules))
         return spans[0] if spans else self._declared[places[0]].span
 
@@ -600,7 +626,7 @@ class AnomalySearch:
             self._delivery_target(delivery)
             for delivery in sorted(sighting.parts, key=lambda delivery: delivery.before)
         ]
-        if places and all(self._is_stated("together", *place) for place in places):
+        if places and all(self._has_stated_intent("together", *place) for place in places):
             return Fix("atomic commit", "add `--coordinate`: only then does `together` take effect")
         if places and all(self._declared[place].kind == "channel" for place in places):
             return self._fix_by_transaction(places)
@@ -634,11 +660,13 @@ class AnomalySearch:
             if delivery.depth
         ]
         reads = [
-            (depth, node) for depth, node, name in arrivals if not self._writing_points(node, name)
+            (depth, node)
+            for depth, node, name in arrivals
+            if not self._points_writing_table(node, name)
         ]
         for depth, node, name in arrivals:
             if (
-                found.points[0] in self._writing_points(node, name)
+                found.points[0] in self._points_writing_table(node, name)
                 and (depth - ANSWER, node) in reads
             ):
                 return node
@@ -685,7 +713,7 @@ class AnomalySearch:
     def _delivery_target(self, delivery: Delivery) -> NodeCollection:
         return self._cluster.members[delivery.message.receiver].node, delivery.message.collection
 
-    def _is_stated(self, kind: str, node: str, name: str) -> bool:
+    def _has_stated_intent(self, kind: str, node: str, name: str) -> bool:
         """Return whether the author says "copies", "together" or the like of a collection."""
         is_sent = kind in ("together", "apart")
         programs = (

@@ -103,10 +103,10 @@ def _assumed_rows(
     """Yield the rows about which a program assumes something, at every tick of the schedule."""
     messages = space.registry.messages
     state = space.states[0]
-    moves = space.path_to(outcome.state)
+    moves = space.moves_to_state(outcome.state)
     for move in (None, *moves):
         if move is not None:
-            state = space.successor(state, move)[0]
+            state = space.apply_move(state, move)[0]
         for node, local in zip(space.nodes, state.locals, strict=True):
             arrived = [messages[number] for number in move.taken] if move else []
             for assumption in node.member.program.assumptions:

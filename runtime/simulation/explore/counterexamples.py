@@ -103,11 +103,11 @@ class TickSchedule:
     """The nodes that cannot go on at the end."""
 
     @property
-    def texts(self) -> tuple[str, ...]:
+    def arrival_texts(self) -> tuple[str, ...]:
         """The arrivals of each tick, as text.  A sent message is listed only when it arrives."""
         return tuple(str(replace(tick, sent=())) for tick in self.ticks)
 
-    def inputs(self, inserts: Sequence[Insert]) -> tuple[str, ...]:
+    def input_texts(self, inserts: Sequence[Insert]) -> tuple[str, ...]:
         """Return those of the `inserts` that arrive in this schedule, as text."""
         taken = [(tick.node, *message) for tick in self.ticks for message in tick.taken]
         rows = ((insert.node, insert.collection, row) for insert in inserts for row in insert.rows)
@@ -134,7 +134,7 @@ class TickSchedule:
                 kept.append(replace(tick, sent=sent))
         return replace(self, ticks=tuple(reversed(kept)))
 
-    def senders_unlike(self, other: TickSchedule) -> set[str]:
+    def senders_missing_in_other(self, other: TickSchedule) -> set[str]:
         """Return the nodes that send a message here, but never in the `other` schedule."""
         sent = {(tick.node, message) for tick in other.ticks for message in tick.sent}
         return {
@@ -163,7 +163,7 @@ class RaceCounterexample:
     second: TickSchedule
     differences: tuple[OutcomeDifference, ...]
 
-    def at(self, node: str, with_inputs: bool = False) -> RaceCounterexample:
+    def restricted_to_node(self, node: str, with_inputs: bool = False) -> RaceCounterexample:
         """Return only the differences at one node, and the ticks that can have led to them.
 
         If a message arrives in only one run, the other run keeps the ticks of its sender, because
@@ -171,7 +171,7 @@ class RaceCounterexample:
         """
         kept = self.inserts if with_inputs else ()
         first, second = (
-            own.causal_past({node, *other.causal_past({node}).senders_unlike(own)}, kept)
+            own.causal_past({node, *other.causal_past({node}).senders_missing_in_other(own)}, kept)
             for own, other in ((self.first, self.second), (self.second, self.first))
         )
         return RaceCounterexample(
@@ -219,10 +219,12 @@ def find_counterexample(
     ]
     witness: RaceCounterexample | None = None
     for duplicates, workload in attempts:
-        witness = search.witness(workload, duplicates)
+        witness = search.find_diverging_schedules(workload, duplicates)
         if witness is not None and inserts is None:
-            needed = shrink(workload, partial(search.has_witness, duplicates=duplicates))
-            witness = search.witness(needed, duplicates)
+            needed = shrink(
+                workload, partial(search.has_diverging_schedules, duplicates=duplicates)
+            )
+            witness = search.find_diverging_schedules(needed, duplicates)
         if witness is not None:
             break
     bounds = _bounds_text(limits, len(workloads))
@@ -250,7 +252,9 @@ class _CounterexampleFinder:
         if collections is not None:
             self._groups = [[(node, name) for node in cluster.nodes] for name in collections]
 
-    def witness(self, inserts: Sequence[Insert], duplicates: int) -> RaceCounterexample | None:
+    def find_diverging_schedules(
+        self, inserts: Sequence[Insert], duplicates: int
+    ) -> RaceCounterexample | None:
         """Return two schedules of an input that end differently, if there are any."""
         limits = replace(self.limits, duplicates=duplicates)
         space = explore(self.cluster, inserts, limits, known=self._nodes)
@@ -258,15 +262,17 @@ class _CounterexampleFinder:
         self.states += len(space.states)
         self.most_outcomes = max(self.most_outcomes, len(found))
         self.complete = self.complete and not space.bounded
-        witnesses = (counterexample_among(space, found, inserts, wanted) for wanted in self._groups)
+        witnesses = (
+            find_counterexample_among(space, found, inserts, wanted) for wanted in self._groups
+        )
         return next((witness for witness in witnesses if witness is not None), None)
 
-    def has_witness(self, inserts: Sequence[Insert], duplicates: int) -> bool:
+    def has_diverging_schedules(self, inserts: Sequence[Insert], duplicates: int) -> bool:
         """Return whether some schedules of an input end differently."""
-        return self.witness(inserts, duplicates) is not None
+        return self.find_diverging_schedules(inserts, duplicates) is not None
 
 
-def counterexample_among(
+def find_counterexample_among(
     space: StateSpace,
     found: Sequence[ExploredOutcome],
     inserts: Sequence[Insert],
@@ -276,7 +282,7 @@ def counterexample_among(
 
     With `wanted`, only these collections count.
     """
-    pair = _different_pair(space, found, wanted)
+    pair = _cheapest_differing_outcomes(space, found, wanted)
     return _make_counterexample(space, inserts, *pair) if pair is not None else None
 
 
@@ -295,7 +301,7 @@ def small_workloads(cluster: SimulatedCluster) -> Iterator[list[Insert]]:
         yield random_inserts(cluster, seed, 2, 1_000)[:MOST_INSERTS]
 
 
-def _different_pair(
+def _cheapest_differing_outcomes(
     space: StateSpace, found: Sequence[ExploredOutcome], wanted: Collection[NodeCollection] | None
 ) -> tuple[ExploredOutcome, ExploredOutcome] | None:
     """Return two outcomes that differ in the wanted collections: few faults, short schedules.
@@ -304,7 +310,7 @@ def _different_pair(
     """
 
     def cost(outcome: ExploredOutcome) -> tuple[int, int]:
-        return count_faults_before(space, outcome.state), len(space.path_to(outcome.state))
+        return count_faults_before(space, outcome.state), len(space.moves_to_state(outcome.state))
 
     pairs = []
     for group in group_by_decided_log(space, found).values():
@@ -331,8 +337,8 @@ def _make_counterexample(
 ) -> RaceCounterexample:
     return RaceCounterexample(
         tuple(inserts),
-        schedule_of(space, space.path_to(first.state), first.content),
-        schedule_of(space, space.path_to(second.state), second.content),
+        schedule_of(space, space.moves_to_state(first.state), first.content),
+        schedule_of(space, space.moves_to_state(second.state), second.content),
         tuple(differences(first.content, second.content)),
     )
 
@@ -345,7 +351,7 @@ def schedule_of(
     messages = space.registry.messages
     ticks = []
     for move in path:
-        after, sent, _ = space.successor(state, move)
+        after, sent, _ = space.apply_move(state, move)
         ticks.append(
             ScheduledTick(
                 space.nodes[move.node].name,

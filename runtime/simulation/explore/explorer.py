@@ -33,8 +33,8 @@ from bloomish.runtime.input.end_of_input import end_inputs
 from bloomish.runtime.simulation.claims.observing_evaluator import ObservedCrash, ObservedTick
 from bloomish.runtime.simulation.explore.fifo_queues import (
     FifoBatch,
+    batch_messages,
     enqueue,
-    messages_of,
     queue_heads,
 )
 from bloomish.runtime.simulation.explore.message_footprints import (
@@ -48,8 +48,8 @@ from bloomish.runtime.simulation.explore.node_states import (
     ExploredNodes,
     LocalState,
     ReachedViolation,
+    cluster_timers,
     explored_nodes,
-    timers_of,
 )
 from bloomish.runtime.simulation.explore.state_space import (
     ExplorationLimits,
@@ -103,8 +103,8 @@ class Explorer:
         self.limits = limits
         self.messages = registry.messages
         self.footprints = MessageFootprints(lambda message: self.messages[message].receiver)
-        timers = list(timers_of(cluster))
-        self.timers = tuple(registry.intern(node, name, (1,)) for node, name, _ in timers)
+        timers = list(cluster_timers(cluster))
+        self.timers = tuple(registry.intern_message(node, name, (1,)) for node, name, _ in timers)
         # Every firing has the same number, or there would be infinitely many states.
         self.space.bounded.update(
             f"every firing of {name} has the number 1" for _, name, is_read in timers if is_read
@@ -126,7 +126,7 @@ class Explorer:
             for ending in end_inputs(member.program)
         }
         rows = [
-            (registry.intern(numbers[insert.node], insert.collection, row), insert)
+            (registry.intern_message(numbers[insert.node], insert.collection, row), insert)
             for insert in inserts
             for row in insert.rows
         ]
@@ -177,7 +177,7 @@ class Explorer:
             if space.violations and self.limits.stop_at_violation:
                 space.bounded.add("the first violation")
                 break
-            self._expand(self._queue.popleft())
+            self._expand_state(self._queue.popleft())
         return space
 
     def _add_initial_state(self) -> None:
@@ -187,7 +187,7 @@ class Explorer:
         violated: list[ReachedViolation] = []
         observed: list[ObservedTick | ObservedCrash | None] = [None]
         for node in self.space.nodes:
-            step = node.boot()
+            step = node.run_first_tick()
             observed += step.observed
             locals_.append(step.state)
             violated += step.violated
@@ -207,7 +207,9 @@ class Explorer:
             tuple(locals_), flying, duplicates, crashes, idle, losses, claimed, enqueue((), batches)
         )
         number = self._intern_state(state, None)
-        self.space.violations |= {violation: self.space.path_to(number) for violation in violated}
+        self.space.violations |= {
+            violation: self.space.moves_to_state(number) for violation in violated
+        }
 
     def _intern_state(self, state: GlobalState, came_from: tuple[int, ExplorerMove] | None) -> int:
         """Return the number of a state; queue the state if it is new."""
@@ -226,14 +228,14 @@ class Explorer:
 
     # --------------------------------------------------------------- one state
 
-    def _expand(self, number: int) -> None:
+    def _expand_state(self, number: int) -> None:
         """Try the moves from a state: of one node if that is enough, otherwise of all."""
         state = self.space.states[number]
         self.space.expanded.add(number)
         if self._trusted and self._take_trusted(number, state):
             return
         available = self._available_to_all(state)
-        first = self._independent_node(state, available) if self.limits.reduce else None
+        first = self._node_that_may_go_first(state, available) if self.limits.reduce else None
         states_before = len(self.space.states)
         if first is not None:
             self._try_moves(number, state, self._enabled_moves(state, first, available[first]))
@@ -256,9 +258,9 @@ class Explorer:
         space = self.space
         for move in moves:
             space.steps += 1
-            after, sent, violated = space.successor(state, move)
+            after, sent, violated = space.apply_move(state, move)
             if sent:
-                self.footprints.record(move.node, move.taken, sent)
+                self.footprints.record_tick(move.node, move.taken, sent)
             next_number = self._intern_state(after, (number, move))
             may_never_happen = move.crash or move.lost or move.kept or after.idle < state.idle
             if next_number != number and not may_never_happen:
@@ -271,7 +273,7 @@ class Explorer:
     ) -> None:
         for violation in violated:
             if violation not in self.space.violations:
-                self.space.violations[violation] = [*self.space.path_to(number), move]
+                self.space.violations[violation] = [*self.space.moves_to_state(number), move]
 
     def _enabled_moves(
         self, state: GlobalState, index: int, available: Parcels
@@ -304,7 +306,7 @@ class Explorer:
 
         Such batches never share a tick.
         """
-        messages = [self.messages[number] for number in messages_of(batches)]
+        messages = [self.messages[number] for number in batch_messages(batches)]
         columns = self.space.nodes[batches[0].receiver].columns
         keys = {
             (message.collection, order_key(message.row[: _key_length(columns[message.collection])]))
@@ -403,7 +405,7 @@ class Explorer:
 
     # ------------------------------------------------------ leaving out schedules
 
-    def _independent_node(self, state: GlobalState, available: Available) -> int | None:
+    def _node_that_may_go_first(self, state: GlobalState, available: Available) -> int | None:
         """Return a node that may go first, because the order makes no difference; or None.
 
         Among several, prefer the one with the fewest messages.
@@ -420,11 +422,11 @@ class Explorer:
                 continue
             if best is not None and len(messages) >= len(available[best]):
                 continue
-            if self._is_independent(state, node, available):
+            if self._may_go_first(state, node, available):
                 best = node
         return best
 
-    def _is_independent(self, state: GlobalState, node: int, available: Available) -> bool:
+    def _may_go_first(self, state: GlobalState, node: int, available: Available) -> bool:
         """Return whether a node may go first.
 
         It may if no other node can send it a new message meanwhile, and if its own tick cannot
@@ -439,7 +441,7 @@ class Explorer:
                 active.add(other)
                 causes += (*_unbatched_messages(messages), *self._held_back_end_marks(state, other))
                 if state.queues:
-                    causes += messages_of(
+                    causes += batch_messages(
                         batch for batch in state.queues if batch.receiver == other
                     )
             if self._local_state(state, other).again:
@@ -494,7 +496,7 @@ class Explorer:
         for number, node in list(self._reduced.items()):
             state = self.space.states[number]
             available = self._available_to_all(state)
-            if not self._is_independent(state, node, available):
+            if not self._may_go_first(state, node, available):
                 del self._reduced[number]
                 self._try_other_nodes(number, state, node, available)
         return bool(self._queue) or self._undo_wrong_reductions()
@@ -503,7 +505,7 @@ class Explorer:
         """Let a node take all its trusted messages in one tick, instead of trying all moves.
 
         Return whether some node could do so. A node cannot if it ticks anyway, or if the tick
-        rejects rows. The next state must also be new, for the same reason as in `_expand`.
+        rejects rows. The next state must also be new, for the same reason as in `_expand_state`.
         """
         for node in self.space.nodes:
             local = self._local_state(state, node.index)
@@ -511,7 +513,7 @@ class Explorer:
             if not messages or local.again or local.stopped:
                 continue
             move = ExplorerMove(node.index, messages)
-            after = self._local_state(self.space.successor(state, move)[0], node.index)
+            after = self._local_state(self.space.apply_move(state, move)[0], node.index)
             if any(
                 name.startswith((REJECTED, FAILING)) for name, _ in after.outputs - local.outputs
             ):
@@ -548,7 +550,7 @@ class Explorer:
             move = self._pick_move(state, all_at_once)
             if move is None:
                 break
-            after, _, violated = space.successor(state, move)
+            after, _, violated = space.apply_move(state, move)
             self._record_violations(violated, number, move)
             number = self._intern_state(after, (number, move))
         else:
@@ -581,7 +583,7 @@ def receive_move(node: int, parcels: Parcels) -> ExplorerMove:
     if isinstance(parcels[-1], int):  # batches come last
         return ExplorerMove(node, cast("tuple[int, ...]", parcels))
     batches = tuple(parcel for parcel in parcels if isinstance(parcel, FifoBatch))
-    taken = tuple(sorted((*_unbatched_messages(parcels), *messages_of(batches))))
+    taken = tuple(sorted((*_unbatched_messages(parcels), *batch_messages(batches))))
     return ExplorerMove(node, taken, batches=batches)
 
 

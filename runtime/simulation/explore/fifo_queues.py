@@ -49,6 +49,6 @@ def without_senders(queues: Queues, senders: Container[int]) -> Queues:
     return tuple(batch for batch in queues if batch.sender not in senders)
 
 
-def messages_of(batches: Iterable[FifoBatch]) -> tuple[int, ...]:
+def batch_messages(batches: Iterable[FifoBatch]) -> tuple[int, ...]:
     """Return the messages of all these batches."""
     return tuple(message for batch in batches for message in batch.messages)

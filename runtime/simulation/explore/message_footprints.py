@@ -36,7 +36,7 @@ class MessageFootprints:
         self._sent_by: dict[Cause, set[int]] = {}
         self._reachable: dict[tuple[frozenset[Cause], int], frozenset[int]] = {}
 
-    def record(self, node: int, taken: Sequence[int], sent: Iterable[int]) -> None:
+    def record_tick(self, node: int, taken: Sequence[int], sent: Iterable[int]) -> None:
         """Record that a tick of `node` took some messages and sent others.
 
         If one of the taken messages is known to cause a sent one, the others are not blamed for it.

@@ -79,7 +79,7 @@ class MessageRegistry:
         self.messages: list[NumberedMessage] = []
         self._numbers: dict[tuple[int, str, Any], int] = {}
 
-    def intern(self, receiver: int, collection: str, row: Row) -> int:
+    def intern_message(self, receiver: int, collection: str, row: Row) -> int:
         """Return the number of a message; the same message has the same number."""
         key = (receiver, collection, order_key(row))
         number = self._numbers.get(key)
@@ -233,7 +233,7 @@ class ExploredNode:
 
     # ------------------------------------------------------------------ steps
 
-    def boot(self, disk: Disk = None, outputs: Outputs = frozenset()) -> NodeStep:
+    def run_first_tick(self, disk: Disk = None, outputs: Outputs = frozenset()) -> NodeStep:
         """Run the first tick of a node that has just started with this disk."""
         if disk is None and not outputs:
             return self._first_step
@@ -267,7 +267,7 @@ class ExploredNode:
         step = self._steps.get(key)
         if step is None:
             before = self.states[state]
-            step = self.boot(before.disk, before.outputs)
+            step = self.run_first_tick(before.disk, before.outputs)
             step = self._steps[key] = replace(
                 step, observed=(ObservedCrash(self.name), *step.observed)
             )
@@ -315,7 +315,7 @@ class ExploredNode:
 
     def _record_failures(self, step: NodeStep) -> NodeStep:
         self.failed.update(failure.rule for failure in self._failures)
-        self.ticks += ENDLESS_TICK * sum(map(is_endless, self._failures))
+        self.ticks += ENDLESS_TICK * sum(map(is_endless_tick_failure, self._failures))
         return replace(step, conflicts=tuple(self._conflicts), failures=tuple(self._failures))
 
     def tick(self, arrivals: list[Arrival], now: float) -> tuple[Tick, Outputs]:
@@ -379,7 +379,7 @@ class ExploredNode:
         if number is None or collection is None:
             outputs.add((f"{wire} to {receiver}", order_key(row)))
         else:
-            sent[self.registry.intern(number, collection, row)] = None
+            sent[self.registry.intern_message(number, collection, row)] = None
 
     def _batches_by_receiver(self, messages: Iterable[int]) -> list[FifoBatch]:
         """Return the messages of one tick as one batch for each receiver."""
@@ -507,7 +507,7 @@ class ExploredNode:
         return tuple(merged.values())
 
 
-def is_endless(failure: TickFailed) -> bool:
+def is_endless_tick_failure(failure: TickFailed) -> bool:
     """Return whether a tick has failed because it would not end."""
     return failure.message.startswith((TOO_MANY_ROWS, TOO_MANY_ROUNDS))
 
@@ -610,7 +610,7 @@ def explored_nodes(
     return nodes, registry
 
 
-def timers_of(cluster: SimulatedCluster) -> Iterator[tuple[int, str, bool]]:
+def cluster_timers(cluster: SimulatedCluster) -> Iterator[tuple[int, str, bool]]:
     """Yield each timer: its node, its collection, and whether a rule reads the firing's number."""
     for index, member in enumerate(cluster.members):
         parts = (part for rule in member.program.rules for part in rule.body)

@@ -68,10 +68,10 @@ def compare_endings(space: StateSpace) -> Endings:
     """
     by_content: dict[Any, ExploredOutcome] = {}
     restless: set[tuple[str, str]] = set()
-    for component in _final_components(space):
+    for component in _terminal_components(space):
         contents: dict[Any, ExploredOutcome] = {}
-        for state in _quiet_states(space, component):
-            content = content_of(space, state)
+        for state in _states_without_messages(space, component):
+            content = state_contents(space, state)
             contents.setdefault(_content_key(content), ExploredOutcome(content, state))
         restless |= _differing_collections([outcome.content for outcome in contents.values()])
         for key, outcome in contents.items():
@@ -88,7 +88,7 @@ def compare_endings(space: StateSpace) -> Endings:
     return Endings(sorted(found, key=lambda outcome: outcome.state), frozenset(restless))
 
 
-def _quiet_states(space: StateSpace, component: Sequence[int]) -> list[int]:
+def _states_without_messages(space: StateSpace, component: Sequence[int]) -> list[int]:
     """Return the states of a component in which no message is on its way, or else all states."""
     quiet = [
         state
@@ -163,7 +163,7 @@ def compare_replicas(
     return compared
 
 
-def content_of(space: StateSpace, state: int) -> Content:
+def state_contents(space: StateSpace, state: int) -> Content:
     """Return what all nodes hold and have handed over in a state."""
     content = []
     for node, local in zip(space.nodes, space.states[state].locals, strict=True):
@@ -173,7 +173,7 @@ def content_of(space: StateSpace, state: int) -> Content:
     return tuple(content)
 
 
-def _final_components(space: StateSpace) -> list[list[int]]:
+def _terminal_components(space: StateSpace) -> list[list[int]]:
     """Return the components without a way out whose states have all been expanded."""
     component = _strongly_connected_components(space.edges)
     members: dict[int, list[int]] = {}
@@ -283,7 +283,7 @@ def group_by_fifo_order(
     """Group together the outcomes whose schedules take the same FIFO messages in the same order."""
     groups: dict[Queues, list[ExploredOutcome]] = {}
     for outcome in found:
-        taken = (batch for move in space.path_to(outcome.state) for batch in move.batches)
+        taken = (batch for move in space.moves_to_state(outcome.state) for batch in move.batches)
         groups.setdefault(enqueue((), taken), []).append(outcome)
     return [*groups.values()]
 

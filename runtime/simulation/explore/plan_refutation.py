@@ -51,7 +51,7 @@ def test_coordinated_plan(coordinated: Coordinated, original: Checkable) -> Coor
     return replace(coordinated, plan=plan, before=before, after=after)
 
 
-def refusals_of(result: Checkable) -> tuple[InsertionRefusal, ...]:
+def contradicted_verdict_refusals(result: Checkable) -> tuple[InsertionRefusal, ...]:
     """Return a refusal for each verdict on a coordinated program that runs contradict."""
     return _collect_refusals(check(result), result)[1]
 

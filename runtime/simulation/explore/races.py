@@ -27,13 +27,13 @@ from bloomish.runtime.simulation.explore.assumption_checks import (
 from bloomish.runtime.simulation.explore.counterexamples import (
     OutcomeDifference,
     RaceCounterexample,
-    counterexample_among,
+    find_counterexample_among,
 )
 from bloomish.runtime.simulation.explore.node_states import (
     Clock,
     ExploredNodes,
+    cluster_timers,
     explored_nodes,
-    timers_of,
 )
 from bloomish.runtime.simulation.explore.outcomes import ExploredOutcome
 from bloomish.runtime.simulation.explore.race_diagnosis import (
@@ -160,11 +160,15 @@ class TrialRuns:
         for number, end in enumerate(self.ends):
             if parts[number] != parts[0]:
                 for ends in ([self.ends[0], end], self.ends[: number + 1]):
-                    if found := counterexample_among(self.walker.space, ends, self.inserts, wanted):
+                    if found := find_counterexample_among(
+                        self.walker.space, ends, self.inserts, wanted
+                    ):
                         return found
         return None
 
-    def is_final(self, witness: RaceCounterexample, differing: NodeCollection) -> bool:
+    def stays_fixed_after_runs(
+        self, witness: RaceCounterexample, differing: NodeCollection
+    ) -> bool:
         """Return whether a collection stays as it is after both runs of a witness."""
         contents = (witness.first.content, witness.second.content)
         ends = (end for end in self.ends if any(end.content is content for content in contents))
@@ -183,12 +187,14 @@ class RaceGoal:
     """Whether a race only counts if it shows one of the points."""
 
 
-def slowing_clock(ticks: int) -> float:
+def exponential_clock(ticks: int) -> float:
     """Return the clock after `ticks` ticks. It grows exponentially, so short runs see timeouts."""
     return float(ticks + 2 ** min(ticks, LONGEST_DELAY))
 
 
-def heads_of(point: Point, cluster: SimulatedCluster) -> Iterator[tuple[str, ir.Collection]]:
+def point_nodes_and_heads(
+    point: Point, cluster: SimulatedCluster
+) -> Iterator[tuple[str, ir.Collection]]:
     """Yield each node that runs the rule of a point of order, with the head of the rule."""
     of_role = [member for member in cluster.members if member.node.startswith(f"{point.role}-")]
     for member in of_role or cluster.members:
@@ -224,7 +230,7 @@ class RaceSearch:
         part: SimulatedCluster,
         verdicts: Sequence[tuple[Verdict, frozenset[NodeCollection]]],
         failures: TickFailures,
-        clock: Clock = slowing_clock,
+        clock: Clock = exponential_clock,
     ) -> None:
         self.whole = whole
         self.part = part
@@ -245,13 +251,15 @@ class RaceSearch:
         self._points = points
         self.judged = {place for goal in self._of_verdicts for place in goal.wanted}
         of_rules = {
-            id: self._goal_of(point) for id, point in points.items() if point.kind not in DELIVERY
+            id: self._search_goal(point)
+            for id, point in points.items()
+            if point.kind not in DELIVERY
         }
         self._watched = self.judged.union(*(goal.wanted for goal in of_rules.values()))
         self.nodes = self._observe_goal_collections(explored_nodes(part, clock=clock))
         self._passing = {(node.name, name) for node in self.nodes[0] for name in node.passing}
         self._of_points = {id: self._lasting_goal(goal) for id, goal in of_rules.items()}
-        self._without = cache(self._nodes_without)
+        self._without = cache(self._nodes_lacking_point_rule)
         self._moves = 0
 
     @property
@@ -317,10 +325,10 @@ class RaceSearch:
                 found += filter(None, [self._confirm_race(goal, runs)])
         return found
 
-    def count(self, walker: ScheduleWalker, inserts: Sequence[Insert]) -> None:
+    def count_walker_work(self, walker: ScheduleWalker, inserts: Sequence[Insert]) -> None:
         """Count the work of a walker, and keep the failures that it has met."""
         self._moves += walker.space.steps
-        self._failures.collect(walker.space, inserts)
+        self._failures.collect_failures(walker.space, inserts)
 
     def _attribute_to_points(
         self, races: Sequence[Race], known: Sequence[Race], ticks: int
@@ -349,13 +357,13 @@ class RaceSearch:
         inputs = (colliding_inserts(self.part, seed, size) for seed, size in enumerate(SIZES))
         trials = (
             RaceTrial(inserts, styles)
-            for inserts in chain([InputVariations(self.part).inserts()], inputs)
+            for inserts in chain([InputVariations(self.part).varied_inserts()], inputs)
         )
         return [*self._run_trials([*self._of_verdicts], trials, ticks)]
 
-    def _goal_of(self, point: Point) -> RaceGoal:
+    def _search_goal(self, point: Point) -> RaceGoal:
         """Return a search goal: two runs in which the rule of `point` derives different rows."""
-        heads = list(heads_of(point, self.part))
+        heads = list(point_nodes_and_heads(point, self.part))
         wanted = channel_receivers(
             {
                 collection.wire or collection.name
@@ -384,7 +392,7 @@ class RaceSearch:
     def _faults_for_goal(self, goal: RaceGoal) -> WalkFaults:
         def heads(kind: PointKind) -> Iterator[tuple[str, ir.Collection]]:
             points = (point for point in goal.points if point.kind == kind.value)
-            return (head for point in points for head in heads_of(point, self.whole))
+            return (head for point in points for head in point_nodes_and_heads(point, self.whole))
 
         # A lost message can make nodes differ only if there are several nodes.  A sender that
         # repeats its message must also crash for the message to be lost.
@@ -403,7 +411,7 @@ class RaceSearch:
         limit = self.ticks + ticks
         left = list(goals)
 
-        def drawn() -> Iterator[RaceTrial]:
+        def draw_trials() -> Iterator[RaceTrial]:
             for seed in range(INPUTS):
                 # A key race that is still open may need two requests with one id.
                 only_keys = all(point in self._key_races for goal in left for point in goal.points)
@@ -416,7 +424,7 @@ class RaceSearch:
                 is_doubled = seed > len(SIZES) and seed % 4 == 2
                 yield RaceTrial(inserts, styles, left[seed % len(left)].faults, seed, is_doubled)
 
-        trials = drawn()
+        trials = draw_trials()
         if with_variations:
             varied = self._varied_trials(left, ticks // 2)
             trials = chain(islice(trials, len(SIZES)), varied, trials)
@@ -431,15 +439,15 @@ class RaceSearch:
         def filled_by(inserts: Sequence[Insert]) -> set[str]:
             return self._run_trial(RaceTrial(inserts, TIDY[:1])).walker.filled_collections()
 
-        filled = filled_by(variations.inserts())
+        filled = filled_by(variations.varied_inserts())
         for variation in variations:
             if wanted <= filled or self.ticks >= limit - ticks // 3:
                 break
-            if (more := filled_by(variations.inserts(variation))) > filled:
+            if (more := filled_by(variations.varied_inserts(variation))) > filled:
                 filled = more
-                variations.adopt(variation)
+                variations.adopt_variation(variation)
         for inserts in dict.fromkeys(
-            tuple(variations.inserts(variation)) for variation in ([], *variations)
+            tuple(variations.varied_inserts(variation)) for variation in ([], *variations)
         ):
             if self.ticks < limit:
                 yield RaceTrial(inserts, CONTRARY)
@@ -482,7 +490,7 @@ class RaceSearch:
         chance = random.Random(trial.seed)
         ends = []
         for number, style in enumerate(filter(walker.is_style_useful, trial.styles)):
-            end = walker.walk(style, trial.faults if number else NO_FAULTS, chance)
+            end = walker.walk_schedule(style, trial.faults if number else NO_FAULTS, chance)
             if end is None:
                 break  # the other schedules would hardly become quiescent either
             if not has_failed(end) and keeps_assumptions(space, end):
@@ -495,7 +503,7 @@ class RaceSearch:
                         ends[0].content, wanted
                     ):
                         break
-        self.count(walker, inserts)
+        self.count_walker_work(walker, inserts)
         ends.sort(key=lambda end: len(space.stopped_nodes(space.states[end.state])))
         return TrialRuns(trial, walker, inserts, ends)
 
@@ -549,7 +557,7 @@ class RaceSearch:
         if (race := self._draft_race(goal, runs)) is None:
             return None
         (difference,) = race.witness.differences
-        if not runs.is_final(race.witness, (difference.node, difference.collection)):
+        if not runs.stays_fixed_after_runs(race.witness, (difference.node, difference.collection)):
             return None
         race = self._minimize_race(goal, race)
         if goal.needs_a_point and not race.points:
@@ -574,7 +582,7 @@ class RaceSearch:
         """
         (difference,) = race.witness.differences
         inserts = race.witness.inserts
-        cut = race.witness.at(difference.node, with_inputs=True)
+        cut = race.witness.restricted_to_node(difference.node, with_inputs=True)
         schedules = [cut.first, cut.second]
         is_alone = len(goal.points) == 1
         stops = [difference.node in schedule.stopped for schedule in schedules]
@@ -621,13 +629,17 @@ class RaceSearch:
                 run.brief_schedule(schedule, is_hurried, timed)
                 for run, schedule in zip(runs, candidates, strict=True)
             )
-            if first.texts == second.texts:  # then only the idle ticks tell the runs apart
+            if (
+                first.arrival_texts == second.arrival_texts
+            ):  # then only the idle ticks tell the runs apart
                 first, second = (
                     run.brief_schedule(schedule, True, timed)
                     for run, schedule in zip(runs, candidates, strict=True)
                 )
             time = self._clock_dependence(witness) if timed else ""
-            witness = replace(witness, first=first, second=second).at(difference.node, True)
+            witness = replace(witness, first=first, second=second).restricted_to_node(
+                difference.node, True
+            )
             return self._diagnose_race(replace(race, witness=witness, points=points), runs, time)
         uncut = replay_schedules(
             self.reference_nodes, inserts, (race.witness.first, race.witness.second)
@@ -666,11 +678,11 @@ class RaceSearch:
         """Return a race with what its runs say about its collection, and about each point."""
         schedules = (race.witness.first, race.witness.second)
         (difference,) = race.witness.differences
-        timers = {(self.whole.nodes[index], name) for index, name, _ in timers_of(self.whole)}
+        timers = {(self.whole.nodes[index], name) for index, name, _ in cluster_timers(self.whole)}
         readings = {"": diagnose_race(contrast_runs(schedules, difference.node, timers, time))}
         for id in race.points:
             point = self._points[id]
-            heads = [*heads_of(point, self.whole)]
+            heads = [*point_nodes_and_heads(point, self.whole)]
             busy = [tick.node for tick in schedules[0].ticks if tick.node in dict(heads)]
             found = contrast_runs(schedules, (difference.node, *busy)[-1], timers, time)
             readings[point.id] = diagnose_race(found, point, confirmed_warning(point, heads, runs))
@@ -694,7 +706,7 @@ class RaceSearch:
             for difference in witness.differences
             if (difference.node, difference.collection) in goal.wanted
         )
-        difference = min(differences, key=partial(_length_at, witness))
+        difference = min(differences, key=partial(_ticks_to_show_difference, witness))
         first = replay_schedule(self.reference_nodes, runs.inserts, witness.first)
         second = replay_schedule(self.reference_nodes, runs.inserts, witness.second)
         if first is None or second is None:
@@ -727,7 +739,7 @@ class RaceSearch:
         `is_alone` is true if the verdict on the differing collection has no other point of order.
         """
         runs = first, second
-        for node, head in heads_of(point, self.whole):
+        for node, head in point_nodes_and_heads(point, self.whole):
             wire = head.wire or head.name
             if point.kind == PointKind.KEY_RACE.value:
                 has_happened = self._has_key_conflict(point, first, second)
@@ -751,7 +763,9 @@ class RaceSearch:
             elif (node, head.name) in self._passing:
                 has_happened = first.end(node, head.name) != second.end(node, head.name)
             elif head.kind == "channel":
-                has_happened = first.sent_on(node, wire) != second.sent_on(node, wire)
+                has_happened = first.messages_sent_on(node, wire) != second.messages_sent_on(
+                    node, wire
+                )
             else:
                 in_first, in_second = (
                     (run.end(node, head.name), run.all_row_keys(node, head.name)) for run in runs
@@ -759,7 +773,7 @@ class RaceSearch:
                 has_happened = in_first != in_second
                 program = self.whole.member(node).program
                 if point.kind == PointKind.OVERWRITE.value:
-                    has_happened &= any(_overwrites(node, head, run) for run in runs)
+                    has_happened &= any(_has_key_competition(node, head, run) for run in runs)
                     # The old row may prevent a new row.
                     reads_it = head.name in feeding_collections(program, point.rule)
                     has_happened |= reads_it and have_same_key(head, in_first[0] | in_second[0])
@@ -788,10 +802,10 @@ class RaceSearch:
         )
         return not _reproduces_difference(witness.differences[0], *runs)
 
-    def _nodes_without(self, point: Point) -> ExploredNodes | None:
+    def _nodes_lacking_point_rule(self, point: Point) -> ExploredNodes | None:
         """Return nodes that lack the rule of a point, or None if no other rule fills its head."""
         members = {member.node: member for member in self.whole.members}
-        for node, head in heads_of(point, self.whole):
+        for node, head in point_nodes_and_heads(point, self.whole):
             program = members[node].program
             others = tuple(rule for rule in program.rules if rule.name != point.rule)
             if all(rule.head != head.name for rule in others):
@@ -809,7 +823,7 @@ class RaceSearch:
         """
         return any(
             (node, head.name, name) in first.conflicts | second.conflicts
-            for node, head in heads_of(point, self.whole)
+            for node, head in point_nodes_and_heads(point, self.whole)
             for name in feeding_collections(self.whole.member(node).program, point.rule)
         )
 
@@ -827,13 +841,13 @@ def _reproduces_difference(
     return [in_first - in_second, in_second - in_first] == found
 
 
-def _length_at(witness: RaceCounterexample, difference: OutcomeDifference) -> int:
+def _ticks_to_show_difference(witness: RaceCounterexample, difference: OutcomeDifference) -> int:
     """Count the ticks that a report needs to show a difference."""
-    brief = witness.at(difference.node, with_inputs=True)
+    brief = witness.restricted_to_node(difference.node, with_inputs=True)
     return len(brief.first.ticks) + len(brief.second.ticks)
 
 
-def _overwrites(node: str, head: ir.Collection, run: ReplayedRun) -> bool:
+def _has_key_competition(node: str, head: ir.Collection, run: ReplayedRun) -> bool:
     """Return whether two rows have competed for a key of `head`; without a key, if one has gone."""
     ever = run.all_row_keys(node, head.name)
     if not any(column.key for column in head.columns):

@@ -13,13 +13,13 @@ from typing import Any
 from bloomish.ir.order import order_key
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.simulation.explore.counterexamples import ScheduledTick, TickSchedule
-from bloomish.runtime.simulation.explore.fifo_queues import messages_of
+from bloomish.runtime.simulation.explore.fifo_queues import batch_messages
 from bloomish.runtime.simulation.explore.node_states import (
     ExploredNodes,
     NodeStep,
     ObservedKeyConflict,
     ReachedViolation,
-    timers_of,
+    cluster_timers,
 )
 from bloomish.runtime.simulation.world.workload import Insert
 
@@ -66,7 +66,7 @@ class ReplayedRun:
     def record_tick(self, node: str, step: NodeStep) -> None:
         """Record a tick of a node."""
         self.states.setdefault(node, []).append(step.state)
-        self.sent.setdefault(node, set()).update(step.sent, messages_of(step.batches))
+        self.sent.setdefault(node, set()).update(step.sent, batch_messages(step.batches))
         self.conflicts.update(
             (node, conflict.keyed, conflict.collection) for conflict in step.conflicts
         )
@@ -77,7 +77,7 @@ class ReplayedRun:
         """Return whether a row has arrived at a node, or was lost on its way there."""
         nodes, registry = self.known
         index = next(node.index for node in nodes if node.name == name)
-        return registry.intern(index, collection, row) in self.heard
+        return registry.intern_message(index, collection, row) in self.heard
 
     def rows(self, name: str, collection: str) -> Sequence[Row]:
         """Return the rows with which a collection ends at a node."""
@@ -98,7 +98,7 @@ class ReplayedRun:
         """Return the order keys of all rows that a collection has held at a node."""
         return frozenset[Any]().union(*self.history(name, collection))
 
-    def sent_on(self, name: str, wire: str) -> Collection[int]:
+    def messages_sent_on(self, name: str, wire: str) -> Collection[int]:
         """Return the messages that a node has sent on a channel."""
         nodes, registry = self.known
         messages = ((number, registry.messages[number]) for number in self.sent[name])
@@ -140,20 +140,20 @@ def replay_schedule(
     """Run a schedule.  Return None if a node would take a row that nobody has given to it."""
     nodes, registry = known
     by_name = {node.name: node for node in nodes}
-    timers = {(nodes[index].name, name) for index, name, _ in timers_of(nodes[0].cluster)}
+    timers = {(nodes[index].name, name) for index, name, _ in cluster_timers(nodes[0].cluster)}
     inputs = {
-        registry.intern(by_name[insert.node].index, insert.collection, row)
+        registry.intern_message(by_name[insert.node].index, insert.collection, row)
         for insert in inserts
         for row in insert.rows
     }
     run = ReplayedRun(known)
     for node in nodes:
-        run.record_tick(node.name, node.boot())
+        run.record_tick(node.name, node.run_first_tick())
     heard: set[int] = set()
     for position, tick in enumerate(schedule.ticks):
         node = by_name[tick.node]
         state = run.states[tick.node][-1]
-        taken = {registry.intern(node.index, name, row): name for name, row in tick.taken}
+        taken = {registry.intern_message(node.index, name, row): name for name, row in tick.taken}
         given = inputs.union(*run.sent.values())
         if any(
             number not in given and (node.name, name) not in timers

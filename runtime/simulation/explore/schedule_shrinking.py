@@ -14,7 +14,7 @@ from functools import partial
 from bloomish.ir.order import order_key
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.explore.counterexamples import ScheduledTick, TickSchedule
-from bloomish.runtime.simulation.explore.node_states import ExploredNodes, timers_of
+from bloomish.runtime.simulation.explore.node_states import ExploredNodes, cluster_timers
 from bloomish.runtime.simulation.explore.schedule_replay import ReplayedRun, replay_schedules
 from bloomish.runtime.simulation.world.workload import Insert
 
@@ -43,7 +43,9 @@ def shrink_schedules(
 
     shortest = [*schedules]
     runs = replayed(schedules)
-    timers = {(nodes[0][index].name, name) for index, name, _ in timers_of(nodes[0][0].cluster)}
+    timers = {
+        (nodes[0][index].name, name) for index, name, _ in cluster_timers(nodes[0][0].cluster)
+    }
     is_shrinking = True
     while is_shrinking and runs is not None:
         is_shrinking = False
@@ -75,7 +77,7 @@ def _removal_candidates(
     yield from (partial(_without_rows, unit, gone) for gone in reversed(units))
     # A report shows idle ticks only if a node was in a hurry.
     spare = (tick for tick in reversed(ticks) if not tick.crash and (tick.taken or has_hurry))
-    yield from (partial(_without_repeat, timers, gone) for gone in spare)
+    yield from (partial(_drop_repeated_tick, timers, gone) for gone in spare)
 
 
 def _without_rows(unit: Unit, gone: Hashable, schedule: TickSchedule) -> TickSchedule:
@@ -89,7 +91,9 @@ def _without_rows(unit: Unit, gone: Hashable, schedule: TickSchedule) -> TickSch
     return replace(schedule, ticks=tuple(ticks))
 
 
-def _without_repeat(timers: Timers, gone: ScheduledTick, schedule: TickSchedule) -> TickSchedule:
+def _drop_repeated_tick(
+    timers: Timers, gone: ScheduledTick, schedule: TickSchedule
+) -> TickSchedule:
     """Leave out a tick if other ticks of its node have the same messages and timers."""
 
     def arrivals(tick: ScheduledTick) -> set[Hashable]:

@@ -19,9 +19,9 @@ from bloomish.runtime.simulation.explore.fifo_queues import FifoBatch, queue_hea
 from bloomish.runtime.simulation.explore.node_states import (
     ExploredNodes,
     ReachedViolation,
-    timers_of,
+    cluster_timers,
 )
-from bloomish.runtime.simulation.explore.outcomes import Content, ExploredOutcome, content_of
+from bloomish.runtime.simulation.explore.outcomes import Content, ExploredOutcome, state_contents
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits, ExplorerMove
 from bloomish.runtime.simulation.world.program_slicing import NodeCollection
 from bloomish.runtime.simulation.world.simulated_cluster import EPOCH, SimulatedCluster
@@ -96,7 +96,7 @@ class ScheduleWalker(Explorer):
         super().__init__(cluster, inserts, ExplorationLimits(), known)
         self._add_initial_state()
         self._watched = watched
-        timers = zip(self.timers, timers_of(cluster), strict=True)
+        timers = zip(self.timers, cluster_timers(cluster), strict=True)
         self._numbered = {timer for timer, (_, _, is_read) in timers if is_read}
         self._is_timeless = not (self.volatile or self._numbered)
         self._repeats = bool(self.timers) or any(node.has_standing_sends for node in known[0])
@@ -114,7 +114,7 @@ class ScheduleWalker(Explorer):
         has_channels = any(self.space.nodes[0].wires)
         return has_channels or not (style.is_twice or style.first == "overtaking")
 
-    def walk(
+    def walk_schedule(
         self, style: WalkStyle, faults: WalkFaults, chance: random.Random
     ) -> ExploredOutcome | None:
         """Return how one schedule ends, or None if it is unusable."""
@@ -134,7 +134,7 @@ class ScheduleWalker(Explorer):
                 end = self._repeat_until_stable(style, chance)
         except UnusableRun:
             return None
-        return ExploredOutcome(content_of(self.space, end), end)
+        return ExploredOutcome(state_contents(self.space, end), end)
 
     def filled_collections(self) -> set[str]:
         """Return the collections that have had a row in any walk so far."""
@@ -149,7 +149,7 @@ class ScheduleWalker(Explorer):
     def _apply_move(self, move: ExplorerMove) -> None:
         space = self.space
         space.steps += 1
-        after, _, violated = space.successor(space.states[self._at], move)
+        after, _, violated = space.apply_move(space.states[self._at], move)
         space.states.append(after)
         space.came_from.append((self._at, move))
         self._at = len(space.states) - 1
@@ -262,15 +262,15 @@ class ScheduleWalker(Explorer):
     def _advance_time(self, node: int, ticks: int) -> None:
         """Let time pass at a node if it reads the time, and then fire its timers."""
         for _ in range(ticks if self.space.nodes[node].reads_the_time else 0):
-            self._tick(node, ())
+            self._tick_node(node, ())
         self._fire_timers(node)
 
     def _fire_timers(self, node: int) -> None:
         for timer in self.timers:
             if self.messages[timer].receiver == node:
-                self._tick(node, (self._next_firing(timer),))
+                self._tick_node(node, (self._next_firing(timer),))
 
-    def _tick(self, node: int, taken: tuple[int, ...]) -> None:
+    def _tick_node(self, node: int, taken: tuple[int, ...]) -> None:
         """Let a node take a tick, unless it has stopped."""
         if not self._local_state(self.space.states[self._at], node).stopped:
             self._apply_move(ExplorerMove(node, taken))
@@ -301,7 +301,7 @@ class ScheduleWalker(Explorer):
         self._firings[message] += 1
         timer = self.messages[message]
         row = (self._firings[message],)
-        return self.space.registry.intern(timer.receiver, timer.collection, row)
+        return self.space.registry.intern_message(timer.receiver, timer.collection, row)
 
     def _repeat_until_stable(self, style: WalkStyle, chance: random.Random) -> int:
         """Repeat timers and standing sends while that changes a node.  Return the last state."""
@@ -329,7 +329,7 @@ class ScheduleWalker(Explorer):
         """Return a state without clocks and tick numbers.  At quiescence, it must not change."""
         if self._is_timeless:
             return self.space.states[state].locals
-        return comparable_rows(content_of(self.space, state), self._watched)
+        return comparable_rows(state_contents(self.space, state), self._watched)
 
     def keeps_rows(self, end: ExploredOutcome, wanted: Collection[NodeCollection]) -> bool:
         """Return whether these collections keep their rows after the end of a walk.
@@ -341,7 +341,7 @@ class ScheduleWalker(Explorer):
         try:
             for _ in range(0 if self._is_timeless else STABLE_ROUNDS):
                 self._repeat_round(WalkStyle("oldest"), chance)
-                if comparable_rows(content_of(self.space, self._at), wanted) != comparable_rows(
+                if comparable_rows(state_contents(self.space, self._at), wanted) != comparable_rows(
                     end.content, wanted
                 ):
                     return False
@@ -350,14 +350,18 @@ class ScheduleWalker(Explorer):
         return True
 
 
-def is_time(value: object) -> bool:
+def looks_like_clock_reading(value: object) -> bool:
     """Return whether a value looks like a reading of a simulated clock."""
     return isinstance(value, datetime) or (isinstance(value, float) and value >= EPOCH)
 
 
 def has_a_time(value: object) -> bool:
     """Return whether a value is a time, or has one inside."""
-    return any(map(has_a_time, value)) if isinstance(value, tuple | frozenset) else is_time(value)
+    return (
+        any(map(has_a_time, value))
+        if isinstance(value, tuple | frozenset)
+        else looks_like_clock_reading(value)
+    )
 
 
 def comparable_rows(content: Content, wanted: Collection[NodeCollection]) -> list[object]:

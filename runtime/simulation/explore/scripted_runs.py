@@ -22,7 +22,7 @@ from bloomish.runtime.simulation.explore.node_states import (
     NumberedMessage,
     ReachedViolation,
 )
-from bloomish.runtime.simulation.explore.outcomes import Content, ExploredOutcome, content_of
+from bloomish.runtime.simulation.explore.outcomes import Content, ExploredOutcome, state_contents
 from bloomish.runtime.simulation.explore.schedule_walks import (
     LONGEST_DELAY,
     MOVES,
@@ -31,7 +31,7 @@ from bloomish.runtime.simulation.explore.schedule_walks import (
     UnusableRun,
     WalkStyle,
     comparable_rows,
-    is_time,
+    looks_like_clock_reading,
 )
 from bloomish.runtime.simulation.explore.state_space import ExplorerMove
 from bloomish.runtime.simulation.world.program_slicing import NodeCollection
@@ -47,7 +47,7 @@ ANSWER = 2
 IN_ORDER = WalkStyle("oldest")
 
 
-def calm_clock(ticks: int) -> float:
+def scripted_run_clock(ticks: int) -> float:
     """Return the clock of a scripted run after `ticks` ticks."""
     return ticks / 1000 + (2 ** min(ticks - CALM_TICKS, LONGEST_DELAY) if ticks > CALM_TICKS else 0)
 
@@ -118,7 +118,7 @@ class ScriptWalker(ScheduleWalker):
         self._fired_before = self._firings
         self.later = cache(self._state_after_timeouts)
 
-    def play(self, script: Script) -> ScriptedRun | None:
+    def play_script(self, script: Script) -> ScriptedRun | None:
         """Return the run of a script, or None if it does not become quiescent."""
         try:
             if script.order == "late":
@@ -136,13 +136,13 @@ class ScriptWalker(ScheduleWalker):
             batches = [(request,) for request in tested] if is_serial else [tested]
             for requests in batches:
                 deliveries += self._serve_requests(requests, script)
-                rests.append(content_of(self.space, self._at))
+                rests.append(state_contents(self.space, self._at))
             if self._held:  # the rows that say that the input has ended
                 self._held = set()
                 self._run_to_quiescence()
         except UnusableRun:
             return None
-        end = ExploredOutcome(content_of(self.space, self._at), self._at)
+        end = ExploredOutcome(state_contents(self.space, self._at), self._at)
         return ScriptedRun(script, end, rests, deliveries, self.violated)
 
     def _state_after_timeouts(self, end: int) -> Content | None:
@@ -150,20 +150,20 @@ class ScriptWalker(ScheduleWalker):
         self._at = end
         self._held = set()
         if self._is_timeless:
-            return content_of(self.space, end)
+            return state_contents(self.space, end)
         try:
             for node in self.space.nodes:
                 if not node.reads_the_time:
                     continue
                 taken = self._local_state(self.space.states[self._at], node.index).number
                 for _ in range(CALM_TICKS + LONGEST_DELAY - taken):
-                    self._tick(node.index, ())
+                    self._tick_node(node.index, ())
             for _ in range(SPARE_ROUNDS):
                 self._repeat_round(IN_ORDER, self._chance)
             self._run_to_quiescence()
         except UnusableRun:
             return None
-        return content_of(self.space, self._at)
+        return state_contents(self.space, self._at)
 
     def keeps_rows(self, end: ExploredOutcome, wanted: Collection[NodeCollection]) -> bool:
         """Return whether these collections keep their rows after the end of a run."""
@@ -179,11 +179,11 @@ class ScriptWalker(ScheduleWalker):
         self._firings = Counter()
         self._run_to_quiescence()
         for node in [*range(len(self.space.nodes))] * idle:
-            self._tick(node, ())
-        rests = [content_of(self.space, self._at)]
+            self._tick_node(node, ())
+        rests = [state_contents(self.space, self._at)]
         for row in self._setup:
             self._serve_requests((row,), Script())
-            rests.append(content_of(self.space, self._at))
+            rests.append(state_contents(self.space, self._at))
         self._fired_before = self._firings
         return ScriptedRun(Script(), ExploredOutcome(rests[-1], self._at), rests, [], self.violated)
 
@@ -197,8 +197,12 @@ class ScriptWalker(ScheduleWalker):
         if self._is_timeless:
             return super()._timeless_state(state)
         return [
-            (node, name, {order_key(tuple(filterfalse(is_time, row))) for row in rows})
-            for node, name, rows in content_of(self.space, state)
+            (
+                node,
+                name,
+                {order_key(tuple(filterfalse(looks_like_clock_reading, row))) for row in rows},
+            )
+            for node, name, rows in state_contents(self.space, state)
             if (node, name) in self._watched
         ]
 

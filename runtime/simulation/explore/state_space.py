@@ -11,9 +11,9 @@ from bloomish.runtime.simulation.claims.observing_evaluator import ObservedCrash
 from bloomish.runtime.simulation.explore.fifo_queues import (
     FifoBatch,
     Queues,
+    batch_messages,
     dequeue,
     enqueue,
-    messages_of,
 )
 from bloomish.runtime.simulation.explore.node_states import (
     ExploredNode,
@@ -127,7 +127,7 @@ class StateSpace:
         locals_ = zip(self.nodes, state.locals, strict=True)
         return tuple(node.name for node, local in locals_ if node.states[local].stopped)
 
-    def path_to(self, state: int) -> list[ExplorerMove]:
+    def moves_to_state(self, state: int) -> list[ExplorerMove]:
         """Return the moves from the start to a state."""
         moves = []
         while (came_from := self.came_from[state]) is not None:
@@ -135,7 +135,7 @@ class StateSpace:
             moves.append(move)
         return moves[::-1]
 
-    def successor(
+    def apply_move(
         self, state: GlobalState, move: ExplorerMove
     ) -> tuple[GlobalState, tuple[int, ...], tuple[ReachedViolation, ...]]:
         """Return the state after a move, the messages it sends, and what it violates."""
@@ -158,7 +158,7 @@ class StateSpace:
         sent = step.sent
         if move.batches or step.batches:
             queues = enqueue(dequeue(queues, move.batches), step.batches)
-            sent += messages_of(step.batches)
+            sent += batch_messages(step.batches)
         idle = not (move.taken or move.crash or node.states[local].again)
         claimed, violated = self.test_claims(state.claimed, step.observed)
         after = GlobalState(

@@ -135,7 +135,7 @@ def _divergence_data(
 
 
 def _schedule_lines(space: StateSpace, outcome: ExploredOutcome) -> list[str]:
-    return [str(tick) for tick in schedule_of(space, space.path_to(outcome.state)).ticks]
+    return [str(tick) for tick in schedule_of(space, space.moves_to_state(outcome.state)).ticks]
 
 
 def _difference_data(difference: OutcomeDifference) -> dict[str, str]:

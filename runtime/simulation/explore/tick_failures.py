@@ -13,7 +13,7 @@ from bloomish.ir.limits import tick_limit
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.simulation.explore.assumption_checks import keeps_assumptions
 from bloomish.runtime.simulation.explore.counterexamples import schedule_of
-from bloomish.runtime.simulation.explore.node_states import explored_nodes, is_endless
+from bloomish.runtime.simulation.explore.node_states import explored_nodes, is_endless_tick_failure
 from bloomish.runtime.simulation.explore.outcomes import ExploredOutcome
 from bloomish.runtime.simulation.explore.schedule_replay import ReplayedRun, replay_schedule
 from bloomish.runtime.simulation.explore.schedule_shrinking import shrink_schedules
@@ -31,7 +31,7 @@ class TickFailures:
         self.harms: list[Harm] = []
         self._seen: set[str] = set()
 
-    def collect(self, space: StateSpace, inserts: Sequence[Insert]) -> None:
+    def collect_failures(self, space: StateSpace, inserts: Sequence[Insert]) -> None:
         """Keep the new failures among the runs of a state space."""
         if all(node.failed <= self._seen for node in space.nodes):
             return
@@ -46,7 +46,7 @@ class TickFailures:
 
 def _find_failures(space: StateSpace) -> Iterator[tuple[int, TickFailed]]:
     """Yield each failure with the state after it."""
-    yield from ((0, failure) for node in space.nodes for failure in node.boot().failures)
+    yield from ((0, failure) for node in space.nodes for failure in node.run_first_tick().failures)
     for state, came_from in enumerate(space.came_from):
         if came_from is not None and not (came_from[1].lost or came_from[1].crash):
             before, move = came_from
@@ -65,10 +65,10 @@ def _shortest_failing_run(
 
     nodes = space.nodes, space.registry
     (schedule,) = shrink_schedules(
-        nodes, inserts, [schedule_of(space, space.path_to(state))], fails
+        nodes, inserts, [schedule_of(space, space.moves_to_state(state))], fails
     )
     with tick_limit(None):
-        if is_endless(failure):
+        if is_endless_tick_failure(failure):
             nodes = explored_nodes(space.cluster, clock=space.nodes[0].clock)
         run = replay_schedule(nodes, inserts, schedule)
     if run is None or not fails([run]):
@@ -77,11 +77,13 @@ def _shortest_failing_run(
         node_failure for node_failure in run.failures if node_failure[1].rule == rule
     )
     why = Message.of(failure.message)
-    kind: HarmKind = "endless tick" if is_endless(failure) else "failing tick"
+    kind: HarmKind = "endless tick" if is_endless_tick_failure(failure) else "failing tick"
     outcome = "stops" if node in run.stopped else "rejects the row"
     end = f"the rule fails, and {node} {outcome}: {why.headline}"
     shown = run.brief_schedule(schedule, keeps_idle=bool(run.hurried), timed=())
-    evidence = Counterexample((Schedule(shown.texts, end),), inputs=shown.inputs(inserts))
+    evidence = Counterexample(
+        (Schedule(shown.arrival_texts, end),), inputs=shown.input_texts(inserts)
+    )
     return Harm(
         kind, rule, failure.span, evidence, fix=Fix("rewrite", why.cure) if why.cure else None
     )

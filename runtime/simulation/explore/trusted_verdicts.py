@@ -31,7 +31,7 @@ def trusted_collections(
     `modes` comes from the analyzer's report.  `alone` is true if the report covers only one role.
     The names in `modes` then have no role prefix.
     """
-    if cluster.synchronous:
+    if cluster.is_synchronous:
         return frozenset()  # in Dedalus every tick counts, even one without messages
     untrusted = []
     for member in cluster.members:

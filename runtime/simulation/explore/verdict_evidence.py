@@ -128,6 +128,6 @@ def _search_counterexample(
                 for difference in found.differences
                 if difference.collection in names
             )
-            return replace(searched, witness=found.at(node))
+            return replace(searched, witness=found.restricted_to_node(node))
     assert searched is not None
     return searched

@@ -48,7 +48,7 @@ from bloomish.runtime.simulation.explore.assumption_checks import (
 from bloomish.runtime.simulation.explore.counterexamples import (
     RaceCounterexample,
     TickSchedule,
-    counterexample_among,
+    find_counterexample_among,
     schedule_of,
     small_workloads,
 )
@@ -67,14 +67,14 @@ from bloomish.runtime.simulation.explore.races import (
     Race,
     RaceSearch,
     channel_receivers,
-    heads_of,
+    point_nodes_and_heads,
 )
 from bloomish.runtime.simulation.explore.schedule_walks import WalkStyle
-from bloomish.runtime.simulation.explore.scripted_runs import calm_clock
+from bloomish.runtime.simulation.explore.scripted_runs import scripted_run_clock
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits, StateSpace
 from bloomish.runtime.simulation.explore.tick_failures import TickFailures
 from bloomish.runtime.simulation.world.convergence import ConvergedCollection
-from bloomish.runtime.simulation.world.input_variations import numbers_in
+from bloomish.runtime.simulation.world.input_variations import number_magnitudes
 from bloomish.runtime.simulation.world.program_slicing import (
     Dependencies,
     NodeCollection,
@@ -130,7 +130,7 @@ def check(
         others = (
             check(parts.others, replicas, explain, explore) if parts.others else parts.empty_report
         )
-        return with_verdicts(others, parts.reports())
+        return with_verdicts(others, parts.service_reports())
     return check_with_races(target, replicas, explain, explore)[0]
 
 
@@ -305,7 +305,7 @@ def _search_anomalies(
         if needed and dependencies.count_rules(needed) <= RULES:
             if can_satisfy_assumptions(part := slice_cluster(cluster, needed)):
                 goals = [(verdict, _verdict_collections(verdict, cluster)) for verdict, _ in own]
-                search = RaceSearch(cluster, part, goals, failures, calm_clock)
+                search = RaceSearch(cluster, part, goals, failures, scripted_run_clock)
                 found, shown = AnomalySearch(search, report.unguarded).run(ticks)
                 races += shown
                 for harm in found:
@@ -318,7 +318,7 @@ def _needed_collections(
 ) -> frozenset[NodeCollection]:
     """Return the collections on which a verdict depends."""
     # A key conflict elsewhere can reject a message that the collection needs.
-    blamed = (head for point in verdict.points for head in heads_of(point, cluster))
+    blamed = (head for point in verdict.points for head in point_nodes_and_heads(point, cluster))
     return dependencies.transitive_dependencies(
         [
             *_verdict_collections(verdict, cluster),
@@ -379,7 +379,7 @@ class Experiment:
             limits = ExplorationLimits(states=min(STATES_OF_INPUT, states - taken), samples=SAMPLES)
             space = explored(cluster, inserts, limits, known=nodes)
             taken += len(space.states)
-            self.failures.collect(space, inserts)
+            self.failures.collect_failures(space, inserts)
             ends = compare_endings(space)
             found = [
                 outcome
@@ -411,7 +411,11 @@ class Experiment:
         left = sorted(self.wanted.keys() - {race.collection for race in known})
         if not left or not (timed or any(style.delay for style in styles)):
             return []
-        longest = max(numbers_in(timed), default=0) or max(numbers_in(rules), default=0) or 10
+        longest = (
+            max(number_magnitudes(timed), default=0)
+            or max(number_magnitudes(rules), default=0)
+            or 10
+        )
         verdicts = [(self.verdicts[name], self.wanted[name]) for name in left]
         search = RaceSearch(
             self.whole, self.cluster, verdicts, self.failures, lambda tenths: tenths * longest / 10
@@ -427,7 +431,9 @@ class Experiment:
             is_ordered = verdict.word == "ordered"
             groups = group_by_fifo_order(space, ends.outcomes) if is_ordered else [ends.outcomes]
             for group in groups:
-                if (witness := counterexample_among(space, group, inserts, wanted)) is not None:
+                if (
+                    witness := find_counterexample_among(space, group, inserts, wanted)
+                ) is not None:
                     differing = (
                         difference
                         for difference in witness.differences
@@ -435,7 +441,7 @@ class Experiment:
                     )
                     first = next(differing)
                     return _describe_counterexample(
-                        replace(witness.at(first.node), differences=(first,))
+                        replace(witness.restricted_to_node(first.node), differences=(first,))
                     )
         if verdict.word in AGREEMENT and not verdict.own and self._has_roster(wanted):
             nodes = tuple(
@@ -447,8 +453,8 @@ class Experiment:
             collection = next(iter(wanted))[1]
             compared = compare_replicas(space, ends, [ConvergedCollection(collection, nodes)])
             for difference, outcome in compared.apart:
-                schedule = schedule_of(space, space.path_to(outcome.state))
-                return Counterexample((Schedule(schedule.texts, str(difference)),))
+                schedule = schedule_of(space, space.moves_to_state(outcome.state))
+                return Counterexample((Schedule(schedule.arrival_texts, str(difference)),))
         return None
 
     def _has_roster(self, wanted: frozenset[NodeCollection]) -> bool:
@@ -603,10 +609,10 @@ def _describe_counterexample(witness: RaceCounterexample) -> Counterexample:
     runs = ((witness.first, first, second), (witness.second, second, first))
     return Counterexample(
         tuple(
-            Schedule(run.texts, _describe_ending(run, difference.node, *rows))
+            Schedule(run.arrival_texts, _describe_ending(run, difference.node, *rows))
             for run, *rows in runs
         ),
-        inputs=witness.first.inputs(witness.inserts),
+        inputs=witness.first.input_texts(witness.inserts),
     )
 
 

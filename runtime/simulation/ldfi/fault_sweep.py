@@ -46,8 +46,8 @@ from bloomish.runtime.simulation.explore.node_states import (
     MessageRegistry,
     NodeStep,
     ReachedViolation,
+    cluster_timers,
     explored_nodes,
-    timers_of,
 )
 from bloomish.runtime.simulation.ldfi.faults import (
     Crash,
@@ -184,7 +184,7 @@ class _Sweep:
         self.final_rows: dict[int, dict[str, tuple[str, ...]]] = {}
         self.timers: dict[int, dict[str, bool]] = {}
         """For each node and timer: does a rule read the number of the firing?"""
-        for index, name, is_read in timers_of(self.cluster):
+        for index, name, is_read in cluster_timers(self.cluster):
             self.timers.setdefault(index, {})[name] = is_read
         self.first_rows: dict[int, list[int]] = {}
         for insert in self.inserts:
@@ -192,7 +192,7 @@ class _Sweep:
                 continue
             index = self.names.index(insert.node)
             for row in insert.rows:
-                message = self.registry.intern(index, insert.collection, row)
+                message = self.registry.intern_message(index, insert.collection, row)
                 self.first_rows.setdefault(index, []).append(message)
 
     @property
@@ -316,7 +316,7 @@ class _Sweep:
         lost = tuple((sender, receiver) for sender in silenced)
         first = NodeStep(local, ())
         if time == 1:
-            first = node.boot()
+            first = node.run_first_tick()
             local = first.state
             arrived.update(self.first_rows.get(receiver, ()))
         if node.states[local].stopped:
@@ -336,7 +336,7 @@ class _Sweep:
         The number of a firing is always 1 if no rule reads it.  Then cached ticks can be reused.
         """
         for name, is_read in self.timers.get(node, {}).items():
-            yield self.registry.intern(node, name, (time if is_read else 1,))
+            yield self.registry.intern_message(node, name, (time if is_read else 1,))
 
     def crash_rows(self, node: int, state: SweepState) -> Iterator[int]:
         """Yield the rows of the input `crash(node, time)`, if the program has one.
@@ -345,7 +345,7 @@ class _Sweep:
         """
         if ir.CRASH in self.inputs[node]:
             for crashed, time in state.crashed:
-                yield self.registry.intern(node, ir.CRASH, (self.names[crashed], time))
+                yield self.registry.intern_message(node, ir.CRASH, (self.names[crashed], time))
 
     # ------------------------------------------------------------------ the end
 

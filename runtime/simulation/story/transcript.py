@@ -15,7 +15,7 @@ _QUIET = ("lost", "start", "stop", "unrecorded", "violated")
 """Events that say nothing about the story, or nothing new."""
 
 
-def transcript(records: Iterable[Record], cluster: SimulatedCluster) -> Iterator[str]:
+def transcript_lines(records: Iterable[Record], cluster: SimulatedCluster) -> Iterator[str]:
     """Yield a line for each row that a user inserts or is shown, and for each fault."""
     wide = max(map(len, cluster.nodes))
     began = 0.0

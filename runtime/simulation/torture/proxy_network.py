@@ -55,7 +55,7 @@ class ProxyNetwork:
 
     def is_link_up(self, sender: str, receiver: str) -> bool:
         """Return whether bytes from the sender reach the receiver now."""
-        return not any(fault.blocks(sender, receiver) for fault in self.cuts)
+        return not any(fault.blocks_direction(sender, receiver) for fault in self.cuts)
 
     def cut(self, fault: LinkFault) -> None:
         """Begin a cut."""

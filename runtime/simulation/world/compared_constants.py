@@ -45,7 +45,7 @@ class Constants:
         for program in {program.name: program for program in programs}.values():
             _ConstantCollector(self, program).read()
 
-    def for_column(
+    def constants_for_column(
         self, program: ir.Program, collection: ir.Collection, column: int
     ) -> ConstantGroup:
         """Return the constants that a column may be compared with."""

@@ -31,7 +31,7 @@ class DeterminismChecker:
         self._found: dict[str, str] = {}
         self._reported: set[str] = set()
 
-    def begin(self) -> None:
+    def begin_run(self) -> None:
         """Begin a run.  Before the first one, nothing is remembered."""
         self._known = {}
         self._found = {}
@@ -52,7 +52,7 @@ class DeterminismChecker:
         }
         return replace(externals, functions={**externals.functions, **watched})
 
-    def call(self, function: Callable[..., Any], arguments: tuple[object, ...]) -> Any:
+    def call_and_compare(self, function: Callable[..., Any], arguments: tuple[object, ...]) -> Any:
         """Call a function, and compare what it returns or raises with an earlier call."""
         if self._known is None:
             return function(*arguments)
@@ -101,4 +101,4 @@ class _WatchedFunction:
         self._watcher = watcher
 
     def __call__(self, *arguments: object) -> Any:
-        return self._watcher.call(self._function, arguments)
+        return self._watcher.call_and_compare(self._function, arguments)

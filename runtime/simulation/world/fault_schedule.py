@@ -95,7 +95,7 @@ class LinkFault:
         sign = "|" if self.kind == "partition" else ">"
         return f"{','.join(self.left)}{sign}{','.join(self.right)}"
 
-    def blocks(self, sender: str, receiver: str) -> bool:
+    def blocks_direction(self, sender: str, receiver: str) -> bool:
         """Return whether the fault stops messages in this direction."""
         if sender in self.left and receiver in self.right:
             return True

@@ -61,7 +61,7 @@ class InputVariations:
             max(count_thresholds(programs), default=2) if _uses_counting(programs) else 0
         )
 
-    def inserts(self, variation: Sequence[RowTemplate] = ()) -> list[Insert]:
+    def varied_inserts(self, variation: Sequence[RowTemplate] = ()) -> list[Insert]:
         """Return the input with the rows of a variation."""
         rows = ((maker, maker.make_row(columns)) for maker, columns in (*self._drafts, *variation))
         made = (
@@ -71,7 +71,7 @@ class InputVariations:
         )
         return [*dict.fromkeys(made)]
 
-    def adopt(self, variation: Sequence[RowTemplate]) -> None:
+    def adopt_variation(self, variation: Sequence[RowTemplate]) -> None:
         """Let the input grow by a variation."""
         self._drafts += variation
 
@@ -172,7 +172,10 @@ def _numeric_constants(programs: Sequence[ir.Program]) -> list[float]:
         row for program in programs for table_facts in program.facts for row in table_facts.rows
     )
     rules = (rule for program in programs for rule in program.rules)
-    return [*numbers_in(rules), *(value for row in facts for value in row if type(value) is int)]
+    return [
+        *number_magnitudes(rules),
+        *(value for row in facts for value in row if type(value) is int),
+    ]
 
 
 def _uses_counting(programs: Sequence[ir.Program]) -> bool:
@@ -184,7 +187,7 @@ def _uses_counting(programs: Sequence[ir.Program]) -> bool:
     )
 
 
-def numbers_in(rules: Iterable[ir.Rule]) -> Iterator[float]:
+def number_magnitudes(rules: Iterable[ir.Rule]) -> Iterator[float]:
     """Yield the size of each number in some rules.  A duration counts in seconds."""
     for rule in rules:
         for part in walk_expressions(rule):

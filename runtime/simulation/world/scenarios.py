@@ -64,14 +64,14 @@ class ScenarioInput:
         self._makers = makers
         self._maker = makers[0]
         collection = self._maker.collection
-        nouns = cluster.nouns
+        nouns = cluster.value_names
         self._columns = collection.columns
         self.is_at_one_node = len(makers) == 1
         places = [
             (self._maker.member.program, collection, position)
             for position in range(len(self._columns))
         ]
-        self._amounts = {place[2] for place in places if nouns.is_amount(*place)}
+        self._amounts = {place[2] for place in places if nouns.is_summed_column(*place)}
         self._row_ids = {place[2] for place in places if nouns.is_row_id(*place)}
         self._groups = [nouns.group_key(*place) for place in places]
         fixed = {*self._maker.ids, *self._row_ids, *([0] if collection.kind == "channel" else [])}
@@ -122,7 +122,7 @@ class ScenarioInput:
             values[column] = values[column] ^ 1 if is_paired else values[column] + by
         return request._replace(values=tuple(values))
 
-    def updates_of(self, request: RequestTemplate) -> list[RequestTemplate]:
+    def update_requests(self, request: RequestTemplate) -> list[RequestTemplate]:
         """Return the requests that give the key of `request` one other value."""
         return [self.vary_request(request, [column]) for column in self._free[1:]]
 
@@ -190,7 +190,7 @@ class ScenarioInput:
         return take
 
 
-def scenarios(cluster: SimulatedCluster) -> Iterator[Scenario]:
+def generate_scenarios(cluster: SimulatedCluster) -> Iterator[Scenario]:
     """Yield scenarios, the most ordinary ones first.  The inputs take turns."""
     makers: dict[tuple[str, str], list[RowMaker]] = {}
     for member, collection in external_collections(cluster):
@@ -245,7 +245,7 @@ def _pair_scenarios(
 def _update_scenarios(writer: ScenarioInput, other: ScenarioInput) -> Iterator[Scenario]:
     """Yield scenarios in which a value is replaced while another request is under way."""
     old = writer.request_variants()[0]
-    for new in writer.updates_of(old)[-1:]:
+    for new in writer.update_requests(old)[-1:]:
         yield Scenario((old,), (other.request_variants()[0], new), is_update=True)
 
 

@@ -77,17 +77,17 @@ class SimulatedCluster:
     """For a program with windows or rounds: the batch computation with which runs are compared."""
 
     @property
-    def synchronous(self) -> bool:
+    def is_synchronous(self) -> bool:
         """Do all nodes tick at every step, as in Dedalus?  Others tick when something arrives."""
         return self.database is not None
 
     @cached_property
-    def constants(self) -> Constants:
+    def program_constants(self) -> Constants:
         """The constants of all programs, by the columns that may hold them."""
         return Constants(self._source_programs)
 
     @cached_property
-    def nouns(self) -> ValueNames:
+    def value_names(self) -> ValueNames:
         """The names for made-up values, by the columns that may hold them."""
         return ValueNames(self._source_programs)
 
@@ -118,7 +118,7 @@ class SimulatedCluster:
         """
         key = id(member.program)
         program = self._runtime_programs[key][0] if as_node else self._probed_programs[key]
-        externals = self.results.wrap_externals(member.program, member.externals)
+        externals = self.function_results.wrap_externals(member.program, member.externals)
         if self.judge is not None:
             observed = self.judge.claims.observed
             source = Compiled(program, externals)
@@ -150,7 +150,7 @@ class SimulatedCluster:
         return {key: _simulation_program(program) for key, program in programs.items()}
 
     @cached_property
-    def results(self) -> DeterminismChecker:
+    def function_results(self) -> DeterminismChecker:
         """Records what the user's functions return in the current run.
 
         There is one watcher for all runs, because the runs share their plans.

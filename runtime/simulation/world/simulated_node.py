@@ -144,7 +144,7 @@ class SimulatedNode:
         """Return whether a command of a log needs further ticks to take full effect."""
         return any(map(self.evaluator.contents, self._command_steps))
 
-    def repeat(self) -> Frames:
+    def messages_to_resend(self) -> Frames:
         """Return all standing sends and all unacknowledged messages of durable channels."""
         standing = self.evaluator.frames() if self.evaluator.resend() else []
         self.delivery.repeat(self.delivery.unacknowledged())

@@ -23,7 +23,7 @@ class TraceRecorder:
     """Collects what happens between two ticks, and writes one record per tick.
 
     The record of a tick holds what arrived before it and what the tick sent.  The world therefore
-    calls `record_tick`, then `sent` for each message, then `end_tick`.
+    calls `record_tick`, then `record_sent_message` for each message, then `end_tick`.
     """
 
     def __init__(self) -> None:
@@ -36,10 +36,10 @@ class TraceRecorder:
         self._lost: list[tuple[VirtualMessage, int]] = []
         self._tables: dict[str, TableChanges] = {}
 
-    def begin(self, cluster: SimulatedCluster, seed: int) -> None:
+    def write_run_record(self, cluster: SimulatedCluster, seed: int) -> None:
         """Write the first record: the target, its nodes and the seed."""
         programs = {member.node: member.program for member in cluster.members}
-        kind: ir.Kind = "scratch" if cluster.synchronous else "table"
+        kind: ir.Kind = "scratch" if cluster.is_synchronous else "table"
         self._tables = {node: TableChanges(program, kind) for node, program in programs.items()}
         members = [*programs.items()]
         self.records.append(
@@ -64,7 +64,7 @@ class TraceRecorder:
         receive = Receive(message.id, message.sender, message.rows)
         self._receives.setdefault(message.receiver, []).append(receive)
 
-    def sent(self, message: VirtualMessage, resend: bool, now: int) -> None:
+    def record_sent_message(self, message: VirtualMessage, resend: bool, now: int) -> None:
         """Note a message of the sender's current tick, or of its resend timer between ticks."""
         send = Send(message.id, message.receiver, message.rows, resend)
         if message.sender in self._ticks:

@@ -56,7 +56,7 @@ class ValueNames:
                 self._built.remove(built)
                 self._union([built[0], *built[1]])
 
-    def noun_for(self, program: ir.Program, collection: ir.Collection, column: int) -> str:
+    def noun_for_column(self, program: ir.Program, collection: ir.Collection, column: int) -> str:
         """Return the noun for the texts in a column."""
         group = self.group_key(program, collection, column)
         noun = self._nouns.get(group, collection.columns[column].name)
@@ -66,7 +66,7 @@ class ValueNames:
         """Return a value that is equal for the columns of one group."""
         return self._find_root(column_key(program, collection, column))
 
-    def is_amount(self, program: ir.Program, collection: ir.Collection, column: int) -> bool:
+    def is_summed_column(self, program: ir.Program, collection: ir.Collection, column: int) -> bool:
         """Return whether a rule adds the values of a column to others, or subtracts them."""
         is_text = _holds_text(collection.columns[column].type)
         place = column_key(program, collection, column)

@@ -171,6 +171,6 @@ class VirtualNetwork:
         if self.healed or not self.partitions:
             return True
         return not any(
-            fault.start <= now < fault.end and fault.blocks(sender, receiver)
+            fault.start <= now < fault.end and fault.blocks_direction(sender, receiver)
             for fault in self.partitions
         )

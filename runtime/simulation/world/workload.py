@@ -262,14 +262,14 @@ class RowMaker:
         self.member = member
         self.collection = collection
         self.constants = [
-            cluster.constants.for_column(member.program, collection, column)
+            cluster.program_constants.constants_for_column(member.program, collection, column)
             for column in range(len(collection.columns))
         ]
         places = [
             (member.program, collection, position) for position in range(len(collection.columns))
         ]
-        self.nouns = [cluster.nouns.noun_for(*place) for place in places]
-        self.ids = [place[2] for place in places if cluster.nouns.is_request_id(*place)]
+        self.nouns = [cluster.value_names.noun_for_column(*place) for place in places]
+        self.ids = [place[2] for place in places if cluster.value_names.is_request_id(*place)]
         """The columns in which each request has an id of its own."""
         self._carriers = {lattice.name: lattice.carrier for lattice in member.program.lattices}
         self._values = Values(member.program.lattices, member.externals.lattices)

@@ -132,7 +132,7 @@ class World:
         self.lost = 0
         self.rejected_rows = 0
         self.violations: list[Violation] = []
-        self.cluster.results.begin()
+        self.cluster.function_results.begin_run()
         self.network = VirtualNetwork(self.seed, self.rates, self.planned)
         keepers = partial(World, seed=self.seed, evaluator=self.evaluator)
         self.nodes = {
@@ -160,7 +160,7 @@ class World:
         if self.cluster.database is not None:
             self.remembered = {at: {} for at in named_ticks(self.cluster.database)}
         if self.recorder is not None:
-            self.recorder.begin(self.cluster, self.seed)
+            self.recorder.write_run_record(self.cluster, self.seed)
         self._claimed: State | None = None
         self._test_claims([None])
         for node in self.nodes.values():
@@ -204,7 +204,7 @@ class World:
                 period = max(1, round(collection.period * SECOND))
                 first = self.now + period
                 self.at(first, self._fire_timer, node, incarnation, collection.name, 1, period)
-        if self.cluster.synchronous:
+        if self.cluster.is_synchronous:
             self.at(self.now + DEDALUS_TICK, self._tick_synchronously, node, incarnation)
             return
         if node.repeats_messages:
@@ -230,7 +230,7 @@ class World:
         if node.incarnation != incarnation or not node.up or node.stopped:
             return
         pause = RESEND_FIRST
-        if not node.paused and (frames := node.repeat()):
+        if not node.paused and (frames := node.messages_to_resend()):
             if frames == self._last_resent.get(node.name):
                 pause = min(2 * self._resend_pause[node.name], RESEND_LAST)
             self._last_resent[node.name] = frames
@@ -337,7 +337,7 @@ class World:
             self.recorder.record_loss(message, self.now)
 
     def _tick_soon(self, node: SimulatedNode) -> None:
-        if node.next_tick < 0 and not self.cluster.synchronous:
+        if node.next_tick < 0 and not self.cluster.is_synchronous:
             self._tick_at(node, self.now + int(self._chance.random() * TICK_DELAY))
 
     def _tick_at(self, node: SimulatedNode, time: int) -> None:
@@ -359,13 +359,17 @@ class World:
                 break
             if count >= SERIES_TICKS and not node.is_amid_command():
                 break
-        if (again or node.delivery.waiting) and node.next_tick < 0 and not self.cluster.synchronous:
+        if (
+            (again or node.delivery.waiting)
+            and node.next_tick < 0
+            and not self.cluster.is_synchronous
+        ):
             self._tick_at(node, self.now + TICK_DELAY)
 
     def _take_tick(self, node: SimulatedNode) -> bool:
         """Take one tick, and return whether the node wants another one."""
         try:
-            tick, rejected, frames = node.tick(self.now, resend=self.cluster.synchronous)
+            tick, rejected, frames = node.tick(self.now, resend=self.cluster.is_synchronous)
         except UnrecoverableTick as stuck:
             node.stopped = str(stuck)
             self._record_violation("node stopped", node, "", None, node.stopped)
@@ -374,7 +378,7 @@ class World:
         self.rejected_rows += len(rejected)
         if node.core.suspended.views:
             self._schedule_view_retry(node)
-        for function, example in self.cluster.results.take_violations().items():
+        for function, example in self.cluster.function_results.take_violations().items():
             self._record_violation("two results:", node, function, None, example)
         self._test_claims(observed_ticks(node.evaluator))
         if tick.number in self.remembered:
@@ -445,7 +449,7 @@ class World:
             self.messages += 1
             message, arrivals = self.network.send(self.now, node.name, receiver, body)
             if self.recorder is not None:
-                self.recorder.sent(message, resend, self.now)
+                self.recorder.record_sent_message(message, resend, self.now)
             if not arrivals or not self.network.is_link_up(node.name, receiver, self.now):
                 self._record_loss(message)
                 continue

@@ -6,7 +6,7 @@ import textwrap
 from itertools import count
 from pathlib import Path
 
-from bloomish.runtime.simulation.claims.prover_replay import prover_of
+from bloomish.runtime.simulation.claims.prover_replay import claims_prover
 from bloomish.targets.load import load
 
 PROGRAMS = Path(__file__).parents[3] / "programs"
@@ -47,4 +47,4 @@ def changed(folder: Path, program: str, changes) -> str:
 
 
 def words(target: str, seed: int = 0) -> dict[str, str]:
-    return {one.invariant: one.word for one in prover_of(load(target), seed).prove().answers}
+    return {one.invariant: one.word for one in claims_prover(load(target), seed).prove().answers}

@@ -13,7 +13,7 @@ import pytest
 from bloomish import ProgramError
 from bloomish.analysis.logic import induction_solver
 from bloomish.cli.main import run
-from bloomish.runtime.simulation.claims.prover_replay import prover_of
+from bloomish.runtime.simulation.claims.prover_replay import claims_prover
 from bloomish.targets.load import load
 from tests.analysis.induction.subjects import PROGRAMS, changed, subject, words
 
@@ -161,11 +161,11 @@ def test_a_counterexample_is_small_and_stays_text(tmp_path: Path, capsys) -> Non
 
 def test_a_proof_shows_progress_and_is_cached(monkeypatch: pytest.MonkeyPatch) -> None:
     target, shown = load(str(PROGRAMS / "election.py")), []
-    assert prover_of(target, show=shown.append).prove().status == 0
+    assert claims_prover(target, show=shown.append).prove().status == 0
     assert "keep unelected_leader?" in shown[-1]
     induction_solver.answer_file.cache_clear()
     monkeypatch.setattr(induction_solver, "_make_solver", None)
-    assert prover_of(target).prove().status == 0
+    assert claims_prover(target).prove().status == 0
 
 
 @pytest.mark.campaign

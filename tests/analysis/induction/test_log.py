@@ -24,7 +24,7 @@ from bloomish.programs.log.paxos import Reads
 from bloomish.programs.log.stalls import Stalls
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 from bloomish.runtime.simulation.claims.function_contracts import check_contracts
-from bloomish.runtime.simulation.claims.prover_replay import prover_of
+from bloomish.runtime.simulation.claims.prover_replay import claims_prover
 from bloomish.targets.load import load
 from tests.analysis.induction.log_mistakes import HARMFUL, LEMMAS, ONLY_UNPROVED, SIMULATED
 from tests.analysis.induction.subjects import PROGRAMS
@@ -108,7 +108,7 @@ def test_the_claims_read_only_what_an_embedding_program_reads() -> None:
 @pytest.mark.campaign
 @pytest.mark.parametrize("seed", range(1, 10))
 def test_the_log_is_proved_with_another_seed(seed: int) -> None:
-    assert list(prover_of(load(PROOF), seed).failures()) == []
+    assert list(claims_prover(load(PROOF), seed).failures()) == []
 
 
 def refusal(mistake: str) -> str:
@@ -250,7 +250,7 @@ def test_the_log_is_proved_with_the_rules_that_a_node_adds() -> None:
     roles = replace(replica, program=as_nodes_run_it(replica.program)), deliverer
     assert texts(roles[0].program, "") != texts(deployment.roles[0].program, "")
     cluster = replace(target.cluster, deployment=replace(deployment, roles=roles))
-    assert list(prover_of(replace(target, cluster=cluster)).failures()) == []
+    assert list(claims_prover(replace(target, cluster=cluster)).failures()) == []
 
 
 @pytest.mark.slow

@@ -9,7 +9,7 @@ import pytest
 
 from bloomish import ProgramError, ir
 from bloomish.checks.passes import check
-from bloomish.runtime.simulation.claims.prover_replay import prover_of
+from bloomish.runtime.simulation.claims.prover_replay import claims_prover
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target, with_claims
@@ -53,7 +53,7 @@ def mutants(target: Target) -> Iterator[Target]:
 def test_explore_contradicts_no_proof(program: str) -> None:
     proved = refused = 0
     for mutant in mutants(load(str(PROGRAMS / f"{program}.py"))):
-        if next(prover_of(mutant).failures(), None) is not None:
+        if next(claims_prover(mutant).failures(), None) is not None:
             refused += 1
             continue
         proved += 1

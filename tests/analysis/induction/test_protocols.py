@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.runtime.simulation.claims.prover_replay import prover_of
+from bloomish.runtime.simulation.claims.prover_replay import claims_prover
 from bloomish.targets.load import load
 from tests.analysis.induction.subjects import PROGRAMS, changed, words
 from tests.programs.planted import Bug, paxos, two_phase_commit
@@ -95,5 +95,5 @@ def test_it_is_proved_quickly_with_any_seed(program: str, seed: int, record_prop
 )
 @pytest.mark.parametrize("bug", BUGS, ids=lambda bug: f"{bug.program}: {bug.name}")
 def test_a_planted_bug_breaks_an_invariant(bug: Bug, tmp_path: Path) -> None:
-    prover = prover_of(load(changed(tmp_path, bug.program, bug.changes)))
+    prover = claims_prover(load(changed(tmp_path, bug.program, bug.changes)))
     assert next(prover.failures()).word == "broken"

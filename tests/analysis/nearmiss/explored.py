@@ -207,7 +207,7 @@ def different(
 def _evidence(space: StateSpace, first: ExploredOutcome, second: ExploredOutcome) -> str:
     lines = []
     for end in (first, second):
-        schedule = schedule_of(space, space.path_to(end.state), end.content)
+        schedule = schedule_of(space, space.moves_to_state(end.state), end.content)
         lines += [f"  {number}. {tick}" for number, tick in enumerate(schedule.ticks, 1)]
         lines += [
             f"  => {node}: {', '.join(row_text(name, row) for row in rows)}"

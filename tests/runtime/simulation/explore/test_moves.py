@@ -40,8 +40,8 @@ from bloomish.runtime.simulation.explore.assumption_checks import (
 from bloomish.runtime.simulation.explore.counterexamples import schedule_of
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import (
-    _final_components,
     _strongly_connected_components,
+    _terminal_components,
     compare_endings,
     compare_replicas,
     count_faults_before,
@@ -408,7 +408,7 @@ def test_schedules_end_where_no_move_leads_out_of_a_circle() -> None:
             *map(frozenset, nx.strongly_connected_components(graph))
         }
         circles = {frozenset(one) for one in nx.attracting_components(graph)}
-        assert {*map(frozenset, _final_components(space))} == {
+        assert {*map(frozenset, _terminal_components(space))} == {
             circle for circle in circles if circle <= space.expanded
         }
 
@@ -453,7 +453,7 @@ def test_an_assumption_must_hold_among_all_nodes_and_ticks(
 
 def test_a_schedule_is_told_move_by_move() -> None:
     space = explored(nodes(Fetching, "a", "b"), ("a", "give", 1), duplicates=1, losses=1, crashes=1)
-    paths = map(space.path_to, range(len(space.states)))
+    paths = map(space.moves_to_state, range(len(space.states)))
     assert {str(tick) for path in paths for tick in schedule_of(space, path).ticks} == {
         'a receives give(1) and sends sent("b", 1) to b',
         'b receives sent("b", 1)',

@@ -99,7 +99,7 @@ WITNESS = RaceCounterexample(
 
 
 def test_a_witness_for_one_node_leaves_out_what_concerns_only_others() -> None:
-    witness = WITNESS.at("a")
+    witness = WITNESS.restricted_to_node("a")
     assert witness.differences == (AT_A,)
     assert witness.first.ticks == (replace(TELLS, sent=TELLS.sent[:1]), HEARS)
     assert witness.second.ticks == ()
