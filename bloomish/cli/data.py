@@ -29,9 +29,9 @@ from bloomish.runtime.operate.overwrite_guard import require_replaceable
 from bloomish.runtime.store.errors import StoreError, StoreInUse
 from bloomish.runtime.store.export_import import export_rows, import_rows
 from bloomish.runtime.store.missing_commits import (
-    accept_gap,
+    accept_missing_commits,
     incompleteness_reason,
-    missing_endings,
+    missing_file_suffixes,
 )
 from bloomish.runtime.store.upgrade import is_format_2
 
@@ -77,7 +77,7 @@ def data(
     them starts again.
     """
     store = resolve_links(store)  # the other files of a store lie beside it, not beside a link
-    missing = missing_endings(store)
+    missing = missing_file_suffixes(store)
     try:
         if is_member_store(store):
             raise BloomishError(
@@ -135,7 +135,7 @@ def _open_store_or_copy(store: Path, missing: Sequence[str], accepts_loss: bool)
         return
     with TemporaryDirectory() as folder:
         copy = copy_store(store, Path(folder), store.stem)
-        accept_gap(copy, gap, accepts_loss, TABLES, print_warning)
+        accept_missing_commits(copy, gap, accepts_loss, TABLES, print_warning)
         with suppress_marker_warning():
             yield copy
 

@@ -31,9 +31,9 @@ from bloomish.runtime.operate.repartitioning import group_count, repartition
 from bloomish.runtime.operate.restored_state import restored_replica_tables
 from bloomish.runtime.store.disk_files import create_private_file
 from bloomish.runtime.store.missing_commits import (
-    accept_gap,
+    accept_missing_commits,
     incompleteness_reason,
-    missing_endings,
+    missing_file_suffixes,
 )
 from bloomish.runtime.store.online_copy import install_store, require_self_contained, sync_file
 from bloomish.runtime.store.store import Store
@@ -58,12 +58,12 @@ def restore_backup(
     backup = source if isinstance(source, Path) else source.folder.require_file(source.copy)
     identity = token_hex(8)
     salt = token_hex(8) if new_salt else None
-    missing = missing_endings(backup)
+    missing = missing_file_suffixes(backup)
     drafts: dict[str, Path] = {}
     with temporary_restore_folder(stores[replicas.replica_names[0]].parent) as folder:
         copies = unpack_stores(backup, folder)
         if len(copies) == 1 and (gap := incompleteness_reason(copies[0], backup, missing)):
-            accept_gap(copies[0], gap, accepts_loss, TABLES, warn)
+            accept_missing_commits(copies[0], gap, accepts_loss, TABLES, warn)
         if isinstance(source, RestorePoint):
             replay_to_restore_point(copies[0], source, replicas.groups[0].version, progress)
         with ExitStack() as stack:

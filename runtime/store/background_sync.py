@@ -35,10 +35,10 @@ class Syncer:
             threading.Thread(target=_sync_loop, args=(theirs,), name="sync", daemon=True).start()
 
     def start(self, file: int) -> None:
-        """Begin to sync a file, which must stay open until `wait` has returned."""
+        """Begin to sync a file, which must stay open until `wait_for_sync` has returned."""
         self.socket.sendall(_NUMBER.pack(file))
 
-    def wait(self) -> float:
+    def wait_for_sync(self) -> float:
         """Return how many seconds the sync has taken, or raise OSError."""
         self.socket.setblocking(True)  # uvloop changes that when it watches a socket
         answer = self.socket.recv(_ANSWER.size, socket.MSG_WAITALL)

@@ -72,7 +72,7 @@ def _slot_checksum(body: bytes) -> bytes:
     return blake2b(body, digest_size=_SLOT_CHECKSUM_BYTES).digest()
 
 
-def _slot(commit: CommitId) -> bytes:
+def _encode_slot(commit: CommitId) -> bytes:
     body = _SLOT.pack(_MAGIC, commit.number, commit.checksum)
     return body + _slot_checksum(body)
 
@@ -86,7 +86,7 @@ class CommitMarker:
         fresh.unlink(missing_ok=True)
         create_private_file(fresh)
         with open(fresh, "wb") as file:
-            file.write(_slot(commit).ljust(2 * SECTOR, b"\0"))
+            file.write(_encode_slot(commit).ljust(2 * SECTOR, b"\0"))
             file.flush()
             os.fsync(file.fileno())
         os.replace(fresh, path)
@@ -97,7 +97,7 @@ class CommitMarker:
 
     def write(self, commit: CommitId) -> None:
         """Record in the marker a commit that has reached the disk."""
-        os.pwrite(self.file, _slot(commit), self.next_slot)
+        os.pwrite(self.file, _encode_slot(commit), self.next_slot)
         self.advance_slot()
 
     def advance_slot(self) -> None:

@@ -129,7 +129,7 @@ class JournalCheckpoint:
     def _is_busy(self) -> bool:
         return self._share is not None and not self._share.done()
 
-    def advance(self, written: int, room: int, in_thread: bool) -> None:
+    def advance_checkpoint(self, written: int, room: int, in_thread: bool) -> None:
         """Do the part of the move that is due after a commit of `written` bytes.
 
         The steps are paced so that all are done when `room` more bytes have been committed.

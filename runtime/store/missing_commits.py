@@ -34,7 +34,7 @@ class Gap(NamedTuple):
     """Whether the SQLite file has omitted rows that only the missing commits would remove."""
 
 
-def missing_endings(store: Path) -> list[str]:
+def missing_file_suffixes(store: Path) -> list[str]:
     """Return the endings of the files that do not lie beside a store's SQLite file."""
     is_named_as_store = store.suffix == ENDINGS[0]
     others = ENDINGS[1:]
@@ -44,8 +44,8 @@ def missing_endings(store: Path) -> list[str]:
 def incompleteness_reason(store: Path, original: Path, missing: Sequence[str]) -> Gap | None:
     """Return why a store may be incomplete, or None if it is complete or damaged.
 
-    `store` is `original`, or a copy of it.  `missing` is what `missing_endings` has returned for
-    `original`, before SQLite could create any file.
+    `store` is `original`, or a copy of it.  `missing` is what `missing_file_suffixes` has returned
+    for `original`, before SQLite could create any file.
     """
     node = saved_note(store, "node")
     if not node or saved_note(store, NEXT):
@@ -96,7 +96,7 @@ def _reached_and_needed(store: Path) -> tuple[int | None, int]:
     return RecoveredCommits(journal_paths(store), last).last.number, omitted.until if omitted else 0
 
 
-def accept_gap(
+def accept_missing_commits(
     copy: Path,
     gap: Gap,
     has_consent: bool,

@@ -66,7 +66,7 @@ class StoreCopy:
         head = _read_exactly(self._database, start, min(end, first))
         return head + _read_exactly(self._rest.fileno(), max(start, first) - first, end - first)
 
-    def pieces(self) -> Iterator[bytes]:
+    def read_pieces(self) -> Iterator[bytes]:
         """Yield all pieces."""
         return map(self.read_piece, range(count_pieces(self.sizes)))
 

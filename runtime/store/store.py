@@ -160,7 +160,7 @@ class Store:
             )
         self._files = ExitStack()
         try:
-            self._open(content, before, journals)
+            self._lock_and_replay_journals(content, before, journals)
         except (sqlite3.Error, OSError, StoreError) as fault:
             # Build the error before closing.  Closing may free space, which would hide that the
             # disk is full.
@@ -168,7 +168,7 @@ class Store:
             self._files.close()
             raise error from fault
 
-    def _open(
+    def _lock_and_replay_journals(
         self, content: VerifiedContent | None, before: CommitId, journals: RecoveredCommits
     ) -> None:
         """Take the files for this process alone, and write what is in the journals to SQLite.
@@ -299,7 +299,7 @@ class Store:
         """Wait for the commit that has been started, if there is one.  It fails like `commit`."""
         syncing, self._syncing = self._syncing, None
         if syncing is not None and self._syncer is not None:
-            self._complete_commit(*syncing, self._syncer.wait)
+            self._complete_commit(*syncing, self._syncer.wait_for_sync)
 
     def _write_journal(self) -> tuple[CommitId, bytes]:
         """Write the applied changes to the journal.  Return the commit and the changes."""
@@ -323,7 +323,7 @@ class Store:
         self._make_room(weight)
 
     @property
-    def can_lend(self) -> bool:
+    def can_lend_to_native_loop(self) -> bool:
         """Whether the native loop may take the next steps, because no commit is under way."""
         return bool(self._last.number) and not (self._pending or self._has_unsynced)
 
@@ -384,7 +384,9 @@ class Store:
         """
         weight, self._unmoved = self._unmoved, 0
         if weight and self._moving is not None:
-            self._moving.advance(weight, self._journal.bytes_until_checkpoint_due, in_thread)
+            self._moving.advance_checkpoint(
+                weight, self._journal.bytes_until_checkpoint_due, in_thread
+            )
 
     @property
     def _is_rewriting(self) -> bool:
@@ -491,7 +493,7 @@ class Store:
             assert copy is not None
             with closing(copy):
                 writer = CopyWriter(path, copy.sizes)
-                for piece in copy.pieces():
+                for piece in copy.read_pieces():
                     writer.write(piece)
         except OSError as fault:
             raise store_error(path, fault) from fault
@@ -513,7 +515,7 @@ class Store:
         self._finish_checkpoint()
         JournalCheckpoint(self._journal, self._database, self._last).finish()
 
-    def rewrite(
+    def rewrite_for_program(
         self,
         program: ir.Program,
         values: Values,
@@ -594,7 +596,7 @@ class Store:
         return sum(file.stat().st_size for file in self.path.parent.glob(f"{self.path.stem}.*"))
 
     @property
-    def disk_free(self) -> int:
+    def free_disk_bytes(self) -> int:
         """Number of bytes that the disk has left."""
         return shutil.disk_usage(self.path.parent).free
 

@@ -179,7 +179,7 @@ def open_store(
             if not store.is_new:
                 if migrate is None:
                     check_no_rows_lost(saved, program, store)
-                store.rewrite(
+                store.rewrite_for_program(
                     program, values, own, table_converter(saved, program, values, migrate, path), {}
                 )
                 stack.pop_all()

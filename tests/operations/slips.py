@@ -111,7 +111,9 @@ def each_full_disk(site, name, command, is_done=lambda: False):
     for commits in range(100):
         left, is_running = commits, True
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(Store, "can_lend", False)  # the engine writes past `Journal`
+            patch.setattr(
+                Store, "can_lend_to_native_loop", False
+            )  # the engine writes past `Journal`
             patch.setattr(Journal, "write", step)
             result = command()
         with lock:

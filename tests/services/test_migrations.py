@@ -504,7 +504,7 @@ def test_an_ordinary_restart_converts_nothing(tmp_path):
     for number, body in enumerate((OLD, SPLIT)):
         with started(tmp_path, f"first_{number}.py", HEAD + body + one) as node:
             until(lambda: (log := node.status()["logs"][0])["version"] == log["newest"])
-        with patch.object(Store, "rewrite") as rewrite:
+        with patch.object(Store, "rewrite_for_program") as rewrite:
             with started(tmp_path, f"moved_{number}.py", f"# a comment\n{HEAD}{body}{one}") as node:
                 node.decided()
         assert not rewrite.called

@@ -168,7 +168,7 @@ class AdminRequests:
             "memory_refusal": self._node.memory.refusal_reason,
             "store_bytes": store.size if store is not None else 0,
             "erasure_bytes": self._upkeep.erasure_bytes,
-            "disk_free_bytes": store.disk_free if store is not None else None,
+            "disk_free_bytes": store.free_disk_bytes if store is not None else None,
         }
         if sources:
             status["sources"] = sources

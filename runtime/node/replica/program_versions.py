@@ -319,7 +319,7 @@ def switch_store(
     convert = table_converter(old, newest.program, newest.values, migrate, store.path)
     held = partial(convert_from_memory, evaluator, durable_tables(old), convert)
     notes = {OFFERED: json.dumps({newest.name: newest.text})}
-    store.rewrite(newest.program, newest.values, TABLES, held, notes, later=True)
+    store.rewrite_for_program(newest.program, newest.values, TABLES, held, notes, later=True)
 
 
 def saved_version(path: Path, program: ir.Program, newest: Version) -> Version:

@@ -183,7 +183,7 @@ class NativeLoop:
         if node.gate.is_paused or node.loop.on_changes is not None:
             return None
         if (awaited := node.clients.native_expectations()) is None or not (
-            store is None or store.can_lend
+            store is None or store.can_lend_to_native_loop
         ):
             return None
         now = node.loop.time_of_tick()

@@ -61,7 +61,7 @@ def main(folder):
     held = partial(lazy_rows.convert_from_memory, evaluator, durable_tables(old), convert)
     with closing(Store(path, "shop-0", old, VALUES)) as store:
         began = time.process_time()
-        store.rewrite(new, VALUES, (), held, {}, later=True)
+        store.rewrite_for_program(new, VALUES, (), held, {}, later=True)
         following.load(store.rows())
         store.empty_journals()
         whole = time.process_time() - began

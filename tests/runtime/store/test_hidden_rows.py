@@ -137,7 +137,7 @@ def switched(old, new, tables, path, which, chance, happened):
     convert = partial(upgrade_tables, old, new, values=VALUES, path=path)
     with closing(Store(path, "shop-0", old, VALUES)) as store:
         held = partial(convert_from_memory, evaluator, durable_tables(old), convert)
-        store.rewrite(new, VALUES, (), held, {}, later=True)
+        store.rewrite_for_program(new, VALUES, (), held, {}, later=True)
         rows = store.rows()
         following.load(rows)
         following.tick()

@@ -71,7 +71,7 @@ def refuses_switch(folder, old, new, tables, invariant, spoil=lambda rows, evalu
         store.empty_journals = lambda: None  # it would write the same state again
         before = files(folder)
         with pytest.raises(BrokenInvariant, match=invariant):
-            store.rewrite(new, VALUES, (), held, {}, later=True)
+            store.rewrite_for_program(new, VALUES, (), held, {}, later=True)
         assert files(folder) == before
     with closing(Store(folder / "shop.sqlite", "shop-0", old, VALUES)) as store:
         assert store.tables() == tables

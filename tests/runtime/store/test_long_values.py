@@ -22,9 +22,9 @@ from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
 from bloomish.runtime.store import database, journal, journal_checkpoint, net_changes, sql_tables
 from bloomish.runtime.store.export_import import export_rows
 from bloomish.runtime.store.missing_commits import (
-    accept_gap,
+    accept_missing_commits,
     incompleteness_reason,
-    missing_endings,
+    missing_file_suffixes,
 )
 from bloomish.runtime.store.store import Store
 
@@ -185,10 +185,10 @@ def test_a_file_with_omitted_rows_opens_alone_if_the_loss_is_accepted(
     ignored = shutil.ignore_patterns("*.journal", "*.mark")
     alone = shutil.copytree(live, tmp_path / "alone", ignore=ignored) / "x-0.sqlite"
     writer.store.close()
-    gap = incompleteness_reason(alone, alone, missing_endings(alone))
+    gap = incompleteness_reason(alone, alone, missing_file_suffixes(alone))
     assert gap is not None and gap.lacks_rows
     warnings: list[str] = []
-    accept_gap(alone, gap, True, (), warnings.append)
+    accept_missing_commits(alone, gap, True, (), warnings.append)
     assert "rows with long values are missing" in warnings[-1]
     rows = [json.loads(line) for line in export_rows(alone, ())]
     assert [row["row"]["key"] for row in rows if row["table"] == "plain"] == [2, 3]

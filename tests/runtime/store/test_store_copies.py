@@ -46,7 +46,7 @@ def rows_in(path):
 
 def saved(copy, path, pieces=None):
     writer = CopyWriter(path, copy.sizes)
-    for piece in pieces or copy.pieces():
+    for piece in pieces or copy.read_pieces():
         writer.write(piece)
     return path
 

@@ -434,13 +434,17 @@ async def test_a_vote_leaves_before_its_commit_moves_the_full_journal(
 ) -> None:
     monkeypatch.setattr(journal, "ROOM", 1_000)
     monkeypatch.setattr(Store, "is_slow", False)
-    node, events, go_on = started(Voter, tmp_path), list[str](), JournalCheckpoint.advance
+    node, events, go_on = (
+        started(Voter, tmp_path),
+        list[str](),
+        JournalCheckpoint.advance_checkpoint,
+    )
 
     def noted(moving: JournalCheckpoint, written: int, room: int, in_thread: bool) -> None:
         events.append("move")
         go_on(moving, written, room, in_thread)
 
-    monkeypatch.setattr(JournalCheckpoint, "advance", noted)
+    monkeypatch.setattr(JournalCheckpoint, "advance_checkpoint", noted)
     let_hear(lambda body: events.append("vote"), node)
     seen = set()
     for number in range(60):
