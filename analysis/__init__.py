@@ -15,7 +15,7 @@ From a target to a report:
 - `modes.py`: what is known about the history of a collection.
 - `mode_inference.py`: finds the mode of every collection, as a fixpoint.
 - `mode_read_tracking.py`: records which modes a rule has read, so that the inference can skip it.
-- `findings.py`: the points of order that the inference finds.
+- `order_findings.py`: the points of order that the inference finds.
 - `result.py`, `cost_note.py`: the report as plain data.
 - `untyped_sets.py`: finds sets in columns of type `Any`.
 - `shipped_programs.py`: tells the programs of bloomish from those of its users.

@@ -74,7 +74,7 @@ def _programs_by_role(service: Compiled, role: str) -> dict[str, Compiled]:
             from bloomish.analysis.services.compiler.partition_groups import compile_groups
 
             return {name: group.program for name, group in compile_groups(service, role).items()}
-        from bloomish.analysis.services.compiler.service import compile_service
+        from bloomish.analysis.services.compiler.service_compiler import compile_service
 
         return {role: compile_service(service, plan.free, role, plan.escrow).program}
 

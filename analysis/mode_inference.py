@@ -12,7 +12,6 @@ from collections.abc import Callable, Container, Iterable, Sequence
 from dataclasses import dataclass
 
 from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
-from bloomish.analysis.findings import DerivationStep, OrderFinding, RetractionOrigin
 from bloomish.analysis.inference_rules import REFINEMENTS, TRANSFER
 from bloomish.analysis.inference_rules.rule_context import (
     ProvedProperties,
@@ -21,6 +20,7 @@ from bloomish.analysis.inference_rules.rule_context import (
 )
 from bloomish.analysis.mode_read_tracking import ModesRead, ReadTrackingModes
 from bloomish.analysis.modes import CONST, DET, EVENT, FLUX, GROW, NONDET, SEQ, Mode, worst_mode
+from bloomish.analysis.order_findings import DerivationStep, OrderFinding, RetractionOrigin
 from bloomish.analysis.progress import iterate_with_progress
 
 

@@ -9,7 +9,7 @@ from typing import get_args
 
 from bloomish import ir
 from bloomish.analysis.cost_note import CostNote
-from bloomish.analysis.findings import DerivationStep
+from bloomish.analysis.order_findings import DerivationStep
 from bloomish.analysis.services.report_data import Explained
 from bloomish.deprecated import former_name
 from bloomish.ir.notebook_display import Displayed, display_module

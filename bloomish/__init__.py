@@ -193,7 +193,6 @@ if TYPE_CHECKING:
     from bloomish.notation.embedding import use
     from bloomish.notation.foreign_keys import reference
     from bloomish.notation.functions import function
-    from bloomish.notation.guidance import arbitrary, calls, contract, lemma, opaque
     from bloomish.notation.helper_functions import formatted, greatest, joined, least, one_of
     from bloomish.notation.json_type import Json as Json
     from bloomish.notation.lattices import (
@@ -217,6 +216,7 @@ if TYPE_CHECKING:
     )
     from bloomish.notation.or_zero import or_zero
     from bloomish.notation.program import Program, Service, compile
+    from bloomish.notation.prover_hints import arbitrary, calls, contract, lemma, opaque
     from bloomish.notation.service import (
         change_feed,
         counter,
@@ -305,7 +305,7 @@ _WORDS = {
         "_ as_record at caller div each field here notin now random size tick_number variables"
     ),
     "bloomish.notation.claims": "Claims across assumption",
-    "bloomish.notation.guidance": "arbitrary calls contract lemma opaque",
+    "bloomish.notation.prover_hints": "arbitrary calls contract lemma opaque",
     "bloomish.notation.cluster": "Cluster replicated",
     "bloomish.notation.columns": "Address Default Key Renamed",
     "bloomish.notation.declarations": (

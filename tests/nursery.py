@@ -29,7 +29,7 @@ ROOT = str(Path(__file__).resolve().parent.parent)
 COMMANDS = ("main", "node", "run", "status", "check", "sim", "coordinate", "query", "call", "why")
 LOADED = (
     *(f"bloomish.cli.{name}" for name in COMMANDS),
-    "bloomish.analysis.services.compiler.service",
+    "bloomish.analysis.services.compiler.service_compiler",
     "bloomish.programs.state.replication",
     "bloomish.runtime.node.joined_node",
     "z3",

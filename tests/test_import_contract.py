@@ -63,7 +63,7 @@ EXCEPTIONS = {
     # A start refuses the plans that `coordinate` refuses after a few runs.
     ("runtime/node/plan_validation.py", "bloomish.runtime.simulation.explore.plan_refutation"),
     # The members of a replicated node run this program, which no file of the user names.
-    ("runtime/node/group/keeper_program.py", "bloomish.programs.protocols.keeper"),
+    ("runtime/node/group/storage_program.py", "bloomish.programs.protocols.keeper"),
     # Old names of modules.
     ("programs/__init__.py", "bloomish.deprecated.log"),
     ("programs/serving/__init__.py", "bloomish.deprecated.serving"),

@@ -53,8 +53,8 @@ from bloomish.analysis.coordination.seal.seal_insertion import (
     too_fine_columns,
     why_not_sealable,
 )
-from bloomish.analysis.findings import PointKind
 from bloomish.analysis.mode_inference import Inference
+from bloomish.analysis.order_findings import PointKind
 from bloomish.analysis.result import Point
 
 QUESTIONS = (PointKind.LATCH.value, PointKind.EXPORT.value, PointKind.FINAL_OUTPUT.value)

@@ -23,9 +23,9 @@ from bloomish.analysis.coordination.plan import (
 )
 from bloomish.analysis.coordination.program_editing import without_unused_channels
 from bloomish.analysis.coordination.stored_plan import StoredPlan
-from bloomish.analysis.findings import PointKind
 from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.modes import NONDET
+from bloomish.analysis.order_findings import PointKind
 from bloomish.analysis.result import Point, Report
 from bloomish.analysis.verdicts.judge import VerdictJudge
 from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence

@@ -24,7 +24,7 @@ from bloomish.analysis.coordination.mechanisms.waits import Quiescence, Rounds, 
 from bloomish.analysis.coordination.plan_attempt import AnalysedDeployment, PlanAttempt, PlanRequest
 from bloomish.analysis.coordination.reliable_delivery import missing_guarantees, with_guarantees
 from bloomish.analysis.coordination.repeated_sends import find_retries, with_bounded_retries
-from bloomish.analysis.findings import PointKind
+from bloomish.analysis.order_findings import PointKind
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,17 +10,17 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
-from bloomish.analysis.logic.clauses import (
+from bloomish.analysis.logic.integer_encoding import IntegerEncoder
+from bloomish.analysis.logic.rule_encoding import (
     EMPTY,
     PICKING,
     Clause,
     EvaluationContext,
     SymbolicRelation,
 )
-from bloomish.analysis.logic.formulas import TRUE
-from bloomish.analysis.logic.integer_encoding import IntegerEncoder
+from bloomish.analysis.logic.smt_formulas import TRUE
 from bloomish.analysis.logic.solver import solve
-from bloomish.analysis.logic.values import UnsupportedRule
+from bloomish.analysis.logic.value_encoding import UnsupportedRule
 from bloomish.checks.ephemeral_collections import SOURCES
 from bloomish.checks.rule_types import RuleChecker
 

@@ -12,10 +12,10 @@ from functools import cache, partial
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.findings import PointKind
-from bloomish.analysis.fixes.candidates import can_drop_key, candidate_fixes, drop_keys
-from bloomish.analysis.fixes.edits import apply_edits
+from bloomish.analysis.fixes.candidate_edits import can_drop_key, candidate_fixes, drop_keys
+from bloomish.analysis.fixes.edit_application import apply_edits
 from bloomish.analysis.mode_inference import Inference, infer_modes
+from bloomish.analysis.order_findings import PointKind
 from bloomish.analysis.result import Fix, Point, Report
 from bloomish.analysis.verdicts.judge import VerdictJudge
 from bloomish.analysis.verdicts.message_loss import MessageLossAnalysis

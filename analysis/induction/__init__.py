@@ -7,11 +7,12 @@ start, and if each step keeps them.  The method is that of Ivy (Padon et al., PL
 From the bottom up:
 
 - `sort_inference.py`: which columns hold the same kind of value, and how each is translated.
-- `theory.py`: the symbols and axioms of one step, and those that a question needs.
+- `step_theory.py`: the symbols and axioms of one step, and those that a question needs.
 - `quantifiers.py`: quantified formulas, their triggers and their expansion.
-- `values.py`, `opaque_values.py`, `cardinalities.py`, `expressions.py`: translate values.
+- `value_terms.py`, `opaque_values.py`, `cardinalities.py`, `expressions.py`: translate values.
 - `function_inlining.py`, `function_contracts.py`: translate the user's functions.
-- `relations.py`, `rule_translation.py`, `tick_translation.py`: translate one program in one tick.
+- `symbolic_relations.py`, `rule_translation.py`, `tick_translation.py`: translate one program in
+  one tick.
 - `cluster_model.py`, `transitions.py`: translate the cluster and its claims.
 - `counterexamples.py`: looks for a small state in which a step breaks an invariant.
 - `partial_counterexamples.py`, `partial_models.py`: show a part of such a state, if none is small.

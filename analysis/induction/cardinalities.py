@@ -13,8 +13,8 @@ from itertools import product
 
 from bloomish.analysis.induction.quantifiers import existential_formula, universal_formula
 from bloomish.analysis.induction.sort_inference import NODE
-from bloomish.analysis.induction.theory import StepTheory, positive_use
-from bloomish.analysis.logic.formulas import (
+from bloomish.analysis.induction.step_theory import StepTheory, positive_use
+from bloomish.analysis.logic.smt_formulas import (
     FALSE,
     Function,
     Sort,

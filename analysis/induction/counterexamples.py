@@ -15,12 +15,13 @@ from typing import Any, NamedTuple
 from bloomish import ir
 from bloomish.analysis.induction.cluster_model import ClusterModel
 from bloomish.analysis.induction.quantifiers import QuantifierExpander, universal_formula
-from bloomish.analysis.induction.relations import SymbolicRows
 from bloomish.analysis.induction.result import CounterexampleCandidate, Row, Tables
 from bloomish.analysis.induction.sort_inference import NODE, TEXT, ColumnEncoding, flatten_sorts
+from bloomish.analysis.induction.symbolic_relations import SymbolicRows
 from bloomish.analysis.induction.transitions import Transition
-from bloomish.analysis.induction.values import SymbolicSet, Value, nest_terms
-from bloomish.analysis.logic.formulas import (
+from bloomish.analysis.induction.value_terms import SymbolicSet, Value, nest_terms
+from bloomish.analysis.logic.induction_solver import ModelSearch
+from bloomish.analysis.logic.smt_formulas import (
     TRUE,
     Sort,
     Term,
@@ -32,7 +33,6 @@ from bloomish.analysis.logic.formulas import (
     numeral,
     or_,
 )
-from bloomish.analysis.logic.induction_solver import ModelSearch
 from bloomish.ir.order import order_key
 from bloomish.lattices.values import Values as Lattices
 

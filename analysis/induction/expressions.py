@@ -14,7 +14,7 @@ from bloomish.analysis.induction.function_contracts import ContractedFunctions
 from bloomish.analysis.induction.function_inlining import function_as_expression
 from bloomish.analysis.induction.quantifiers import existential_formula, universal_formula
 from bloomish.analysis.induction.sort_inference import Shape, Untranslatable
-from bloomish.analysis.induction.values import (
+from bloomish.analysis.induction.value_terms import (
     Constant,
     MapLiteral,
     SetLiteral,
@@ -27,7 +27,7 @@ from bloomish.analysis.induction.values import (
     nest_terms,
     untranslatable_error,
 )
-from bloomish.analysis.logic.formulas import (
+from bloomish.analysis.logic.smt_formulas import (
     Term,
     and_,
     apply_symbol,

@@ -11,11 +11,11 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.induction.relations import RelationFactory, SymbolicRows
 from bloomish.analysis.induction.sort_inference import ColumnEncoding, Untranslatable, flatten_sorts
-from bloomish.analysis.induction.values import Value, flatten_terms, nest_terms
-from bloomish.analysis.logic.formulas import Term
-from bloomish.notation.guidance import ContractedFunction
+from bloomish.analysis.induction.symbolic_relations import RelationFactory, SymbolicRows
+from bloomish.analysis.induction.value_terms import Value, flatten_terms, nest_terms
+from bloomish.analysis.logic.smt_formulas import Term
+from bloomish.notation.prover_hints import ContractedFunction
 
 
 class SymbolicCall(NamedTuple):

@@ -3,7 +3,7 @@
 A question with all invariants of a large proof is too much for the solver.  So a lemma may use only
 the invariants that it names, and counts as proved if these are proved too.  Premises before a step
 may form circles, because the induction is over steps.  Premises in the same state may not, which
-`guidance.py` checks.
+`prover_hints.py` checks.
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ from bloomish.analysis.induction.prover import (
 )
 from bloomish.analysis.induction.result import InductionResult, InvariantResult, StepKind
 from bloomish.analysis.induction.transitions import Transition
-from bloomish.analysis.logic.formulas import Term, not_
-from bloomish.notation.guidance import Premises
+from bloomish.analysis.logic.smt_formulas import Term, not_
+from bloomish.notation.prover_hints import Premises
 
 LEMMA_ATTEMPTS = (
     SolverAttempt(True, MILLION),

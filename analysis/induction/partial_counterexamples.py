@@ -11,11 +11,12 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from bloomish.analysis.induction.partial_models import OPEN, PartialModelReader
 from bloomish.analysis.induction.quantifiers import symbol_polarities, universal_formula
-from bloomish.analysis.induction.relations import RuleRows, SymbolicRows
 from bloomish.analysis.induction.result import REMEMBERED, SENT, CounterexampleScene
 from bloomish.analysis.induction.sort_inference import NODE
+from bloomish.analysis.induction.symbolic_relations import RuleRows, SymbolicRows
 from bloomish.analysis.induction.transitions import Transition
-from bloomish.analysis.logic.formulas import (
+from bloomish.analysis.logic.induction_solver import PartialSearch
+from bloomish.analysis.logic.smt_formulas import (
     Term,
     all_equal,
     and_,
@@ -27,7 +28,6 @@ from bloomish.analysis.logic.formulas import (
     numeral,
     or_,
 )
-from bloomish.analysis.logic.induction_solver import PartialSearch
 
 STEPS = 2_000_000
 SHRINK_STEPS = 300_000

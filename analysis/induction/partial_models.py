@@ -11,12 +11,18 @@ from collections.abc import Iterable, Iterator
 
 from bloomish import ir
 from bloomish.analysis.induction.quantifiers import Tree, parse_term
-from bloomish.analysis.induction.relations import SymbolicRows
 from bloomish.analysis.induction.sort_inference import NODE, Shape, flatten_sorts
+from bloomish.analysis.induction.symbolic_relations import SymbolicRows
 from bloomish.analysis.induction.transitions import Transition
-from bloomish.analysis.induction.values import NUMERIC, Constant, SymbolicSet, Value, nest_terms
-from bloomish.analysis.logic.formulas import FALSE, TRUE, Function, Term
+from bloomish.analysis.induction.value_terms import (
+    NUMERIC,
+    Constant,
+    SymbolicSet,
+    Value,
+    nest_terms,
+)
 from bloomish.analysis.logic.induction_solver import Points
+from bloomish.analysis.logic.smt_formulas import FALSE, TRUE, Function, Term
 from bloomish.ir.text import value_text
 
 OPEN = "_"

@@ -29,8 +29,8 @@ from bloomish.analysis.induction.transitions import (
     infer_sorts,
     step_kinds,
 )
-from bloomish.analysis.logic.formulas import FALSE, TRUE, Term, and_, not_
 from bloomish.analysis.logic.induction_solver import cached_result, check_satisfiability
+from bloomish.analysis.logic.smt_formulas import FALSE, TRUE, Term, and_, not_
 from bloomish.ir.errors import ProgramError
 from bloomish.notation.claims import CompiledClaims
 from bloomish.notation.cluster import CompiledCluster

@@ -7,7 +7,17 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
 from typing import TypeAlias, cast
 
-from bloomish.analysis.logic.formulas import FALSE, TRUE, Sort, Term, and_, exists, forall, let, or_
+from bloomish.analysis.logic.smt_formulas import (
+    FALSE,
+    TRUE,
+    Sort,
+    Term,
+    and_,
+    exists,
+    forall,
+    let,
+    or_,
+)
 
 Use = tuple[str, bool]
 """A pair `(symbol, polarity)`.  The polarity is True if a formula may need the symbol to be true,

@@ -18,12 +18,6 @@ from bloomish.analysis.induction.quantifiers import (
     symbol_polarities,
     universal_formula,
 )
-from bloomish.analysis.induction.relations import (
-    RelationFactory,
-    RuleRows,
-    SymbolicRows,
-    hidden_column_value,
-)
 from bloomish.analysis.induction.result import TranslationGap
 from bloomish.analysis.induction.sort_inference import (
     ANY,
@@ -33,8 +27,14 @@ from bloomish.analysis.induction.sort_inference import (
     Untranslatable,
     flatten_sorts,
 )
-from bloomish.analysis.induction.theory import TupleSet
-from bloomish.analysis.induction.values import (
+from bloomish.analysis.induction.step_theory import TupleSet
+from bloomish.analysis.induction.symbolic_relations import (
+    RelationFactory,
+    RuleRows,
+    SymbolicRows,
+    hidden_column_value,
+)
+from bloomish.analysis.induction.value_terms import (
     NUMERIC,
     MapLiteral,
     SetLiteral,
@@ -44,7 +44,7 @@ from bloomish.analysis.induction.values import (
     flatten_terms,
     nest_terms,
 )
-from bloomish.analysis.logic.formulas import TRUE, Sort, Term, and_, equal, implies, not_
+from bloomish.analysis.logic.smt_formulas import TRUE, Sort, Term, and_, equal, implies, not_
 from bloomish.ir.variable_binding import Names, as_assignment, evaluation_order, generated_variables
 from bloomish.notation.elaborate import Compiled
 

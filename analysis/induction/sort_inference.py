@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from typing import Literal, TypeAlias, cast
 
 from bloomish import ir
-from bloomish.analysis.logic.formulas import Sort
+from bloomish.analysis.logic.smt_formulas import Sort
 from bloomish.ir.text import type_text
 from bloomish.lattices.composed_types import has_any
-from bloomish.notation.guidance import chain_carrier
+from bloomish.notation.prover_hints import chain_carrier
 
 NODE = cast(Sort, "Node")
 TEXT = "str"

@@ -8,7 +8,6 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.analysis.induction.cluster_model import ProgramModel
 from bloomish.analysis.induction.function_contracts import ContractedFunctions
-from bloomish.analysis.induction.relations import RelationFactory, RuleRows, SymbolicRows
 from bloomish.analysis.induction.result import TranslationGap
 from bloomish.analysis.induction.rule_translation import (
     RuleTranslator,
@@ -16,8 +15,9 @@ from bloomish.analysis.induction.rule_translation import (
     arbitrary_rows,
 )
 from bloomish.analysis.induction.sort_inference import Layout
-from bloomish.analysis.induction.theory import positive_use
-from bloomish.analysis.logic.formulas import TRUE, Term, and_, not_
+from bloomish.analysis.induction.step_theory import positive_use
+from bloomish.analysis.induction.symbolic_relations import RelationFactory, RuleRows, SymbolicRows
+from bloomish.analysis.logic.smt_formulas import TRUE, Term, and_, not_
 
 RowSource = Callable[[ir.Collection], SymbolicRows | None]
 """Returns the rows that a collection has before any rule runs, if there can be any."""

@@ -11,26 +11,26 @@ from bloomish import ir
 from bloomish.analysis.induction.cluster_model import ClusterModel, ProgramModel
 from bloomish.analysis.induction.function_contracts import ContractedFunctions
 from bloomish.analysis.induction.quantifiers import existential_formula, universal_formula
-from bloomish.analysis.induction.relations import (
+from bloomish.analysis.induction.result import StepKind, TranslationGap
+from bloomish.analysis.induction.rule_translation import arbitrary_rows
+from bloomish.analysis.induction.sort_inference import NODE, Layout, Untranslatable, flatten_sorts
+from bloomish.analysis.induction.step_theory import StepTheory, TupleSet, negative_use, positive_use
+from bloomish.analysis.induction.symbolic_relations import (
     Cell,
     RelationFactory,
     RuleRows,
     SymbolicRows,
     hidden_column_value,
 )
-from bloomish.analysis.induction.result import StepKind, TranslationGap
-from bloomish.analysis.induction.rule_translation import arbitrary_rows
-from bloomish.analysis.induction.sort_inference import NODE, Layout, Untranslatable, flatten_sorts
-from bloomish.analysis.induction.theory import StepTheory, TupleSet, negative_use, positive_use
 from bloomish.analysis.induction.tick_translation import RowSource, TickTranslator
-from bloomish.analysis.induction.values import (
+from bloomish.analysis.induction.value_terms import (
     SymbolicSet,
     UntranslatedValue,
     Value,
     flatten_terms,
     nest_terms,
 )
-from bloomish.analysis.logic.formulas import (
+from bloomish.analysis.logic.smt_formulas import (
     TRUE,
     Function,
     Sort,

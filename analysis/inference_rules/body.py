@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import BodyAtom
-from bloomish.analysis.findings import PointKind, RetractionReason
 from bloomish.analysis.inference_rules.rule_context import RuleContext
 from bloomish.analysis.modes import (
     CONST,
@@ -19,6 +18,7 @@ from bloomish.analysis.modes import (
     Mode,
     mode_label,
 )
+from bloomish.analysis.order_findings import PointKind, RetractionReason
 from bloomish.analysis.properties.lattice_variables import aggregate_lattices_by_column
 from bloomish.ir.walk import variables_of
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from bloomish.analysis.findings import CHOOSING, PointKind
 from bloomish.analysis.inference_rules.rule_context import RuleContext
 from bloomish.analysis.modes import (
     CERTAIN,
@@ -16,6 +15,7 @@ from bloomish.analysis.modes import (
     PART,
     SEQ,
 )
+from bloomish.analysis.order_findings import CHOOSING, PointKind
 from bloomish.ir.walk import variables_of
 
 INSERTS = ("<=", "<+", "<~")

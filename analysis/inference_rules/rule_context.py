@@ -17,15 +17,15 @@ from bloomish.analysis.analysis_graph import (
     CollectionNode,
     RuleNode,
 )
-from bloomish.analysis.findings import (
+from bloomish.analysis.mode_read_tracking import ReadTrackingModes
+from bloomish.analysis.modes import CONST, NONDET, Mode
+from bloomish.analysis.order_findings import (
     DerivationStep,
     OrderFinding,
     PointKind,
     RetractionOrigin,
     RetractionReason,
 )
-from bloomish.analysis.mode_read_tracking import ReadTrackingModes
-from bloomish.analysis.modes import CONST, NONDET, Mode
 from bloomish.analysis.properties.functional_dependencies import (
     DependencyScope,
     FunctionalDependencies,

@@ -12,7 +12,7 @@ from hashlib import blake2b
 from typing import Any
 
 from bloomish.analysis.cache_folder import cache_folder
-from bloomish.analysis.logic.formulas import Term
+from bloomish.analysis.logic.smt_formulas import Term
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.logic.solver_cache_file import AnswerFile, answer_file
 from bloomish.analysis.logic.solver_watchdog import interrupt_on_timeout

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import Clause, RuleEncoder
-from bloomish.analysis.logic.expressions import MatchScope
-from bloomish.analysis.logic.formulas import (
+from bloomish.analysis.logic.expression_encoding import MatchScope
+from bloomish.analysis.logic.rule_encoding import Clause, RuleEncoder
+from bloomish.analysis.logic.smt_formulas import (
     Sort,
     Term,
     Theory,
@@ -18,7 +18,7 @@ from bloomish.analysis.logic.formulas import (
     not_,
     numeral,
 )
-from bloomish.analysis.logic.values import (
+from bloomish.analysis.logic.value_encoding import (
     SymbolicValue,
     ValueEncoder,
     carrier,

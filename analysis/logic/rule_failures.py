@@ -6,9 +6,9 @@ A match fails if one of its expressions raises, and no other literal excludes th
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import EvaluationContext, RuleEncoder
-from bloomish.analysis.logic.expressions import OPERATORS, MatchScope
-from bloomish.analysis.logic.formulas import (
+from bloomish.analysis.logic.expression_encoding import OPERATORS, MatchScope
+from bloomish.analysis.logic.rule_encoding import EvaluationContext, RuleEncoder
+from bloomish.analysis.logic.smt_formulas import (
     FALSE,
     Term,
     and_,
@@ -19,7 +19,7 @@ from bloomish.analysis.logic.formulas import (
     numeral,
     or_,
 )
-from bloomish.analysis.logic.values import has_order_preserving_encoding
+from bloomish.analysis.logic.value_encoding import has_order_preserving_encoding
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.checks.type_relations import BOOL, FLOAT, INT
 from bloomish.ir.variable_binding import generated_variables, possible_assignments

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any, Literal, NamedTuple, cast
 
 from bloomish.analysis.cache_folder import cache_folder
-from bloomish.analysis.logic.formulas import FALSE, Term, Theory
+from bloomish.analysis.logic.smt_formulas import FALSE, Term, Theory
 from bloomish.analysis.logic.solver_cache_file import answer_file
 from bloomish.analysis.logic.solver_watchdog import interrupt_on_timeout
 

@@ -8,7 +8,7 @@ conversion that is not listed here.
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.analysis.logic.values import carrier
+from bloomish.analysis.logic.value_encoding import carrier
 from bloomish.checks.type_relations import ANY, DECIMAL, FLOAT, INT, plain_type
 from bloomish.lattices.composed_types import list_item_type
 

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.logic.values import carrier
+from bloomish.analysis.logic.value_encoding import carrier
 from bloomish.analysis.proofs.normal_form import Place, protocol_interference, slice_of
 from bloomish.analysis.proofs.protocol_promises import SUBMITTED, embedded_name, is_shipped
 from bloomish.checks.ephemeral_collections import is_volatile

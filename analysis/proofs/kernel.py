@@ -11,9 +11,9 @@ from collections.abc import Callable, Hashable, Iterator, Sequence
 from enum import StrEnum
 from typing import NamedTuple, TypeVar
 
-from bloomish.analysis.logic.formulas import Term, Theory
+from bloomish.analysis.logic.smt_formulas import Term, Theory
 from bloomish.analysis.logic.solver import Search, SolverAnswer, solve
-from bloomish.analysis.logic.values import UnsupportedRule
+from bloomish.analysis.logic.value_encoding import UnsupportedRule
 from bloomish.analysis.proofs.normal_form import Place
 from bloomish.analysis.proofs.protocol_promises import Promise
 

@@ -19,7 +19,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.analysis import untyped_sets
 from bloomish.analysis.analysis_graph import AnalysisGraph, reachable_from
-from bloomish.analysis.logic.clauses import lattice_column_indices, plain_column_indices
+from bloomish.analysis.logic.rule_encoding import lattice_column_indices, plain_column_indices
 from bloomish.analysis.proofs import protocol_promises
 from bloomish.analysis.proofs.protocol_promises import (
     covers_rule,

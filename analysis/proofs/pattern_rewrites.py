@@ -12,8 +12,8 @@ from typing import cast
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import frame_rule_negations
-from bloomish.analysis.logic.clauses import PICKING
-from bloomish.analysis.logic.values import has_order_preserving_encoding
+from bloomish.analysis.logic.rule_encoding import PICKING
+from bloomish.analysis.logic.value_encoding import has_order_preserving_encoding
 from bloomish.analysis.proofs.normal_form import NormalForm, NormalRole, Place
 from bloomish.analysis.proofs.protocol_promises import covers_rule
 from bloomish.checks.type_relations import INT

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from functools import cache
 
 from bloomish.analysis.analysis_graph import AnalysisGraph, reachable_from
-from bloomish.analysis.logic.values import UnsupportedRule
+from bloomish.analysis.logic.value_encoding import UnsupportedRule
 from bloomish.analysis.proofs import (
     closed_groups,
     key_conflict_steps,

@@ -14,9 +14,9 @@ from functools import partial
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import reachable_from
-from bloomish.analysis.logic.clauses import Clause, SymbolicRelation
-from bloomish.analysis.logic.formulas import TRUE, Term, and_, equal, forall, implies, not_, or_
-from bloomish.analysis.logic.values import UnsupportedRule
+from bloomish.analysis.logic.rule_encoding import Clause, SymbolicRelation
+from bloomish.analysis.logic.smt_formulas import TRUE, Term, and_, equal, forall, implies, not_, or_
+from bloomish.analysis.logic.value_encoding import UnsupportedRule
 from bloomish.analysis.proofs import search_heuristics
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
 from bloomish.analysis.proofs.key_conflict_steps import no_conflict_claims

@@ -7,10 +7,10 @@ from contextlib import suppress
 from functools import cache
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import Clause
-from bloomish.analysis.logic.formulas import TRUE, Term, and_, equal, forall, implies, not_, or_
+from bloomish.analysis.logic.rule_encoding import Clause
+from bloomish.analysis.logic.smt_formulas import TRUE, Term, and_, equal, forall, implies, not_, or_
 from bloomish.analysis.logic.solver import solve
-from bloomish.analysis.logic.values import UnsupportedRule
+from bloomish.analysis.logic.value_encoding import UnsupportedRule
 from bloomish.analysis.proofs import search_heuristics
 from bloomish.analysis.proofs.command_sequences import follows_a_log
 from bloomish.analysis.proofs.key_conflict_steps import possible_key_conflicts

@@ -15,16 +15,16 @@ from itertools import count
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import reachable_from
-from bloomish.analysis.logic import formulas as f
-from bloomish.analysis.logic.clauses import (
+from bloomish.analysis.logic import smt_formulas as f
+from bloomish.analysis.logic.rule_encoding import (
     EMPTY,
     Clause,
     EvaluationContext,
     RuleEncoder,
     SymbolicRelation,
 )
-from bloomish.analysis.logic.formulas import TRUE, Term, and_, equal, forall, implies, not_, or_
-from bloomish.analysis.logic.values import (
+from bloomish.analysis.logic.smt_formulas import TRUE, Term, and_, equal, forall, implies, not_, or_
+from bloomish.analysis.logic.value_encoding import (
     SymbolicValue,
     UnsupportedRule,
     carrier,

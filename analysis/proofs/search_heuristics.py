@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import reachable_from
-from bloomish.analysis.logic.formulas import FALSE
+from bloomish.analysis.logic.smt_formulas import FALSE
 from bloomish.analysis.logic.solver import Search, SolverAnswer
 from bloomish.analysis.proofs.kernel import SolverGoal
 from bloomish.analysis.proofs.normal_form import (

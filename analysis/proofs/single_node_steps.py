@@ -5,8 +5,8 @@ from __future__ import annotations
 from functools import cache
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import SymbolicRelation
-from bloomish.analysis.logic.formulas import (
+from bloomish.analysis.logic.rule_encoding import SymbolicRelation
+from bloomish.analysis.logic.smt_formulas import (
     TRUE,
     Function,
     Term,
@@ -18,7 +18,7 @@ from bloomish.analysis.logic.formulas import (
     not_,
     or_,
 )
-from bloomish.analysis.logic.values import is_totally_ordered_lattice
+from bloomish.analysis.logic.value_encoding import is_totally_ordered_lattice
 from bloomish.analysis.proofs.command_sequences import is_ordered, keeps_cursor_lanes_apart
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
 from bloomish.analysis.proofs.key_conflict_steps import (

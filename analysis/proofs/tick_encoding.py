@@ -7,8 +7,8 @@ from functools import cache
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import reachable_from
-from bloomish.analysis.logic.clauses import Clause, SymbolicRelation
-from bloomish.analysis.logic.formulas import Term, and_, equal, not_
+from bloomish.analysis.logic.rule_encoding import Clause, SymbolicRelation
+from bloomish.analysis.logic.smt_formulas import Term, and_, equal, not_
 from bloomish.analysis.proofs import search_heuristics
 from bloomish.analysis.proofs.kernel import require
 from bloomish.analysis.proofs.normal_form import NormalRole, Place, log_input_place

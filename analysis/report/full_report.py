@@ -14,7 +14,7 @@ from itertools import groupby
 from bloomish.analysis.inference_rules.head import REJECTING
 from bloomish.analysis.modes import mode_label
 from bloomish.analysis.report import verdict_table
-from bloomish.analysis.report.causes import (
+from bloomish.analysis.report.cause_ranking import (
     ReportedCause,
     harm_title,
     has_race_in,

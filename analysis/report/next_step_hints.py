@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from bloomish.analysis.report.causes import ranked_causes
+from bloomish.analysis.report.cause_ranking import ranked_causes
 from bloomish.analysis.result import Report
 
 

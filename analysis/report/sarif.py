@@ -15,8 +15,8 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.analysis.cost_note import CostNote
-from bloomish.analysis.findings import PointKind
-from bloomish.analysis.report.causes import harm_title
+from bloomish.analysis.order_findings import PointKind
+from bloomish.analysis.report.cause_ranking import harm_title
 from bloomish.analysis.report.full_report import render_verdict
 from bloomish.analysis.report.sarif_log import file_uri, make_sarif_log
 from bloomish.analysis.report.text_formatting import (

@@ -13,7 +13,7 @@ from itertools import chain
 
 from bloomish import ir
 from bloomish.analysis.report import verdict_table
-from bloomish.analysis.report.causes import (
+from bloomish.analysis.report.cause_ranking import (
     ReportedCause,
     races_left_after_ordering,
     ranked_causes,

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from pathlib import Path
 
-from bloomish.analysis.findings import PointKind
+from bloomish.analysis.order_findings import PointKind
 from bloomish.analysis.report.text_formatting import WIDTH, labelled_lines, verdict_word_text
 from bloomish.analysis.result import ProofStep, Report, Verdict
 from bloomish.analysis.verdicts.verdict_evidence import FLAGGED

@@ -18,8 +18,8 @@ from itertools import combinations
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import Clause, EvaluationContext, RuleEncoder
-from bloomish.analysis.logic.formulas import (
+from bloomish.analysis.logic.rule_encoding import Clause, EvaluationContext, RuleEncoder
+from bloomish.analysis.logic.smt_formulas import (
     Function,
     Term,
     all_equal,
@@ -35,7 +35,7 @@ from bloomish.analysis.logic.formulas import (
     numeral,
     or_,
 )
-from bloomish.analysis.logic.values import SymbolicValue
+from bloomish.analysis.logic.value_encoding import SymbolicValue
 from bloomish.checks.type_relations import DECIMAL, INT
 
 ZERO = numeral(0, "Int")

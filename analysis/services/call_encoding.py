@@ -8,8 +8,8 @@ from functools import cached_property
 from itertools import combinations, product
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import Clause, SymbolicRelation, plain_column_indices
-from bloomish.analysis.logic.formulas import (
+from bloomish.analysis.logic.rule_encoding import Clause, SymbolicRelation, plain_column_indices
+from bloomish.analysis.logic.smt_formulas import (
     TRUE,
     Function,
     Term,
@@ -23,7 +23,7 @@ from bloomish.analysis.logic.formulas import (
     not_,
     or_,
 )
-from bloomish.analysis.logic.values import UnsupportedRule
+from bloomish.analysis.logic.value_encoding import UnsupportedRule
 from bloomish.analysis.services.aggregate_axioms import ZERO, Rows
 from bloomish.analysis.services.footprints import WriteRule
 from bloomish.analysis.services.key_determinism import has_one_match_per_key

@@ -11,9 +11,9 @@ from fractions import Fraction
 from typing import Any
 
 from bloomish import ir
-from bloomish.analysis.logic.formulas import Term, equal, forall, implies, not_, or_
-from bloomish.analysis.logic.models import find_model, scalar_near
-from bloomish.analysis.logic.values import (
+from bloomish.analysis.logic.smt_formulas import Term, equal, forall, implies, not_, or_
+from bloomish.analysis.logic.solver_models import find_model, scalar_near
+from bloomish.analysis.logic.value_encoding import (
     SymbolicValue,
     carrier,
     has_order_preserving_encoding,

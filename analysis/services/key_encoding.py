@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import Clause, SymbolicRelation
-from bloomish.analysis.logic.formulas import (
+from bloomish.analysis.logic.integer_encoding import IntegerEncoder
+from bloomish.analysis.logic.rule_encoding import Clause, SymbolicRelation
+from bloomish.analysis.logic.smt_formulas import (
     Function,
     Term,
     Theory,
@@ -20,8 +21,7 @@ from bloomish.analysis.logic.formulas import (
     implies,
     let,
 )
-from bloomish.analysis.logic.integer_encoding import IntegerEncoder
-from bloomish.analysis.logic.values import SymbolicValue, carrier
+from bloomish.analysis.logic.value_encoding import SymbolicValue, carrier
 
 
 class KeyEncoder(IntegerEncoder):

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from copy import copy
 from functools import cache
 
-from bloomish.analysis.logic.formulas import Term, Theory
+from bloomish.analysis.logic.smt_formulas import Term, Theory
 
 _SYMBOL = re.compile(r"\b[df]\d+\b")
 _DEFINITION = re.compile(r"^\(define-fun (d\d+) (.*)$", re.MULTILINE)

@@ -22,8 +22,8 @@ from typing import Any, NamedTuple
 from typing import Literal as OneOf
 
 from bloomish import ir
-from bloomish.analysis.logic.formulas import TRUE, Term, Theory, and_, compare, exists, not_
-from bloomish.analysis.logic.values import UnsupportedRule
+from bloomish.analysis.logic.smt_formulas import TRUE, Term, Theory, and_, compare, exists, not_
+from bloomish.analysis.logic.value_encoding import UnsupportedRule
 from bloomish.analysis.services.aggregate_axioms import ZERO
 from bloomish.analysis.services.answer_cache import AnswerCache
 from bloomish.analysis.services.call_encoding import SymbolicOutcome

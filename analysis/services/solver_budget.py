@@ -13,7 +13,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 
 from bloomish.analysis.logic import solver
-from bloomish.analysis.logic.formulas import Term, Theory
+from bloomish.analysis.logic.smt_formulas import Term, Theory
 
 TRANSLATION = 30_000
 """What it costs to translate a question, in steps."""

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from itertools import combinations, combinations_with_replacement, product
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import (
+from bloomish.analysis.logic.rule_encoding import (
     EMPTY,
     Clause,
     EvaluationContext,
@@ -19,7 +19,8 @@ from bloomish.analysis.logic.clauses import (
     lattice_column_indices,
     plain_column_indices,
 )
-from bloomish.analysis.logic.formulas import (
+from bloomish.analysis.logic.rule_failures import failure_formula
+from bloomish.analysis.logic.smt_formulas import (
     FALSE,
     TRUE,
     Function,
@@ -37,8 +38,7 @@ from bloomish.analysis.logic.formulas import (
     not_,
     or_,
 )
-from bloomish.analysis.logic.rule_failures import failure_formula
-from bloomish.analysis.logic.values import SymbolicValue, UnsupportedRule
+from bloomish.analysis.logic.value_encoding import SymbolicValue, UnsupportedRule
 from bloomish.analysis.services.aggregate_axioms import ZERO, AggregateEncoder, Rows
 from bloomish.analysis.services.footprints import Footprints
 from bloomish.analysis.services.key_determinism import has_one_row_per_key

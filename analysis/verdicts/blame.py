@@ -8,9 +8,9 @@ from functools import cache, cached_property
 from pathlib import Path
 
 from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
-from bloomish.analysis.findings import OrderFinding, PointKind, RetractionOrigin
 from bloomish.analysis.mode_inference import Conclusion, Inference
 from bloomish.analysis.modes import FLUX, NONDET, mode_label
+from bloomish.analysis.order_findings import OrderFinding, PointKind, RetractionOrigin
 from bloomish.analysis.result import Hop
 from bloomish.analysis.verdicts.rejected_rows import key_race_rejections
 

@@ -7,9 +7,9 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
-from bloomish.analysis.findings import CHOOSING, OrderFinding, PointKind, RetractionOrigin
 from bloomish.analysis.fixes.declaration_edits import with_durability, with_lattices
 from bloomish.analysis.fixes.monotone_rewrites import deletion_enables_insert
+from bloomish.analysis.order_findings import CHOOSING, OrderFinding, PointKind, RetractionOrigin
 from bloomish.analysis.result import COSTS, Edit, Fix
 from bloomish.analysis.streams.watermark_advice import CANNOT, watermark_advice
 from bloomish.checks.ephemeral_collections import is_ephemeral

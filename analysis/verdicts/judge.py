@@ -12,9 +12,9 @@ from functools import cache, cached_property
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
-from bloomish.analysis.findings import OrderFinding, PointKind
 from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.modes import CONST, DET, EVENT, FLUX, GROW, NONDET, PART, SEQ, Mode
+from bloomish.analysis.order_findings import OrderFinding, PointKind
 from bloomish.analysis.progress import iterate_with_progress
 from bloomish.analysis.proofs.command_sequences import is_ordered
 from bloomish.analysis.proofs.normal_form import slice_of

@@ -22,8 +22,8 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, CollectionNode, RuleNode
-from bloomish.analysis.findings import OrderFinding, PointKind
 from bloomish.analysis.mode_inference import Inference
+from bloomish.analysis.order_findings import OrderFinding, PointKind
 from bloomish.analysis.proofs.protocol_promises import covers_rule
 from bloomish.analysis.verdicts.outboxes import OutboxAnalysis
 from bloomish.analysis.verdicts.retransmission import RetransmissionAnalysis, is_durable

@@ -7,7 +7,7 @@ finds the points of order that may explain the gap.
 from __future__ import annotations
 
 from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
-from bloomish.analysis.findings import OrderFinding, PointKind
+from bloomish.analysis.order_findings import OrderFinding, PointKind
 from bloomish.analysis.proofs import syntactic_monotonicity
 from bloomish.analysis.proofs.command_sequences import follows_a_log
 from bloomish.analysis.proofs.normal_form import REMOVING, Place, slice_of

@@ -12,9 +12,9 @@ from itertools import chain
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import SOURCES, CollectionNode, RuleNode
-from bloomish.analysis.findings import OrderFinding
 from bloomish.analysis.mode_inference import Inference
 from bloomish.analysis.modes import NONDET, PART
+from bloomish.analysis.order_findings import OrderFinding
 from bloomish.analysis.proofs.command_sequences import is_ordered
 from bloomish.analysis.proofs.proof import Proof, ProofGap, combine_proofs, proof_by
 from bloomish.analysis.proofs.protocol_promises import covers_rule

@@ -15,9 +15,9 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from bloomish import ir
 from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
-from bloomish.analysis.findings import OrderFinding, PointKind
 from bloomish.analysis.inference_rules.refinements import have_disjoint_keys
 from bloomish.analysis.mode_inference import Inference
+from bloomish.analysis.order_findings import OrderFinding, PointKind
 from bloomish.analysis.properties.functional_dependencies import DependencyScope
 from bloomish.analysis.verdicts.protocol_verdicts import protocol_descriptions
 from bloomish.ir.walk import conjuncts

@@ -22,7 +22,7 @@ from bloomish.files import is_pipe_or_device, resolve_links
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.safety_checks.requirements import depends_on_own_disk
+from bloomish.runtime.node.safety_checks.disk_requirements import depends_on_own_disk
 from bloomish.runtime.operate.backup import BackupReplicas, BackupResult, has_one_log, take_backup
 from bloomish.runtime.operate.backup_files import is_backup
 from bloomish.runtime.operate.cluster_backup import ClusterBackupResult, Say, take_cluster_backup

@@ -19,7 +19,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.readers.text_decoding import read_text
 from bloomish.runtime.network.cluster_file import BadClusterFile, ClusterFile
 from bloomish.runtime.network.node_directory import host_port_text
-from bloomish.runtime.node.group.keeper_program import expand_groups
+from bloomish.runtime.node.group.storage_program import expand_groups
 from bloomish.runtime.operate.export.kubernetes import (
     APPLY,
     ApiOptions,

@@ -14,8 +14,8 @@ from bloomish.runtime.simulation.trace_loading import (
     load_recorded_run,
     read_trace,
 )
+from bloomish.runtime.trace.diagram_layout import lay_out_diagram
 from bloomish.runtime.trace.html_page import render_page
-from bloomish.runtime.trace.layout import lay_out_diagram
 
 
 @click.command()

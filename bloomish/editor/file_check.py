@@ -16,7 +16,7 @@ from types import ModuleType
 
 from bloomish import ir
 from bloomish.analysis.report import full_report, service_report
-from bloomish.analysis.report.causes import ranked_causes
+from bloomish.analysis.report.cause_ranking import ranked_causes
 from bloomish.analysis.result import Report
 from bloomish.analysis.target_loading import load_for_analysis
 from bloomish.editor.findings import Columns, Explanation, Findings, Problem, Schema

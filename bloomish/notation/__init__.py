@@ -11,7 +11,7 @@ What a user writes:
 - `embedding.py`: `use`, which embeds another program.
 - `service.py`: `operation`, `query`, `timer` and the other declarations of a service.
 - `analysis_annotations.py`: `protocol`, `assume`, `converged` and `ghost`.
-- `claims.py`, `guidance.py`: invariants of a cluster, and hints for their prover.
+- `claims.py`, `prover_hints.py`: invariants of a cluster, and hints for their prover.
 - `internal.py`: what the shipped protocols need beyond the public language.
 
 Notation that is rewritten into the core:

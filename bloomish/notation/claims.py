@@ -20,15 +20,15 @@ from bloomish.notation import scope
 from bloomish.notation.collections import Collection
 from bloomish.notation.declarations import invariant
 from bloomish.notation.elaborate import Compiled, class_scope, compiled
-from bloomish.notation.guidance import Claims as Claims
-from bloomish.notation.guidance import (
+from bloomish.notation.program import Program
+from bloomish.notation.prover_hints import Claims as Claims
+from bloomish.notation.prover_hints import (
     ProofHints,
     collect_proof_hints,
     proof_hint_errors,
     require_claims_scope,
     unmerged_column_type,
 )
-from bloomish.notation.program import Program
 from bloomish.notation.source_locations import fail, span_of_frame, trailing_comment, user_frame
 
 OBSERVABLE = ("table", "channel", "input", "output", "invariant")

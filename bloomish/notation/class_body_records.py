@@ -94,7 +94,7 @@ class Statements:
     rules: list[StatedRule] = field(default_factory=list)
     facts: list[StatedFacts] = field(default_factory=list)
     boundaries: list[StatedAnnotation] = field(default_factory=list)
-    hints: list[Any] = field(default_factory=list)  # of claims: see `guidance.py`
+    hints: list[Any] = field(default_factory=list)  # of claims: see `prover_hints.py`
     constraints: list[Any] = field(default_factory=list)  # of `unique`; each must get a name
     # Literals that no rule has taken yet, by identity, and where each was written.
     loose: dict[int, tuple[object, ir.Span]] = field(default_factory=dict)

@@ -3,7 +3,7 @@
 A function that raises `MemoryError` or `OSError` here may succeed at another replica, and one that
 runs for long may end sooner there.  While a replica takes a tick, a `FunctionMonitor` notes
 these faults, and interrupts a function or a join that takes too long.
-`node/replica/stalls.py` acts on them.
+`node/replica/stalled_commands.py` acts on them.
 
 The engine also ends an ordered call whose rows need more memory than the replica can spare.
 

@@ -33,7 +33,7 @@ from bloomish.runtime.node.replica.log_bootstrap import LogBootstrap
 from bloomish.runtime.node.replica.log_lookup import log_collections_named
 from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
 from bloomish.runtime.node.replica.repairs import RepairFiles
-from bloomish.runtime.node.replica.stalls import open_marker_file
+from bloomish.runtime.node.replica.stalled_commands import open_marker_file
 from bloomish.runtime.node.safety_checks.disk_handshake import DiskHandshake
 from bloomish.runtime.node.status.event_reporter import EventReporter
 from bloomish.runtime.node.status.latencies import Latencies

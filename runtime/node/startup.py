@@ -48,7 +48,13 @@ from bloomish.runtime.network.node_directory import HostPort
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.group.initial_store import find_initial_store, require_no_group
-from bloomish.runtime.node.group.keeper_program import (
+from bloomish.runtime.node.group.member import (
+    GroupMember,
+    HostingCallbacks,
+    require_compatible_rows,
+)
+from bloomish.runtime.node.group.replicated_disk import GroupDisk
+from bloomish.runtime.node.group.storage_program import (
     ROLE,
     hosted_program,
     hosted_program_text,
@@ -57,12 +63,6 @@ from bloomish.runtime.node.group.keeper_program import (
     require_replicable,
     storage_program_for,
 )
-from bloomish.runtime.node.group.member import (
-    GroupMember,
-    HostingCallbacks,
-    require_compatible_rows,
-)
-from bloomish.runtime.node.group.replicated_disk import GroupDisk
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
 from bloomish.runtime.node.plan_validation import load_validated_target
@@ -94,7 +94,7 @@ from bloomish.runtime.node.replica.snapshot_transfer import SnapshotTransfers
 from bloomish.runtime.node.replica.stored_plan import with_stored_plan
 from bloomish.runtime.node.replica.stored_windows import with_stored_windows
 from bloomish.runtime.node.safety_checks.disk_handshake import DiskHandshake, SafetyRequirements
-from bloomish.runtime.node.safety_checks.requirements import depends_on_own_disk, fixed_rosters
+from bloomish.runtime.node.safety_checks.disk_requirements import depends_on_own_disk, fixed_rosters
 from bloomish.runtime.node.safety_checks.stored_rosters import check_rosters
 from bloomish.runtime.node.status import loading_notices
 from bloomish.runtime.node.status.clock_monitor import ClockMonitor, reference_clock_nodes

@@ -22,7 +22,7 @@ from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.load import load_with_stored_plan, tables_logged_for_timers
 from bloomish.ir.json import parse_stored_program
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.group.keeper_program import hosted_program_text
+from bloomish.runtime.node.group.storage_program import hosted_program_text
 from bloomish.runtime.node.replica.stored_plan import dropped_coordination, plan_like_stored
 from bloomish.runtime.store.schema_compatibility import durable_tables
 from bloomish.runtime.store.upgrade import saved_program

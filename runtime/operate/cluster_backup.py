@@ -30,13 +30,13 @@ from bloomish.runtime.client.store_download import (
 )
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_status import Status, Statuses
-from bloomish.runtime.node.group.keeper_program import machine_independent_version_name
 from bloomish.runtime.node.group.standalone_store import is_member_store, write_standalone_store
+from bloomish.runtime.node.group.storage_program import machine_independent_version_name
 from bloomish.runtime.node.replica.log_bootstrap import IDENTITY
 from bloomish.runtime.node.replica.log_lookup import log_prefixes
 from bloomish.runtime.node.replica.program_versions import program_version
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
-from bloomish.runtime.node.safety_checks.requirements import fixed_rosters
+from bloomish.runtime.node.safety_checks.disk_requirements import fixed_rosters
 from bloomish.runtime.node.safety_checks.stored_rosters import roster_difference
 from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.node.status.group_status import primary_by_node

@@ -27,7 +27,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import HostPort, role_name
 from bloomish.runtime.network.node_status import LogStatus, SnapshotStatus
 from bloomish.runtime.network.reachability import accepts_connections
-from bloomish.runtime.node.group.keeper_program import PROGRAM as HOSTED_PROGRAM
+from bloomish.runtime.node.group.storage_program import PROGRAM as HOSTED_PROGRAM
 from bloomish.runtime.node.replica.learners import INVITE
 from bloomish.runtime.node.status.health import foreign_disk_fix, snapshot_text, stale_disk_fix
 from bloomish.runtime.operate.cluster.idle_timeout import OWN_DELAY, idle_timeout

@@ -35,7 +35,7 @@ from bloomish.ir.text import row_text
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.record_splitting import json_records
-from bloomish.runtime.store.format2 import read_format_2
+from bloomish.runtime.store.legacy_format2 import read_format_2
 from bloomish.runtime.store.migration_history import misreading_reasons
 from bloomish.runtime.store.migrations import Tables
 from bloomish.runtime.store.schema_compatibility import initial_rows

@@ -38,8 +38,8 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.selection import Comparison
 from bloomish.runtime.store.database import FORMAT, META, NEXT, PROGRAM, RELEASE
 from bloomish.runtime.store.errors import StoreError, is_locked, store_error
-from bloomish.runtime.store.format2 import read_format_2
 from bloomish.runtime.store.lazy_rows import select_rows
+from bloomish.runtime.store.legacy_format2 import read_format_2
 from bloomish.runtime.store.migration_history import misreading_reasons, with_past_version
 from bloomish.runtime.store.migrations import (
     Tables,

@@ -6,7 +6,7 @@ import html
 import json
 from importlib.resources import files
 
-from bloomish.runtime.trace.layout import Diagram
+from bloomish.runtime.trace.diagram_layout import Diagram
 
 _SCRIPTS = ("axis.js", "tables.js", "why.js", "diagram.js")
 """The parts of the page's script.  Each uses the ones before it."""

@@ -17,7 +17,7 @@ import pytest
 
 from bloomish import RequestFailed
 from bloomish.analysis.services.compiler.partition_groups import compile_groups
-from bloomish.analysis.services.compiler.service import compile_service
+from bloomish.analysis.services.compiler.service_compiler import compile_service
 from bloomish.ir.migrations import CLOSING
 from bloomish.ir.operation_signatures import unrecognised_retries
 from bloomish.runtime.client.collection_info import CollectionInfo

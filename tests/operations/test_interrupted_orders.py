@@ -15,7 +15,7 @@ import pytest
 
 from bloomish import BloomishError
 from bloomish.programs.log.interface import Configuration
-from bloomish.runtime.node.replica import stalls
+from bloomish.runtime.node.replica import stalled_commands
 from bloomish.runtime.node.startup import NodeOptions
 from bloomish.runtime.operate.pipes import node_connections
 from tests.operations.cashbook import until, version, words
@@ -64,11 +64,11 @@ def give_up(folder, patch):
         return [site.rows("lengths", name) for name in names]
 
     names = "replica-0", "replica-1"
-    patch.setattr(stalls, "FIRST_TRY", 0.1)
+    patch.setattr(stalled_commands, "FIRST_TRY", 0.1)
     with site_of(folder, HERE / "endless.py", *names, settings=COORDINATED) as site:
         site.nodes[names[0]].insert("take", [("1", "old")])
         until(lambda: all(lengths()))
-        patch.setattr(stalls, "BEAT_SECONDS", 0.0001)  # no pause ends from here on
+        patch.setattr(stalled_commands, "BEAT_SECONDS", 0.0001)  # no pause ends from here on
         site.nodes[names[0]].insert("take", [("2", "spin inf")])
         until(lambda: len(positions()) == 2)
         yield Order(site, f"give-up {positions()[0]}", names[0], lengths, lambda: not positions())

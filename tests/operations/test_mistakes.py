@@ -13,7 +13,7 @@ from bloomish import ir
 from bloomish.runtime.evaluate.machine_faults import FunctionMonitor
 from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.node.replica.checksums import Checksums
-from bloomish.runtime.node.replica.stalls import Stalls
+from bloomish.runtime.node.replica.stalled_commands import Stalls
 from bloomish.runtime.node.status.clocks import TrustedClock
 from bloomish.runtime.node.status.health import assess_health
 from bloomish.runtime.node.status.service_status import service_status

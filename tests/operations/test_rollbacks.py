@@ -17,7 +17,7 @@ import pytest
 
 from bloomish import RequestFailed
 from bloomish.analysis.services.compiler.partition_groups import compile_groups
-from bloomish.analysis.services.compiler.service import compile_service
+from bloomish.analysis.services.compiler.service_compiler import compile_service
 from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature

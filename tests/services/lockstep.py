@@ -20,7 +20,7 @@ from unittest.mock import DEFAULT, patch
 from bloomish import Failed, Refused, compile
 from bloomish.analysis.services.compiler import partition_groups as groups_compiler
 from bloomish.analysis.services.compiler import protocol_binding
-from bloomish.analysis.services.compiler import service as service_compiler
+from bloomish.analysis.services.compiler import service_compiler as service_compiler
 from bloomish.ir.externals import Externals
 from bloomish.ir.json_documents import has_json, is_document
 from bloomish.ir.order import order_key

@@ -1,7 +1,7 @@
 """Runs services in the simulator, with any plan."""
 
 from bloomish import Cluster, compile
-from bloomish.analysis.services.compiler.service import compile_service
+from bloomish.analysis.services.compiler.service_compiler import compile_service
 from bloomish.analysis.services.plan import plan_service
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, run_seed

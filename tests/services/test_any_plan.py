@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from bloomish import Key, Service, _, compile, each, function, operation, sum_, table, variables
-from bloomish.analysis.services.compiler.service import compile_service
+from bloomish.analysis.services.compiler.service_compiler import compile_service
 from bloomish.ir import limits
 from bloomish.runtime.evaluate.plan import join_order, joins, plan_types
 from tests.runtime.evaluate.test_agreement import needs_engine
@@ -108,7 +108,7 @@ def test_outcomes_reasons_and_tables_are_the_same_for_every_plan(monkeypatch):
     monkeypatch.setattr(limits, "TICK_VALUES", 9_000)  # a budget of 3,000 values
     # A trial would catch these calls before they reach the log.
     monkeypatch.setattr(
-        "bloomish.analysis.services.compiler.service.may_take_long", lambda *_: False
+        "bloomish.analysis.services.compiler.service_compiler.may_take_long", lambda *_: False
     )
     compiled = compile_service(compile(Stock), frozenset(), "replica")
     monkeypatch.setenv(limits.TICK_VARIABLE, str(10**6))

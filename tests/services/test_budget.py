@@ -19,7 +19,7 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.services.compiler.service import compile_service
+from bloomish.analysis.services.compiler.service_compiler import compile_service
 from bloomish.ir import limits
 from bloomish.ir.service import FIRST_RANKS
 from bloomish.programs.log.interface import OFFERS, RUNS
@@ -65,7 +65,9 @@ def with_small_budget(cls):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(limits, "TICK_VALUES", 9_000)  # a budget of 3,000 values
         # A trial would catch these calls, unless the state changed before they reach the log.
-        patch.setattr("bloomish.analysis.services.compiler.service.may_take_long", lambda *_: False)
+        patch.setattr(
+            "bloomish.analysis.services.compiler.service_compiler.may_take_long", lambda *_: False
+        )
         return compile_service(compile(cls), frozenset(), "replica")
 
 

@@ -7,7 +7,7 @@ from collections import Counter
 from dataclasses import replace
 
 from bloomish import compile, ir
-from bloomish.analysis.services.compiler.service import compile_service
+from bloomish.analysis.services.compiler.service_compiler import compile_service
 from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.ir.service import BUDGET, FIRST_RANKS
 from bloomish.ir.walk import atoms_of

@@ -15,8 +15,8 @@ from bloomish.runtime.simulation.story.play import Played, play, shown_rows
 from bloomish.runtime.simulation.story.story import parse_story
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.world import World
+from bloomish.runtime.trace.diagram_layout import lay_out_diagram
 from bloomish.runtime.trace.html_page import render_page
-from bloomish.runtime.trace.layout import lay_out_diagram
 from bloomish.runtime.trace.trace import EventRecord, Rows, RunRecord, Send, TickRecord
 
 SHOWN = ("table", "output", "invariant")

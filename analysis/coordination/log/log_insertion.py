@@ -112,9 +112,9 @@ from bloomish.analysis.coordination.template_instantiation import (
 )
 from bloomish.analysis.coordination.templates import log as templates
 from bloomish.analysis.coordination.templates.common import Nodes
-from bloomish.analysis.findings import PointKind
 from bloomish.analysis.mode_inference import Inference, infer_modes
 from bloomish.analysis.modes import PART
+from bloomish.analysis.order_findings import PointKind
 from bloomish.analysis.result import Point, Report
 from bloomish.analysis.verdicts.judge import report_from_inference
 from bloomish.analysis.verdicts.verdict_evidence import FLAGGED

@@ -21,7 +21,7 @@ from bloomish.analysis.coordination.log.downstream_rules import (
 from bloomish.analysis.coordination.program_editing import role_of, with_role
 from bloomish.analysis.coordination.template_instantiation import insert_rules, instantiate_template
 from bloomish.analysis.coordination.templates import log as templates
-from bloomish.analysis.logic.clauses import PICKING
+from bloomish.analysis.logic.rule_encoding import PICKING
 from bloomish.analysis.mode_inference import Inference
 from bloomish.ir.walk import atoms_of, conjuncts
 from bloomish.notation.cluster import CompiledCluster

@@ -14,7 +14,7 @@ from bloomish.analysis.coordination.message_paths.symbolic_terms import (
     RowTerm,
     single_node_address,
 )
-from bloomish.analysis.logic.clauses import PICKING
+from bloomish.analysis.logic.rule_encoding import PICKING
 from bloomish.analysis.properties.functional_dependencies import (
     DependencyScope,
     FunctionalDependencies,

@@ -21,9 +21,9 @@ from dataclasses import dataclass, field, replace
 from bloomish import ir
 from bloomish.analysis.analysis_graph import BodyAtom, RuleNode
 from bloomish.analysis.coordination.seal.arrival_order_queries import find_arrival_order_query
-from bloomish.analysis.findings import CHOOSING, PointKind
 from bloomish.analysis.mode_inference import Conclusion, Inference
 from bloomish.analysis.modes import CERTAIN, CONST, EVENT, LASTING, NONDET, PART
+from bloomish.analysis.order_findings import CHOOSING, PointKind
 from bloomish.analysis.properties.rule_support import SupportFinder, SupportLeaf
 from bloomish.analysis.result import Point
 

@@ -2,7 +2,7 @@
 
 The result embeds `programs/serving`, and keeps the names of the service's tables.
 
-- `service.py`: `compile_service`, which calls all others.
+- `service_compiler.py`: `compile_service`, which calls all others.
 - `partition_groups.py`: `compile_groups`, the same for a partitioned service.
 - `program_builder.py`: collects the new collections and rules.
 - `protocol_binding.py`: the inputs, what the protocol must know of the service, and snapshots.

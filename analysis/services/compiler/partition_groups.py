@@ -38,7 +38,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     tuple_fields,
     without_keys,
 )
-from bloomish.analysis.services.compiler.service import LOCAL, LOGGED, view_scan_body
+from bloomish.analysis.services.compiler.service_compiler import LOCAL, LOGGED, view_scan_body
 from bloomish.analysis.services.compiler.slow_operations import may_take_long
 from bloomish.analysis.services.compiler.untyped_sets import (
     may_store_untyped_sets,

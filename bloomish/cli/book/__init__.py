@@ -19,8 +19,8 @@ from bloomish.runtime.simulation.story.play_on_processes import play_on_processe
 from bloomish.runtime.simulation.story.story import Story
 from bloomish.runtime.simulation.story.transcript import transcript_lines
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
+from bloomish.runtime.trace.diagram_layout import lay_out_diagram
 from bloomish.runtime.trace.html_page import render_page as trace_page
-from bloomish.runtime.trace.layout import lay_out_diagram
 
 LINES = 40
 """The most lines of a run that are printed."""

@@ -172,7 +172,7 @@ def rules_that_run(source: Compiled) -> Compiled:
     if not is_uncompiled_service(source.program):
         return source
     # Imported late, so that the check of a program does not load the compiler.
-    from bloomish.analysis.services.compiler.service import compile_calls
+    from bloomish.analysis.services.compiler.service_compiler import compile_calls
 
     return compile_calls(source)
 

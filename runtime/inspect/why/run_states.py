@@ -28,7 +28,7 @@ from bloomish.runtime.inspect.why.row_patterns import (
 )
 from bloomish.runtime.inspect.why.state import DerivableState, LostRow, Writer
 from bloomish.runtime.inspect.why.value_parsing import decode_trace_row
-from bloomish.runtime.trace.layout import UP
+from bloomish.runtime.trace.diagram_layout import UP
 from bloomish.runtime.trace.table_changes import ROWS
 from bloomish.runtime.trace.trace import EventRecord, Receive, Record, Rows, TickRecord
 

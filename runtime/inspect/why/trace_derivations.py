@@ -15,7 +15,7 @@ from bloomish.runtime.inspect.why.row_patterns import WORK
 from bloomish.runtime.inspect.why.run_states import TickState
 from bloomish.runtime.inspect.why.state import DerivableState
 from bloomish.runtime.inspect.why.traced_run import TracedRun
-from bloomish.runtime.trace.layout import Diagram, format_cells
+from bloomish.runtime.trace.diagram_layout import Diagram, format_cells
 
 STEPS = 10_000
 """A page gets no more derivations once it has this many steps."""

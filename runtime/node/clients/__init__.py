@@ -3,7 +3,7 @@
 - `requests.py`: dispatches each request, and handles inserts and watches.
 - `client_session.py`: what a node keeps for a client across its connections.
 - `program_description.py`: what a node tells a new client about its program.
-- `replies.py`: packs replies and rows into messages.
+- `reply_packing.py`: packs replies and rows into messages.
 - `pending_questions.py`: matches the rows of outputs with the questions that they answer.
 - `backpressure.py`: limits how many questions of one client a tick takes.
 - `watched_queries.py`: tells a client when the answer of a query may have changed.

@@ -26,7 +26,7 @@ from bloomish.runtime.network.node_status import (
 from bloomish.runtime.node.clients.backup_followers import BackupFollowers
 from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.clients.incremental_reads import RequestError
-from bloomish.runtime.node.clients.replies import UPDATE_MAXIMUM, send_reply
+from bloomish.runtime.node.clients.reply_packing import UPDATE_MAXIMUM, send_reply
 from bloomish.runtime.node.clients.requests import ClientRequests, RequestHost
 from bloomish.runtime.node.replica.learners import INVITE, KEEP
 from bloomish.runtime.node.replica.peer_requests import why_unreachable

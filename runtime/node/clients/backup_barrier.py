@@ -14,7 +14,7 @@ from typing import Protocol
 
 from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.node.clients.incremental_reads import RequestError
-from bloomish.runtime.node.clients.replies import send_reply
+from bloomish.runtime.node.clients.reply_packing import send_reply
 from bloomish.runtime.node.clients.requests import ClientRequests
 from bloomish.runtime.node.clients.store_copies import StoreCopyServer
 from bloomish.runtime.node.safety_checks.disk_handshake import DiskHandshake

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from bloomish.programs.log.interface import CONFIGURATION, Configuration
 from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.network.node_status import BackupStatus
-from bloomish.runtime.node.clients.replies import send_reply
+from bloomish.runtime.node.clients.reply_packing import send_reply
 from bloomish.runtime.node.clients.requests import RequestHost
 from bloomish.runtime.node.replica.log_lookup import log_collections_named
 from bloomish.runtime.node.replica.log_tail import LogChunk

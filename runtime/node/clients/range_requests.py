@@ -33,7 +33,7 @@ from bloomish.runtime.evaluate.selection import LIMIT, Comparison, Selection
 from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.network.framing import MessageKind, pack
 from bloomish.runtime.node.clients.incremental_reads import AT_ONCE, IncrementalReads, RequestError
-from bloomish.runtime.node.clients.replies import Replies
+from bloomish.runtime.node.clients.reply_packing import Replies
 from bloomish.runtime.node.clients.sorted_rows import SortedRows
 
 KEPT = 300.0

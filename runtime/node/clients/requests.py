@@ -47,7 +47,7 @@ from bloomish.runtime.node.clients.incremental_reads import (
 from bloomish.runtime.node.clients.pending_questions import PendingQuestions
 from bloomish.runtime.node.clients.program_description import ProgramDescription
 from bloomish.runtime.node.clients.range_requests import RangeHost, RangeRequests
-from bloomish.runtime.node.clients.replies import (
+from bloomish.runtime.node.clients.reply_packing import (
     Replies,
     packed_rows,
     send_error,

@@ -14,7 +14,7 @@ from zlib import crc32
 
 from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.node.clients.incremental_reads import UNREAD, RequestError
-from bloomish.runtime.node.clients.replies import Replies, send_reply
+from bloomish.runtime.node.clients.reply_packing import Replies, send_reply
 from bloomish.runtime.node.step.lifecycle import Lifecycle
 from bloomish.runtime.node.step.store_maintenance import StoreMaintenance
 from bloomish.runtime.store.errors import StoreError

@@ -7,7 +7,7 @@ the *hosted* node, in the same event loop and behind the same port.
 
 | file | what it does |
 |---|---|
-| `keeper_program.py` | makes the storage program for a role, and reads the role's from it |
+| `storage_program.py` | makes the storage program for a role, and reads the role's from it |
 | `row_encoding.py` | turns rows into the storage node's cells, and back |
 | `replicated_disk.py` | the store of the hosted node, whose commits are commands; no I/O |
 | `fenced_commits.py` | holds back the hosted node's output until the group confirms its term |

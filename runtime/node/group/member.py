@@ -26,7 +26,10 @@ from bloomish.runtime.node.group.initial_store import (
     read_initial_store,
     retire_initial_store,
 )
-from bloomish.runtime.node.group.keeper_program import (
+from bloomish.runtime.node.group.replicated_disk import BEGUN, GroupDisk, tables_for_version
+from bloomish.runtime.node.group.row_encoding import decode_cells
+from bloomish.runtime.node.group.standalone_store import read_member_store
+from bloomish.runtime.node.group.storage_program import (
     ACCEPT,
     CLAIM,
     COMMIT,
@@ -39,9 +42,6 @@ from bloomish.runtime.node.group.keeper_program import (
     hosted_program_text,
     machine_independent_text,
 )
-from bloomish.runtime.node.group.replicated_disk import BEGUN, GroupDisk, tables_for_version
-from bloomish.runtime.node.group.row_encoding import decode_cells
-from bloomish.runtime.node.group.standalone_store import read_member_store
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.node.replica.program_versions import Version

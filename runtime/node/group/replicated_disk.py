@@ -12,8 +12,8 @@ from pathlib import Path
 from bloomish.ir.json import parse_stored_program
 from bloomish.runtime.evaluate.changes import join_changes
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.node.group.keeper_program import LogHead, machine_independent_text
 from bloomish.runtime.node.group.row_encoding import NOTES, Cell, CellWrites, HostedState
+from bloomish.runtime.node.group.storage_program import LogHead, machine_independent_text
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.store.database import PROGRAM
 from bloomish.runtime.store.invariants import require_invariant

@@ -10,9 +10,9 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import parse_stored_program
 from bloomish.lattices.values import Values
 from bloomish.runtime.network.node_directory import role_name
-from bloomish.runtime.node.group.keeper_program import STORED, hosted_program_text
 from bloomish.runtime.node.group.replicated_disk import BEGUN
 from bloomish.runtime.node.group.row_encoding import HostedState, decode_cells
+from bloomish.runtime.node.group.storage_program import STORED, hosted_program_text
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.database import PROGRAM

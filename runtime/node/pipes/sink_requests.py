@@ -22,7 +22,7 @@ from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.network.framing import pack
 from bloomish.runtime.network.node_status import SinkStatus
 from bloomish.runtime.node.clients.incremental_reads import RequestError
-from bloomish.runtime.node.clients.replies import UPDATE_MAXIMUM, send_reply
+from bloomish.runtime.node.clients.reply_packing import UPDATE_MAXIMUM, send_reply
 from bloomish.runtime.node.clients.requests import ClientRequests
 from bloomish.runtime.node.step.core import Core
 from bloomish.runtime.store.invariants import require_invariant

@@ -40,7 +40,7 @@ from bloomish.runtime.network.framing import unpack_value
 from bloomish.runtime.network.node_status import SourceStatus
 from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.clients.incremental_reads import RequestError
-from bloomish.runtime.node.clients.replies import send_reply
+from bloomish.runtime.node.clients.reply_packing import send_reply
 from bloomish.runtime.node.clients.requests import ClientRequests
 from bloomish.runtime.node.status.stream_frontiers import time_text
 from bloomish.runtime.node.step.dropped_rows import Origin

@@ -25,7 +25,7 @@ from bloomish.programs.log.interface import (
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.node.clients.incremental_reads import RequestError
-from bloomish.runtime.node.clients.replies import send_reply
+from bloomish.runtime.node.clients.reply_packing import send_reply
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.replica.file_snapshots import FileSnapshots
 from bloomish.runtime.node.replica.learners import KEEP

@@ -30,7 +30,7 @@ from bloomish.programs.log.interface import FOUNDERS, LOCAL_ORDER
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.program_versions import Version, program_version, saved_version
-from bloomish.runtime.store.format2 import read_format_2
+from bloomish.runtime.store.legacy_format2 import read_format_2
 from bloomish.runtime.store.upgrade import is_format_2, saved_program
 from bloomish.targets.load import load
 from bloomish.targets.roles import target_roles

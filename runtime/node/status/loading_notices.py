@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from bloomish.runtime.network.connection_context import ClientConnection, ConnectionContext
 from bloomish.runtime.network.node_status import LoadingStatus
 from bloomish.runtime.node.clients.incremental_reads import RequestError
-from bloomish.runtime.node.clients.replies import send_reply
+from bloomish.runtime.node.clients.reply_packing import send_reply
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 
 if TYPE_CHECKING:

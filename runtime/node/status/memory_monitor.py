@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from bloomish import ir
 from bloomish.ir.service import SERVING, Written
 from bloomish.runtime.network.connection_context import ClientConnection, ConnectionContext
-from bloomish.runtime.node.clients.replies import send_reply
+from bloomish.runtime.node.clients.reply_packing import send_reply
 from bloomish.runtime.node.replica.admission_control import DIRE_SHORTAGE, SHORTAGE
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.node.status import memory_usage

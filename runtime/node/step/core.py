@@ -62,7 +62,7 @@ from bloomish.runtime.node.replica.log_tail import LogTail
 from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
 from bloomish.runtime.node.replica.repairs import RepairResult, Repairs, agreeing_majority
 from bloomish.runtime.node.replica.snapshots import Snapshots
-from bloomish.runtime.node.replica.stalls import Stalls
+from bloomish.runtime.node.replica.stalled_commands import Stalls
 from bloomish.runtime.node.status.clocks import ClockJumpDetector
 from bloomish.runtime.node.step.dropped_rows import DroppedRows
 from bloomish.runtime.node.step.durable_delivery import (

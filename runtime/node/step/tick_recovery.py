@@ -23,9 +23,9 @@ depend only on the log.  If this does not help, the node suspends the view that 
 (`suspended_views.py`).  If it cannot, it stops.
 
 A log does not skip a command for a fault of this machine, because other replicas may finish it.  It
-stalls instead: see `stalls.py`.  Only a log without rules for stalling skips such a command.  One
-such fault is a tick that exceeds the limit of its size.  For that fault, the node rejects all
-arrived rows without a search, because each try would take seconds.
+stalls instead: see `stalled_commands.py`.  Only a log without rules for stalling skips such a
+command.  One such fault is a tick that exceeds the limit of its size.  For that fault, the node
+rejects all arrived rows without a search, because each try would take seconds.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ from bloomish.runtime.evaluate.evaluator import (
     Tick,
     TickFailed,
 )
-from bloomish.runtime.node.replica.stalls import Stalls
+from bloomish.runtime.node.replica.stalled_commands import Stalls
 
 MOST_SEARCHES = 64
 """How many rows of a collection, or commands of a log, are found one by one in a tick."""

@@ -29,7 +29,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile, absolute_target
 from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.network.tls import Credentials
-from bloomish.runtime.node.group.keeper_program import LOG
+from bloomish.runtime.node.group.storage_program import LOG
 from bloomish.runtime.node.plan_validation import load_validated_target
 from bloomish.runtime.node.replica.log_lookup import log_prefixes
 from bloomish.runtime.node.status.group_status import hosted_nodes, primary_by_node

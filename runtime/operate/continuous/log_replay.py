@@ -32,7 +32,7 @@ from bloomish.runtime.node.replica.log_rule_builder import INT, LogRuleBuilder, 
 from bloomish.runtime.node.replica.log_tail import ENTRIES, GIVEN_UP, backed_up_log
 from bloomish.runtime.node.replica.program_versions import Version, saved_version
 from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
-from bloomish.runtime.node.replica.stalls import Stalls
+from bloomish.runtime.node.replica.stalled_commands import Stalls
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 from bloomish.runtime.node.step.tick_recovery import (

@@ -17,7 +17,7 @@ from pathlib import Path
 from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.group.keeper_program import expand_groups
+from bloomish.runtime.node.group.storage_program import expand_groups
 from bloomish.runtime.node.replica.log_lookup import log_prefixes
 from bloomish.runtime.operate.backup import BackupReplicas
 from bloomish.runtime.operate.export.auxiliary_pods import (

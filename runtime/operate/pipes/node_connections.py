@@ -11,7 +11,7 @@ from bloomish.ir.errors import BloomishError, Message
 from bloomish.runtime.client.client import NodeUnavailable, RemoteNode, connect
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
-from bloomish.runtime.node.group.keeper_program import PROGRAM as HOSTED_PROGRAM
+from bloomish.runtime.node.group.storage_program import PROGRAM as HOSTED_PROGRAM
 
 T = TypeVar("T")
 Say = Callable[[str], None]

@@ -18,7 +18,7 @@ from bloomish.lattices.composed_types import expand_named_lattice
 from bloomish.lattices.records import wrap_with_record_conversion
 from bloomish.lattices.values import Values
 from bloomish.notation.claims import CompiledClaims
-from bloomish.notation.guidance import ContractedFunction
+from bloomish.notation.prover_hints import ContractedFunction
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
 

@@ -17,7 +17,7 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.analysis.coordination.commit.proposed_lines import why_together_is_refused
 from bloomish.analysis.coordination.declared_intent import assume_line_text, source_name_of
-from bloomish.analysis.findings import CHOOSING, PointKind
+from bloomish.analysis.order_findings import CHOOSING, PointKind
 from bloomish.analysis.result import (
     HARMS,
     Counterexample,

@@ -11,9 +11,9 @@ from itertools import combinations, pairwise
 from typing import Literal, NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.findings import CHOOSING, PointKind
 from bloomish.analysis.inference_rules.body import STAMPED
 from bloomish.analysis.inference_rules.head import LAST_WINS, REJECTING
+from bloomish.analysis.order_findings import CHOOSING, PointKind
 from bloomish.analysis.result import Point, RunDescription
 from bloomish.ir.order import Key, order_key
 from bloomish.ir.text import row_text

@@ -15,7 +15,7 @@ from functools import cache, cached_property, partial
 from itertools import chain, islice
 
 from bloomish import ir
-from bloomish.analysis.findings import PointKind
+from bloomish.analysis.order_findings import PointKind
 from bloomish.analysis.result import Point, RunDescription, Verdict
 from bloomish.ir.order import order_key
 from bloomish.ir.walk import atoms_of, mentions

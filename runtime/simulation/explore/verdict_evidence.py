@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from bloomish.analysis.findings import PointKind
+from bloomish.analysis.order_findings import PointKind
 from bloomish.analysis.result import Report, Verdict
 from bloomish.runtime.simulation.explore.counterexamples import (
     CounterexampleSearchResult,

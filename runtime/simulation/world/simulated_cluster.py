@@ -18,7 +18,7 @@ from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
-from bloomish.runtime.node.group.keeper_program import require_replicable
+from bloomish.runtime.node.group.storage_program import require_replicable
 from bloomish.runtime.node.replica.sender_sessions import add_session_inputs
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 from bloomish.runtime.node.step.suspended_views import SuspendedViews

@@ -17,7 +17,9 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.memoization import once_per_key
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.node.group.keeper_program import (
+from bloomish.runtime.node.group.replicated_disk import GroupDisk
+from bloomish.runtime.node.group.row_encoding import GONE, decode_cells
+from bloomish.runtime.node.group.storage_program import (
     CLAIM,
     COMMIT,
     ROLE,
@@ -26,8 +28,6 @@ from bloomish.runtime.node.group.keeper_program import (
     LogHead,
     storage_program_for,
 )
-from bloomish.runtime.node.group.replicated_disk import GroupDisk
-from bloomish.runtime.node.group.row_encoding import GONE, decode_cells
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.step.core import Writes
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, LinkFault

@@ -10,7 +10,7 @@ import pytest
 from bloomish import coordinate
 from bloomish.analysis.checking import load_for_analysis
 from bloomish.analysis.coordination.plan import InsertionRefusal
-from bloomish.analysis.findings import OrderFinding, RetractionOrigin
+from bloomish.analysis.order_findings import OrderFinding, RetractionOrigin
 from bloomish.analysis.result import Fix
 from bloomish.ir.service import is_uncompiled_service
 from tests.analysis.coordination.sample import sampled

@@ -23,7 +23,7 @@ from bloomish import (
 )
 from bloomish.analysis.checking import load_for_analysis
 from bloomish.analysis.fixes.assumption_fixes import ONLY_A_PROMISE
-from bloomish.analysis.fixes.edits import apply_edits
+from bloomish.analysis.fixes.edit_application import apply_edits
 from bloomish.analysis.result import Fix
 from bloomish.ir.externals import Externals
 from bloomish.notation.elaborate import Compiled

@@ -35,8 +35,8 @@ from bloomish.analysis.induction.transitions import (
     infer_sorts,
     step_kinds,
 )
-from bloomish.analysis.logic.formulas import FALSE, Term
 from bloomish.analysis.logic.induction_solver import check_satisfiability
+from bloomish.analysis.logic.smt_formulas import FALSE, Term
 from bloomish.checks.passes import check
 from bloomish.checks.recoverable_tables import regained_tables
 from bloomish.ir.text import rule_text

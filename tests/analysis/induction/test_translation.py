@@ -20,12 +20,13 @@ from bloomish.analysis.induction.counterexamples import CounterexampleSearch
 from bloomish.analysis.induction.expressions import ExpressionTranslator
 from bloomish.analysis.induction.opaque_values import OpaqueValues
 from bloomish.analysis.induction.quantifiers import universal_formula
-from bloomish.analysis.induction.relations import RelationFactory, SymbolicRows
 from bloomish.analysis.induction.result import CounterexampleCandidate, StepKind
 from bloomish.analysis.induction.sort_inference import NODE
+from bloomish.analysis.induction.symbolic_relations import RelationFactory, SymbolicRows
 from bloomish.analysis.induction.transitions import Transition, infer_sorts
-from bloomish.analysis.induction.values import ValueOperations
-from bloomish.analysis.logic.formulas import (
+from bloomish.analysis.induction.value_terms import ValueOperations
+from bloomish.analysis.logic.induction_solver import check_satisfiability
+from bloomish.analysis.logic.smt_formulas import (
     FALSE,
     TRUE,
     Term,
@@ -36,7 +37,6 @@ from bloomish.analysis.logic.formulas import (
     numeral,
     or_,
 )
-from bloomish.analysis.logic.induction_solver import check_satisfiability
 from bloomish.runtime.evaluate.evaluator import RowRefused
 from bloomish.runtime.simulation.claims.observing_evaluator import ObservingEvaluator
 from bloomish.runtime.simulation.claims.prover_replay import replay_candidate

@@ -41,8 +41,8 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.checking import analyse, load_for_analysis, make_judge
-from bloomish.analysis.findings import PointKind
 from bloomish.analysis.inference_rules import REFINEMENTS, TRANSFER
+from bloomish.analysis.order_findings import PointKind
 from bloomish.analysis.result import Report
 from bloomish.readers.dedalus import read_dedalus_text
 from tests.analysis.inferred import inferred

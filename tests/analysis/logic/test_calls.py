@@ -13,8 +13,8 @@ from dataclasses import replace
 import pytest
 
 from bloomish.analysis.logic import integer_encoding
-from bloomish.analysis.logic.clauses import RuleEncoder, plain_column_indices
-from bloomish.analysis.logic.formulas import (
+from bloomish.analysis.logic.rule_encoding import RuleEncoder, plain_column_indices
+from bloomish.analysis.logic.smt_formulas import (
     FALSE,
     TRUE,
     and_,
@@ -26,7 +26,7 @@ from bloomish.analysis.logic.formulas import (
     or_,
 )
 from bloomish.analysis.logic.solver import solve
-from bloomish.analysis.logic.values import (
+from bloomish.analysis.logic.value_encoding import (
     SymbolicValue,
     UnsupportedRule,
     has_order_preserving_encoding,

@@ -11,11 +11,11 @@ from functools import cache
 import pytest
 
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.logic.clauses import RuleEncoder
-from bloomish.analysis.logic.expressions import MatchScope
-from bloomish.analysis.logic.formulas import FALSE, and_, equal, forall
+from bloomish.analysis.logic.expression_encoding import MatchScope
+from bloomish.analysis.logic.rule_encoding import RuleEncoder
+from bloomish.analysis.logic.smt_formulas import FALSE, and_, equal, forall
 from bloomish.analysis.logic.solver import solve
-from bloomish.analysis.logic.values import UnsupportedRule, ValueEncoder
+from bloomish.analysis.logic.value_encoding import UnsupportedRule, ValueEncoder
 from bloomish.analysis.proofs import row_origins, search_heuristics, tick_encoding
 from bloomish.analysis.proofs.normal_form import slice_of
 from bloomish.analysis.proofs.pattern_rewrites import RewrittenNormalForm

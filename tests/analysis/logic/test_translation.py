@@ -30,14 +30,14 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.logic import solver
-from bloomish.analysis.logic.clauses import EvaluationContext, plain_column_indices
-from bloomish.analysis.logic.formulas import TRUE, Theory, and_, compare, equal, numeral
-from bloomish.analysis.logic.formulas import not_ as no
 from bloomish.analysis.logic.integer_encoding import IntegerEncoder
-from bloomish.analysis.logic.models import find_model
+from bloomish.analysis.logic.rule_encoding import EvaluationContext, plain_column_indices
 from bloomish.analysis.logic.rule_failures import failure_formula
+from bloomish.analysis.logic.smt_formulas import TRUE, Theory, and_, compare, equal, numeral
+from bloomish.analysis.logic.smt_formulas import not_ as no
 from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.logic.solver_cache_file import AnswerFile
+from bloomish.analysis.logic.solver_models import find_model
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator

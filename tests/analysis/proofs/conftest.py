@@ -1,6 +1,6 @@
 import pytest
 
-from bloomish.analysis.logic.formulas import FALSE, TRUE
+from bloomish.analysis.logic.smt_formulas import FALSE, TRUE
 from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.proofs import kernel
 

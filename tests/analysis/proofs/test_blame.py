@@ -3,10 +3,10 @@
 from bloomish import check as with_runs
 from bloomish.analysis import check
 from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.findings import PointKind
 from bloomish.analysis.inference_rules.rule_context import ProvedProperties
 from bloomish.analysis.mode_inference import infer_modes
 from bloomish.analysis.modes import EVENT
+from bloomish.analysis.order_findings import PointKind
 from bloomish.analysis.report import sarif
 from bloomish.analysis.report.text import render
 from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence

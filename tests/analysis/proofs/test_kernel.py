@@ -8,7 +8,7 @@ import pytest
 
 from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.logic import solver_watchdog
-from bloomish.analysis.logic.values import UnsupportedRule
+from bloomish.analysis.logic.value_encoding import UnsupportedRule
 from bloomish.analysis.proofs import verdict_steps
 from bloomish.analysis.proofs.kernel import Fact, derive
 from bloomish.analysis.proofs.prover import Prover

@@ -7,9 +7,9 @@ import pytest
 
 from bloomish import compile, ir
 from bloomish.analysis import check
-from bloomish.analysis.logic.clauses import RuleEncoder
-from bloomish.analysis.logic.expressions import MatchScope
-from bloomish.analysis.logic.formulas import FALSE, TRUE
+from bloomish.analysis.logic.expression_encoding import MatchScope
+from bloomish.analysis.logic.rule_encoding import RuleEncoder
+from bloomish.analysis.logic.smt_formulas import FALSE, TRUE
 from bloomish.analysis.proofs import (
     quiescence_steps,
     row_origins,

@@ -22,7 +22,7 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.report.service_report import render_text
-from bloomish.analysis.services.compiler.service import compile_service
+from bloomish.analysis.services.compiler.service_compiler import compile_service
 from bloomish.analysis.services.plan import plan_service
 from bloomish.cli.main import run as command
 from bloomish.cli.status import status

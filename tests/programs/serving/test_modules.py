@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from bloomish import Program, compile, ir
-from bloomish.analysis.services.compiler.service import compile_service
+from bloomish.analysis.services.compiler.service_compiler import compile_service
 from bloomish.checks.recoverable_tables import regained_tables
 from bloomish.ir.service import FEATURE_TABLES, Written
 from bloomish.ir.walk import atoms_of, mentions

@@ -20,8 +20,8 @@ from bloomish.runtime.simulation.world.fault_schedule import SECOND, NodeFault, 
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
 from bloomish.runtime.simulation.world.trace_recorder import TraceRecorder
 from bloomish.runtime.simulation.world.world import World
+from bloomish.runtime.trace.diagram_layout import lay_out_diagram
 from bloomish.runtime.trace.html_page import render_page
-from bloomish.runtime.trace.layout import lay_out_diagram
 from bloomish.runtime.trace.table_changes import ROWS, TableChanges, generated_collections
 from bloomish.runtime.trace.trace import (
     EventRecord,

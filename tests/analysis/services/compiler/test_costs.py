@@ -5,7 +5,7 @@ from decimal import Decimal
 import pytest
 
 from bloomish import compile
-from bloomish.analysis.services.compiler.service import compile_calls, compile_service
+from bloomish.analysis.services.compiler.service_compiler import compile_calls, compile_service
 from bloomish.programs.services.bank import Bank
 from bloomish.programs.services.hotel import Hotel
 from bloomish.programs.services.tracker import Tracker

@@ -5,7 +5,7 @@ import random
 import pytest
 
 from bloomish import Cluster, RequestFailed, compile, simulate
-from bloomish.analysis.services.compiler.service import compile_service
+from bloomish.analysis.services.compiler.service_compiler import compile_service
 from bloomish.ir.service import Written
 from bloomish.ir.walk import atoms_of
 from bloomish.programs.services.hotel import Hotel

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from bloomish import compile
-from bloomish.analysis.services.compiler.service import compile_service
+from bloomish.analysis.services.compiler.service_compiler import compile_service
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import from_json, to_json
 from bloomish.runtime.evaluate.plan.planner import plan_program

@@ -163,7 +163,7 @@ def test_first_rows_are_those_of_a_full_sort(desk):
 
 def test_first_and_due_read_an_ordered_index():
     from bloomish import compile
-    from bloomish.analysis.services.compiler.service import compile_service
+    from bloomish.analysis.services.compiler.service_compiler import compile_service
 
     made = compile_service(compile(program.Desk), {"note"})
     orders = {

@@ -8,7 +8,7 @@ import pytest
 
 from bloomish import Lattice, Program, SetUnion, input, invariant, output, table, variables
 from bloomish.runtime.network.framing import MessageKind
-from bloomish.runtime.node.clients import replies
+from bloomish.runtime.node.clients import reply_packing
 from bloomish.runtime.node.step import core
 from tests.runtime.node.clients.test_requests import Caller, Versions, made, started
 from tests.runtime.node.desk import Desk
@@ -101,7 +101,7 @@ async def test_a_question_that_does_not_fit_gets_one_answer() -> None:
 async def test_a_row_that_is_longer_than_a_message_should_be_comes_alone(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(replies, "UPDATE_MAXIMUM", 1)
+    monkeypatch.setattr(reply_packing, "UPDATE_MAXIMUM", 1)
     node = started(Desk)
     caller = Caller(node)
     caller.ask(1, "contents", "next")

@@ -16,10 +16,10 @@ import pytest
 
 from benchmarks.embedded import free_ports
 from bloomish import Program, compile, connect, input, output, table, variables
-from bloomish.analysis.services.compiler.service import compile_service
+from bloomish.analysis.services.compiler.service_compiler import compile_service
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.network.framing import MessageKind, add_length_prefix, hello_message, pack
-from bloomish.runtime.node.clients import replies, requests, watched_queries
+from bloomish.runtime.node.clients import reply_packing, requests, watched_queries
 from bloomish.runtime.node.clients.backpressure import LOOK, Quota
 from tests.runtime.node.clients.test_requests import Caller, started, ticks
 from tests.runtime.node.support import in_virtual_time
@@ -222,7 +222,7 @@ async def test_watches_are_bounded(monkeypatch):
 
 @in_virtual_time
 async def test_no_long_answer_begins_while_its_client_has_much_to_read(monkeypatch):
-    monkeypatch.setattr(replies, "WORKING", 5)
+    monkeypatch.setattr(reply_packing, "WORKING", 5)
     node = started(Gate)
     caller = Caller(node)
     for number in range(5):

@@ -26,7 +26,7 @@ from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.framing import MessageKind, pack, unpack_message
 from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
-from bloomish.runtime.node.clients import admin_requests, client_session, replies
+from bloomish.runtime.node.clients import admin_requests, client_session, reply_packing
 from bloomish.runtime.node.clients import requests as clients
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.step.durable_delivery import TABLES
@@ -343,7 +343,7 @@ async def test_a_node_forgets_old_answers_that_nobody_confirms(monkeypatch) -> N
 async def test_contents_wait_while_clients_have_much_to_read(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(replies, "CHUNK", 1)
+    monkeypatch.setattr(reply_packing, "CHUNK", 1)
     node = started(Failing)
     reader, other = Caller(node), Caller(node)
     reader.ask(1, "insert", "note", ((1, "x" * 100), (2, "x" * 100)))

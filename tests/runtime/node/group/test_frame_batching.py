@@ -5,7 +5,7 @@ import pytest
 from bloomish.programs.protocols.keeper import Keeper
 from bloomish.runtime.network.framing import frame_of_rows, pack
 from bloomish.runtime.node.group.frame_batching import BUSY, LONG, FrameBatcher
-from bloomish.runtime.node.group.keeper_program import ACCEPT, DECIDE, SUSPECT
+from bloomish.runtime.node.group.storage_program import ACCEPT, DECIDE, SUSPECT
 
 
 def frame(channel, value=0):

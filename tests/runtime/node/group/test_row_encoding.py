@@ -13,8 +13,8 @@ from bloomish.ir.externals import Externals
 from bloomish.runtime.evaluate.changes import join_changes, pack_changes
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.node.group import row_encoding
-from bloomish.runtime.node.group.keeper_program import LogHead, machine_independent_text
 from bloomish.runtime.node.group.replicated_disk import GroupDisk
+from bloomish.runtime.node.group.storage_program import LogHead, machine_independent_text
 from bloomish.runtime.node.replica.program_versions import Version
 
 title, text = variables("title text")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from bloomish.programs.log.interface import GIVE_UP
-from bloomish.runtime.node.replica import stalls
+from bloomish.runtime.node.replica import stalled_commands
 from tests.operations.machines import Software
 from tests.operations.runs import Run
 from tests.operations.workloads import HERE, Workload, Write, _version
@@ -13,8 +13,8 @@ from tests.operations.workloads import HERE, Workload, Write, _version
 
 @pytest.mark.slow
 def test_the_operator_gives_up_a_join_that_hangs(monkeypatch) -> None:
-    monkeypatch.setattr(stalls, "FIRST_TRY", 0.1)
-    monkeypatch.setattr(stalls, "BEAT_SECONDS", 0.0001)  # no pause ends
+    monkeypatch.setattr(stalled_commands, "FIRST_TRY", 0.1)
+    monkeypatch.setattr(stalled_commands, "BEAT_SECONDS", 0.0001)  # no pause ends
     write = Write("take", lambda word: (word, word), "lengths", 0)
     workload = Workload(_version(f"{HERE}/endless.py", True), (write,))
     run = Run(workload, Software(workload.version), seed=1)

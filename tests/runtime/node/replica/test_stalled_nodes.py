@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from bloomish import connect
-from bloomish.runtime.node.replica import stalls
+from bloomish.runtime.node.replica import stalled_commands
 from tests.operations import troubles
 from tests.operations.test_commands import Site, quiet_log
 from tests.runtime.node.status.test_health import A, B, C
@@ -30,7 +30,7 @@ async def give_up(site: Site, word: str) -> None:
 
 @async_test
 async def test_a_log_goes_on_after_commands_that_fail_or_hang(tmp_path, capsys, monkeypatch):
-    monkeypatch.setattr(stalls, "FIRST_TRY", 0.1)
+    monkeypatch.setattr(stalled_commands, "FIRST_TRY", 0.1)
     site = Site(tmp_path, capsys, "endless.py")
     async with site.stack:
         await site.start(A, B, C)
@@ -38,7 +38,7 @@ async def test_a_log_goes_on_after_commands_that_fail_or_hang(tmp_path, capsys, 
         await site.nodes[B].insert("take", [("1", f"read {tmp_path}/missing")])
         await site.nodes[B].decided()
         assert await site.take(B, "after an OSError") == 2
-        monkeypatch.setattr(stalls, "BEAT_SECONDS", 0.0001)  # no pause ends from here on
+        monkeypatch.setattr(stalled_commands, "BEAT_SECONDS", 0.0001)  # no pause ends from here on
         await site.nodes[C].insert("take", [("2", "spin inf")])
         await give_up(site, "spin inf")
         assert await site.take(C, "after a hang") == 3

@@ -6,7 +6,7 @@ from bloomish import Program
 from bloomish.analysis.load import load_target
 from bloomish.deprecated import stored_path
 from bloomish.programs.protocols import streams
-from bloomish.runtime.node.safety_checks.requirements import (
+from bloomish.runtime.node.safety_checks.disk_requirements import (
     REMEMBERING,
     depends_on_own_disk,
     fixed_rosters,

@@ -11,7 +11,7 @@ from bloomish.runtime.client.client import NodeUnavailable, RequestFailed, RowsR
 from bloomish.runtime.network.connection_context import ConnectionLimits
 from bloomish.runtime.network.framing import MalformedMessage, MessageKind
 from bloomish.runtime.network.node_directory import host_port_text
-from bloomish.runtime.node.clients import replies
+from bloomish.runtime.node.clients import reply_packing
 from bloomish.runtime.node.step import frame_sender
 from bloomish.runtime.store.errors import StoreError
 from tests.runtime.network.test_bounds import running
@@ -252,8 +252,8 @@ async def test_decided_is_answered_when_all_earlier_commands_are_in_the_log(
 
 @async_test
 async def test_long_contents_come_in_pieces(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(replies, "CHUNK", 5)
-    monkeypatch.setattr(replies, "UPDATE_MAXIMUM", 60)
+    monkeypatch.setattr(reply_packing, "CHUNK", 5)
+    monkeypatch.setattr(reply_packing, "UPDATE_MAXIMUM", 60)
     node = started(Desk)
     caller = Caller(node)
     books = [f"book {number:02}" for number in range(12)]

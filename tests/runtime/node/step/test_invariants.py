@@ -12,9 +12,9 @@ from bloomish.runtime.client.service.change_feed import _FeedPosition, _FeedRang
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.network.counters import Counters
 from bloomish.runtime.network.framing import MessageKind, pack
-from bloomish.runtime.node.group.keeper_program import LogHead
 from bloomish.runtime.node.group.replicated_disk import GroupDisk
 from bloomish.runtime.node.group.row_encoding import decode_cells
+from bloomish.runtime.node.group.storage_program import LogHead
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.status.latencies import Histogram
 from bloomish.runtime.node.step import durable_delivery

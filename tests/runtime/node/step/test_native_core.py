@@ -29,7 +29,7 @@ from bloomish.runtime.network.framing import (
 )
 from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.clients.pending_questions import PendingQuestions
-from bloomish.runtime.node.clients.replies import packed_rows, update_message
+from bloomish.runtime.node.clients.reply_packing import packed_rows, update_message
 from bloomish.runtime.node.replica.sender_sessions import insert_start_rows
 from bloomish.runtime.node.status.latencies import Latencies
 from bloomish.runtime.node.status.traffic_counters import TrafficCounters

@@ -18,7 +18,7 @@ import pytest
 
 from bloomish import connect
 from bloomish.cli.main import run
-from bloomish.runtime.trace.layout import lay_out_diagram
+from bloomish.runtime.trace.diagram_layout import lay_out_diagram
 from bloomish.runtime.trace.trace import read
 from tests.runtime.node.support import HERE, WEATHER, async_test, until
 

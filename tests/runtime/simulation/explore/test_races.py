@@ -33,7 +33,7 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.checking import load_for_analysis
-from bloomish.analysis.fixes.edits import apply_edits
+from bloomish.analysis.fixes.edit_application import apply_edits
 from bloomish.analysis.report.text import render
 from bloomish.cli.main import run
 from bloomish.runtime.simulation.explore import races

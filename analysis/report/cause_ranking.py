@@ -7,7 +7,7 @@ from collections.abc import Container, Iterable
 from dataclasses import dataclass, replace
 
 from bloomish import ir
-from bloomish.analysis.findings import PointKind
+from bloomish.analysis.order_findings import PointKind
 from bloomish.analysis.result import Counterexample, Harm, HarmKind, Point, Report, Verdict
 from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
 from bloomish.ir.errors import location_text, pluralize

@@ -20,7 +20,7 @@ from bloomish.analysis.induction.quantifiers import (
 )
 from bloomish.analysis.induction.result import TranslationGap
 from bloomish.analysis.induction.sort_inference import NODE, InferredSorts
-from bloomish.analysis.logic.formulas import (
+from bloomish.analysis.logic.smt_formulas import (
     FALSE,
     TRUE,
     Function,

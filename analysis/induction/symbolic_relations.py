@@ -19,8 +19,8 @@ from bloomish.analysis.induction.sort_inference import (
     Shape,
     flatten_sorts,
 )
-from bloomish.analysis.induction.theory import StepTheory, TupleSet, positive_use
-from bloomish.analysis.induction.values import (
+from bloomish.analysis.induction.step_theory import StepTheory, TupleSet, positive_use
+from bloomish.analysis.induction.value_terms import (
     MapLiteral,
     SetLiteral,
     SymbolicSet,
@@ -31,7 +31,7 @@ from bloomish.analysis.induction.values import (
     flatten_terms,
     nest_terms,
 )
-from bloomish.analysis.logic.formulas import (
+from bloomish.analysis.logic.smt_formulas import (
     Function,
     Term,
     all_equal,

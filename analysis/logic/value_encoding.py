@@ -20,7 +20,7 @@ from math import isfinite
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.logic.formulas import (
+from bloomish.analysis.logic.smt_formulas import (
     FALSE,
     TRUE,
     Sort,

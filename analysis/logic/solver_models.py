@@ -7,7 +7,7 @@ from decimal import Decimal
 from fractions import Fraction
 from typing import Any
 
-from bloomish.analysis.logic.formulas import Term, Theory, apply_symbol
+from bloomish.analysis.logic.smt_formulas import Term, Theory, apply_symbol
 from bloomish.analysis.logic.solver import run_z3, solve
 from bloomish.ir.scalars import BY_NAME, EXACT
 

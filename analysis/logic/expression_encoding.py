@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import assert_never
 
 from bloomish import ir
-from bloomish.analysis.logic.formulas import (
+from bloomish.analysis.logic.smt_formulas import (
     FALSE,
     TRUE,
     Term,
@@ -23,7 +23,7 @@ from bloomish.analysis.logic.formulas import (
     numeral,
     or_,
 )
-from bloomish.analysis.logic.values import (
+from bloomish.analysis.logic.value_encoding import (
     SymbolicValue,
     UnsupportedRule,
     ValueEncoder,

@@ -18,8 +18,8 @@ from bloomish.analysis.induction.sort_inference import (
     Untranslatable,
     flatten_sorts,
 )
-from bloomish.analysis.induction.theory import StepTheory, positive_use
-from bloomish.analysis.logic.formulas import (
+from bloomish.analysis.induction.step_theory import StepTheory, positive_use
+from bloomish.analysis.logic.smt_formulas import (
     FALSE,
     TRUE,
     Sort,

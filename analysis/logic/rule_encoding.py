@@ -12,8 +12,8 @@ from functools import cache, partial
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.logic.expressions import MatchScope
-from bloomish.analysis.logic.formulas import (
+from bloomish.analysis.logic.expression_encoding import MatchScope
+from bloomish.analysis.logic.smt_formulas import (
     FALSE,
     TRUE,
     Function,
@@ -32,7 +32,7 @@ from bloomish.analysis.logic.formulas import (
     numeral,
     or_,
 )
-from bloomish.analysis.logic.values import (
+from bloomish.analysis.logic.value_encoding import (
     SymbolicValue,
     UnsupportedRule,
     ValueEncoder,
