@@ -2,6 +2,7 @@
 
 A key may be at only some nodes of a role.  A node holds the key if a message has changed the key
 there, or if a message that has changed the key at another node was sent to this node, too.
+Rows in which each node names itself are not compared.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from itertools import combinations
 from bloomish import ir
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.coordinated.judge.observations import Deviation, format_rows
-from bloomish.runtime.simulation.coordinated.judge.row_tags import TaggedRun
+from bloomish.runtime.simulation.coordinated.judge.row_tags import TaggedRun, names_node
 from bloomish.runtime.simulation.coordinated.judge.serial_run import SerialNode, Step
 
 
@@ -87,8 +88,10 @@ def _differing_keys(
         for holder in (node, other)
     )
     for key in mine | theirs:
-        if mine.get(key) != theirs.get(key):
-            yield key, (mine.get(key, []), theirs.get(key, []))
+        rows = mine.get(key, []), theirs.get(key, [])
+        is_signed = names_node(tuple(rows[0]), node.name) and names_node(tuple(rows[1]), other.name)
+        if rows[0] != rows[1] and not is_signed:
+            yield key, rows
 
 
 def _writes_by_key(node: SerialNode, table: ir.Collection) -> dict[Row, list[Step]]:

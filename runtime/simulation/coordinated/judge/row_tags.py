@@ -159,7 +159,7 @@ class TaggedRun:
         repeated = {message for message in sent if message.wire in wires}
         if self.intent.may_have_log(node.role):
             plain = (message for message in sent if not node.rules.sources[message.wire].durable)
-            repeated.update(message for message in plain if _contains(message.values, node.name))
+            repeated.update(message for message in plain if names_node(message.values, node.name))
         return repeated
 
     def _is_repeated(self, message: Message) -> bool:
@@ -205,7 +205,8 @@ def _has_effect(step: Step) -> bool:
     return bool(step.changed or step.effect.sent or step.effect.shown)
 
 
-def _contains(value: object, address: str) -> bool:
+def names_node(value: object, address: str) -> bool:
+    """Return whether a node's address occurs in a value."""
     if isinstance(value, tuple):
-        return any(_contains(item, address) for item in value)
+        return any(names_node(item, address) for item in value)
     return value == address

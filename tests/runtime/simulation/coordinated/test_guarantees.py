@@ -135,6 +135,11 @@ def test_the_judge_says_what_it_cannot_judge():
     assert text.startswith("the single rows of lots at server")
 
 
+def test_copies_may_differ_where_each_names_itself():
+    signed = "signed = table(k=Key(int), by=Address); signed(k, here) <+- a(_, k, _)"
+    assert not objection(BOARDS.format(signed))
+
+
 def test_the_judge_shares_no_code_with_the_planner():
     for path in Path(judge.__file__).parent.glob("*.py"):
         imported = re.findall(r"(?m)^\s*from (bloomish\.\S+)", path.read_text())
