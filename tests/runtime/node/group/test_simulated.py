@@ -64,7 +64,7 @@ def failovers(monkeypatch):
 def test_the_judge_has_no_objection_to_generated_programs_in_groups(failovers):
     kinds = set()
     for seed in range(30):
-        found = outcome(seed, in_groups)
+        found = outcome(seed, in_groups, basic=True)
         assert not found.violations, seed
         kinds.add(found.kind)
         if "passed" in kinds and sum(any(rows.values()) for rows in failovers) >= 2:
@@ -74,4 +74,4 @@ def test_the_judge_has_no_objection_to_generated_programs_in_groups(failovers):
 
 @pytest.mark.campaign
 def test_nor_to_many_new_ones(many_seeds):
-    assert [seed for seed in many_seeds if outcome(seed, in_groups).violations] == []
+    assert [seed for seed in many_seeds if outcome(seed, in_groups, basic=True).violations] == []
