@@ -234,7 +234,7 @@ def _print_report(report: dict[str, Any], tried: Coverage) -> None:
     print_lines([f"not judged: {text}" for text in report["not_judged"]], "  ")
     if report["not_quiet"]:
         runs = pluralize(len(report["not_quiet"]), "run")
-        click.echo(f"  {runs} not at rest after the last tick")
+        click.echo(f"  {runs} not quiescent after the last tick")
         print_lines(busy_rule_lines(report["busy_rules"]))
     if report["undecided"]:
         runs = pluralize(len(report["undecided"]), "run")

@@ -1,6 +1,6 @@
-"""Which rules keep a program busy?  For runs that never come to rest.
+"""Which rules keep a program busy?  For runs that never become quiescent.
 
-A collection is restless if its rows still change.  The rules to blame are the sources of that
+A collection is busy if its rows still change.  The rules to blame are the sources of that
 change: they form a cycle, or a timer drives them.  Rules that only pass the change on are not
 blamed.
 """

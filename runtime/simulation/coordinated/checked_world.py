@@ -37,7 +37,7 @@ DELIVERY_TIMEOUT = 20 * SECOND
 SHOWN = 3
 """How many broken guarantees a run reports.  The later ones often follow from the first."""
 MOST_TICKS = 40_000
-"""A run that needs more ticks than this within DELIVERY_TIMEOUT is not judged at rest."""
+"""A run that needs more ticks than this within DELIVERY_TIMEOUT is not judged at quiescence."""
 
 
 @dataclass
@@ -149,7 +149,7 @@ class JudgedWorld(ServiceWorld):
         self.violations += found
         self.record_violations(found)
 
-    # ------------------------------------------------------------------ at rest
+    # ------------------------------------------------------------------ at quiescence
 
     def fired_original_rules(self) -> frozenset[tuple[str, str]]:
         """Return the original rules that have derived something, each with its program's name."""

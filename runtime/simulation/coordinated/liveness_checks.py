@@ -1,4 +1,4 @@
-"""Does a node wait for others without need, and does a run come to rest if the original does?
+"""Does a node wait for others without need, and does a run become quiescent if the original does?
 
 Both checks run the original cluster beside the coordinated one, with the same inputs.
 
@@ -24,11 +24,11 @@ END = 8 * SECOND
 ROWS = 4
 """How many rows each input gets before the crash, and again after it."""
 GLANCE = SECOND // 8
-"""For how long a run is first watched for rest."""
+"""For how long a run is first watched for quiescence."""
 LOOK = 3 * SECOND
-"""For how long a run is watched for rest if it seems restless."""
+"""For how long a run is watched for quiescence if it stays busy."""
 SPINNING = 1_000
-"""A node that takes more ticks than this in each second is not at rest.  Heartbeats take fewer."""
+"""A node that takes more ticks than this per second is not quiescent.  Heartbeats take fewer."""
 
 State = dict[tuple[str, str], object]
 """The user's tables and outputs, by node and name."""
@@ -105,7 +105,7 @@ def _changed_collections(
 def check_quiescence(
     world: World, original: OriginalCluster, inserts: Sequence[Insert]
 ) -> list[Deviation]:
-    """Return an objection if a healed run does not come to rest, although the original does."""
+    """Return an objection if a healed run does not become quiescent, although the original does."""
     if not (
         _ongoing_activity(world, original, GLANCE) and _ongoing_activity(world, original, LOOK)
     ):

@@ -1,4 +1,4 @@
-"""Checks that the nodes of a role are equal at rest, wherever a verdict promises that."""
+"""Checks that the nodes of a role are equal at quiescence, wherever a verdict promises that."""
 
 from __future__ import annotations
 

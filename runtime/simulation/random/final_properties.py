@@ -1,4 +1,4 @@
-"""Did a run end well?  Lets a run come to rest, and checks what should hold there.
+"""Did a run end well?  Lets a run become quiescent, and checks what should hold there.
 
 That is `eventually`, `pre` and `post`, and `converged`.
 """
@@ -21,7 +21,7 @@ from bloomish.runtime.simulation.world.property_collections import POST
 from bloomish.runtime.simulation.world.world import Violation, World
 
 REST = 3 * SECOND
-"""How long nothing must change before a run is at rest."""
+"""How long nothing must change before a run is quiescent."""
 STILL_PAUSES = 3
 """For how many pauses only inserted rules may work before a run counts as quiescent."""
 MORE_RESTS = 30
@@ -33,14 +33,14 @@ class ComparedReplicas(NamedTuple):
 
     violations: list[Violation]
     tested: frozenset[str]
-    """The collections that several nodes held at rest."""
+    """The collections that several nodes held at quiescence."""
 
 
 def run_until_quiet(world: World, ticks: int) -> bool:
     """Run a healed world until nothing changes any more; return whether that happened.
 
-    Give up after `ticks` ticks.  The world is at rest if the state of all nodes is the same before
-    and after a pause that is longer than every timer and every repeated send.
+    Give up after `ticks` ticks.  The world is quiescent if the state of all nodes is the same
+    before and after a pause that is longer than every timer and every repeated send.
 
     Inserted coordination may never stop, as when a timer goes through a queue.  So its ticks do not
     count while the user's tables and outputs stay the same, and after a while that is enough.
@@ -90,7 +90,7 @@ def final_violations(world: World, promised: PromisedRows) -> list[Violation]:
 def compare_replicas(world: World, ticks: int) -> ComparedReplicas:
     """Test whether replicas agree on the collections that must converge.
 
-    A node that gossips with random peers is never quite at rest, and may need time.  So replicas
+    A node that gossips with random peers is never quite quiescent, and may need time.  So replicas
     that differ get more time.  They differ for good if their rows no longer change.
     """
     running = {name for name, node in world.nodes.items() if node.up and not node.stopped}

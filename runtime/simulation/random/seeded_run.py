@@ -1,4 +1,4 @@
-"""One random run: first a time with faults, then a time without, in which the run comes to rest.
+"""One random run: a time with faults, then a time without, in which the run becomes quiescent.
 
 An `invariant` must hold all the time.  An `eventually` collection must have a row at the end.
 """
@@ -77,12 +77,12 @@ class SimulationResult:
     """The views that some node has suspended, each with its failure."""
     time: int
     quiet: bool
-    """Did the run come to rest?"""
+    """Did the run become quiescent?"""
     fired: Fired
     kept_promise: bool
     """Did `pre` and `post` have a row in common at the end?"""
     compared: frozenset[str]
-    """The collections whose replicas were compared at rest, because they should converge."""
+    """The collections whose replicas were compared at quiescence, because they should converge."""
     services: Sequence[HistoryVerdict] = ()
     """For each service: the verdict from comparing its run with a single machine."""
     was_compared: bool = False
@@ -152,7 +152,7 @@ def run_seed(
 
 
 def rules_that_never_rest(settings: SimulationSettings, seed: int) -> list[str]:
-    """Repeat a run, and return the rules that keep it busy; nothing if it comes to rest.
+    """Repeat a run, and return the rules that keep it busy; nothing if it becomes quiescent.
 
     Inserted rules are never to blame.  So a coordinated program is repeated without them.
     """
@@ -168,7 +168,7 @@ def _run_world(
     schedule: FaultSchedule | None = None,
     recorder: TraceRecorder | None = None,
 ) -> tuple[JudgedWorld, bool, Sequence[HistoryVerdict]]:
-    """Return the world at the end of a run, whether it came to rest, and verdicts on services."""
+    """Return the world at the end of a run, whether it is quiescent, and verdicts on services."""
     settings, cluster = settings.for_seed(seed), settings.cluster
     if schedule is None:
         drawn = draw_faults(settings.rates, cluster.nodes, FAULTY_TIME, seed)

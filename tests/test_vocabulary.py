@@ -1,0 +1,82 @@
+"""The manual and the messages use the terms of the glossary, and none of the words they replace."""
+
+import ast
+import re
+from pathlib import Path
+
+ROOT = Path(__file__).parent.parent
+TERMS = {
+    r"patience": "timeout",
+    r"(at|to|for) rest(?! of| on)": "quiescent",
+    r"one voice": "output deduplication",
+    r"sets? (\w+ )?aside": "reject",
+    r"givers?": "donor",
+    r"takers?": "recipient",
+    r"reigns?": "primary term",
+    r"keepers?": "storage node",
+    r"gates?": "scope",
+    r"debts?": "cross-group command",
+    r"rungs?|ladders?": "guarantee",
+    r"kept plans?": "stored plan",
+    r"cures?": "fix",
+}
+RETIRED = re.compile(rf"(?<![\w./#-])({'|'.join(TERMS)})(?![\w=(-]|[.]\w)", re.IGNORECASE)
+CODE = re.compile(r"^```.*?^```$|<!--.*?-->|`[^`]*`", re.MULTILINE | re.DOTALL)
+KEPT_BY_RELEASES = {
+    "one voice",
+    "coordination: one voice",
+    "the keeper of a group",
+}
+"""Texts that are part of JSON or of stored programs."""
+
+
+def advice_on(text):
+    """Yield each retired word that stands outside code, with its term."""
+    for found in RETIRED.finditer(" ".join(CODE.sub("``", text).split())):
+        word = found[0].lower()
+        term = next(term for pattern, term in TERMS.items() if re.fullmatch(pattern, word))
+        yield f"write `{term}` for `{word}`"
+
+
+def messages_in(source):
+    """Yield the string literals that have several words.  Lists of names are no messages."""
+    for parent in ast.walk(ast.parse(source)):
+        if isinstance(parent, ast.Expr | ast.Attribute):
+            continue
+        for node in ast.iter_child_nodes(parent):
+            if isinstance(node, ast.Constant) and isinstance(node.value, str) and " " in node.value:
+                yield node.value
+
+
+def test_a_retired_word_is_found_in_prose_but_not_in_a_name():
+    assert list(advice_on("The run is at\nrest.")) == ["write `quiescent` for `at rest`"]
+    assert not list(advice_on("Give --patience, or read `reign`, for the rest of the aggregate."))
+    assert list(messages_in('"""A docstring."""\nfail(f"no {x} here", "key")')) == ["no ", " here"]
+
+
+def test_the_manual_has_no_retired_word():
+    pages = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
+    found = [
+        f"{page.relative_to(ROOT)}: {advice}"
+        for page in pages
+        for advice in advice_on(page.read_text())
+    ]
+    assert len(pages) > 50
+    assert not found, "\n".join(found)
+
+
+def test_no_message_has_a_retired_word():
+    sources = {
+        path: path.read_text()
+        for folder in ("bloomish", "analysis", "runtime")
+        for path in sorted((ROOT / folder).rglob("*.py"))
+    }
+    found = [
+        f"{path.relative_to(ROOT)}: {advice}"
+        for path, source in sources.items()
+        if any(RETIRED.search(line) for line in source.splitlines() if '"' in line)
+        for message in set(messages_in(source)) - KEPT_BY_RELEASES
+        for advice in advice_on(message)
+    ]
+    assert len(sources) > 1000
+    assert not found, "\n".join(found)
