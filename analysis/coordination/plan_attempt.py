@@ -29,7 +29,7 @@ from bloomish.analysis.order_findings import PointKind
 from bloomish.analysis.result import Point, Report
 from bloomish.analysis.verdicts.judge import VerdictJudge
 from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence
-from bloomish.checks.watermarks import declared_watermarks
+from bloomish.checks.watermark_declarations import declared_watermarks
 from bloomish.ir.inserted_waits import inserted_paths
 from bloomish.notation.cluster import CompiledCluster
 

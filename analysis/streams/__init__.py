@@ -22,7 +22,7 @@ emits the rows of each window once, when no row can change that window any more.
 | `quiescence.py` | lets the rules behind a final output wait until the cluster is quiescent |
 | `keys_as_invariants.py` | turns a key that cannot be proved into an invariant |
 | `watermark_advice.py` | what does `check` propose for a rule behind a watermark? |
-| `batch_form.py` | recognises the waits, and gives the prover the program over finished windows |
+| `batch_equivalent.py` | recognises the waits, and gives the prover a program over closed windows |
 
 A green verdict on such a program trusts these files, and the modules in
 `programs/protocols/streams.py`.

@@ -1,7 +1,7 @@
 """The waits that `coordinate -o` wrote into files up to release 0.7.
 
 They compute open windows too, and emit the rows of those that are `closed`.  Nothing inserts them
-any more: `batch_form.py` needs them only to recognise such a file.
+any more: `batch_equivalent.py` needs them only to recognise such a file.
 """
 
 from __future__ import annotations

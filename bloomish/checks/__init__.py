@@ -40,5 +40,5 @@ Properties that the runtime and the analysis look up:
 - `runtime_type_errors.py`: the rules that check a value only when they run.
 - `recoverable_tables.py`: the tables that a replica can get again from the others.
 - `snapshot_coverage.py`: the collections that another replica's snapshot cannot restore.
-- `watermarks.py`: the watermarks that a program declares.
+- `watermark_declarations.py`: the watermarks that a program declares.
 """

@@ -17,8 +17,8 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.inspect.why.explain import RowExplainer
 from bloomish.runtime.inspect.why.explanation_tree import LINES, render_lines
 from bloomish.runtime.inspect.why.live_state import read_live_state
-from bloomish.runtime.inspect.why.question import WhyAnswer, answer_question, parse_question
-from bloomish.runtime.inspect.why.state import DerivableState
+from bloomish.runtime.inspect.why.node_state import DerivableState
+from bloomish.runtime.inspect.why.question_parsing import WhyAnswer, answer_question, parse_question
 
 _OPTIONS = (
     click.argument("row", metavar="ROW"),

@@ -505,7 +505,7 @@ class Assume:
     - "converged": at quiescence, all nodes of the role hold the same rows.
     - "ghost": only tests need the collection, and only other ghosts read it.
 
-    Only the analysis states the last two kinds: see `analysis/streams/batch_form.py`.
+    Only the analysis states the last two kinds: see `analysis/streams/batch_equivalent.py`.
     """
 
     kind: OneOf[

@@ -14,7 +14,7 @@ from typing import Any, Literal
 
 from bloomish import ir
 from bloomish.checks.change_logs import OPERATION, SEQUENCE
-from bloomish.checks.watermarks import is_time_type
+from bloomish.checks.watermark_declarations import is_time_type
 from bloomish.deprecated.notation import sealed_as_third
 from bloomish.notation import scope
 from bloomish.notation.class_body_records import StatedAnnotation

@@ -7,12 +7,12 @@ only the rows that they need are fetched.
 |---|---|
 | `row_patterns.py` | rows with open columns, and the sources that find them |
 | `backward_matching.py` | runs one rule, given a part of its head |
-| `state.py` | the rows of all collections at one moment, computed on demand |
+| `node_state.py` | the rows of all collections at one moment, computed on demand |
 | `derivations.py` | chooses derivations that do not go in a circle |
 | `near_misses.py` | how far a rule gets towards a missing row |
 | `explanation_tree.py`, `explain.py`, `rule_formatting.py` | the tree that people read |
 | `call_dry_run.py` | what a call of a service does, and what refuses it |
 | `run_states.py`, `service_history.py` | the states of a recorded run |
-| `question.py`, `value_parsing.py`, `traced_run.py` | from the text of a question to its answer |
+| `question_parsing.py`, `value_parsing.py`, `traced_run.py` | from a question to its answer |
 | `trace_derivations.py` | the derivations in the page of a trace |
 """

@@ -26,6 +26,7 @@ from bloomish.runtime.evaluate.reference.relation import KeyConflict, Relation
 from bloomish.runtime.inspect.why.backward_matching import RuleMatcher
 from bloomish.runtime.inspect.why.derivations import Derivation, Fact
 from bloomish.runtime.inspect.why.near_misses import EFFORT
+from bloomish.runtime.inspect.why.node_state import DerivableState, InMemorySource, LostRow, Writer
 from bloomish.runtime.inspect.why.row_patterns import (
     OPEN,
     Pattern,
@@ -34,7 +35,6 @@ from bloomish.runtime.inspect.why.row_patterns import (
     pattern_key,
     project_pattern,
 )
-from bloomish.runtime.inspect.why.state import DerivableState, InMemorySource, LostRow, Writer
 
 NEW_ID = "a new id"
 EVIDENCE = 3

@@ -15,13 +15,13 @@ from bloomish.ir.order import order_key
 from bloomish.ir.variable_binding import is_positive
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.inspect.why.backward_matching import PICKING, Match, RuleMatcher
+from bloomish.runtime.inspect.why.node_state import DerivableState
 from bloomish.runtime.inspect.why.row_patterns import (
     is_same_value,
     matches_pattern,
     pattern_key,
     project_pattern,
 )
-from bloomish.runtime.inspect.why.state import DerivableState
 
 MATCHES = 200
 """The limit on counting the matches of an aggregate, or the parts of a lattice value."""

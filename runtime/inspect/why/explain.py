@@ -33,6 +33,7 @@ from bloomish.runtime.inspect.why.near_misses import (
     furthest_derivation_attempts,
     nearest_rows,
 )
+from bloomish.runtime.inspect.why.node_state import DerivableState, LostRow
 from bloomish.runtime.inspect.why.row_patterns import (
     OPEN,
     Pattern,
@@ -41,7 +42,6 @@ from bloomish.runtime.inspect.why.row_patterns import (
     project_pattern,
 )
 from bloomish.runtime.inspect.why.rule_formatting import format_rule, format_with_values
-from bloomish.runtime.inspect.why.state import DerivableState, LostRow
 
 ROWS = 10
 """How many rows of a pattern, parts of a lattice value, or writes of a rule are explained."""

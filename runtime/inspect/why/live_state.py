@@ -9,8 +9,8 @@ from typing import Any
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.inspect.query.row_source import RowSource
 from bloomish.runtime.inspect.why.backward_matching import SourceRules
+from bloomish.runtime.inspect.why.node_state import DerivableState
 from bloomish.runtime.inspect.why.row_patterns import FetchingSource, WorkBudget
-from bloomish.runtime.inspect.why.state import DerivableState
 
 
 def read_live_state(

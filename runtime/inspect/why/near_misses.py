@@ -19,6 +19,7 @@ from bloomish.runtime.inspect.why.backward_matching import (
     Match,
     RuleMatcher,
 )
+from bloomish.runtime.inspect.why.node_state import DerivableState
 from bloomish.runtime.inspect.why.row_patterns import (
     OPEN,
     SMALL,
@@ -29,7 +30,6 @@ from bloomish.runtime.inspect.why.row_patterns import (
     pattern_key,
     project_pattern,
 )
-from bloomish.runtime.inspect.why.state import DerivableState
 
 SHOWN = 3
 """How many matches, attempts or near rows are shown."""

@@ -18,6 +18,7 @@ from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.inspect.why.backward_matching import RuleMatcher, SourceRules
+from bloomish.runtime.inspect.why.node_state import DerivableState, LostRow, Writer
 from bloomish.runtime.inspect.why.row_patterns import (
     IndexedRows,
     Pattern,
@@ -26,7 +27,6 @@ from bloomish.runtime.inspect.why.row_patterns import (
     pattern_key,
     project_pattern,
 )
-from bloomish.runtime.inspect.why.state import DerivableState, LostRow, Writer
 from bloomish.runtime.inspect.why.value_parsing import decode_trace_row
 from bloomish.runtime.trace.diagram_layout import UP
 from bloomish.runtime.trace.table_changes import ROWS

@@ -14,9 +14,9 @@ from bloomish.programs.serving import records
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.inspect.why.backward_matching import RuleMatcher, SourceRules
 from bloomish.runtime.inspect.why.call_dry_run import CallState
+from bloomish.runtime.inspect.why.node_state import DerivableState, LostRow, Writer
 from bloomish.runtime.inspect.why.row_patterns import OPEN, Pattern
 from bloomish.runtime.inspect.why.run_states import TickState, Timeline
-from bloomish.runtime.inspect.why.state import DerivableState, LostRow, Writer
 
 _ADMITTED = part_name(SERVING, "admitted_call")
 _EDITING = part_name(SERVING, "running_change")

@@ -14,7 +14,8 @@ from bloomish.runtime.inspect.why.backward_matching import SourceRules
 from bloomish.runtime.inspect.why.call_dry_run import CallState
 from bloomish.runtime.inspect.why.explain import RowExplainer
 from bloomish.runtime.inspect.why.explanation_tree import ExplanationNode
-from bloomish.runtime.inspect.why.question import (
+from bloomish.runtime.inspect.why.node_state import DerivableState
+from bloomish.runtime.inspect.why.question_parsing import (
     UnknownCollection,
     WhyAnswer,
     WhyQuestion,
@@ -23,7 +24,6 @@ from bloomish.runtime.inspect.why.question import (
 )
 from bloomish.runtime.inspect.why.run_states import RunStates
 from bloomish.runtime.inspect.why.service_history import ReplicaHistory, ServiceTick
-from bloomish.runtime.inspect.why.state import DerivableState
 from bloomish.runtime.trace.trace import Record
 
 

@@ -7,7 +7,7 @@ from functools import partial
 
 from bloomish import ir
 from bloomish.checks.change_logs import declared_change_logs
-from bloomish.checks.watermarks import declared_watermarks
+from bloomish.checks.watermark_declarations import declared_watermarks
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import from_json
 from bloomish.lattices.composed_types import leaf_types

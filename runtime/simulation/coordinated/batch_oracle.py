@@ -132,7 +132,7 @@ class BatchOracle:
     @cached_property
     def _windows(self) -> dict[tuple[str, ir.Rule], ir.Expr]:
         """The window of each waiting rule that the plan has not rewritten."""
-        from bloomish.analysis.streams.batch_form import (
+        from bloomish.analysis.streams.batch_equivalent import (
             waiting_rules_in,  # late: most runs need no window
         )
 

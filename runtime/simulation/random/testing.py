@@ -37,9 +37,9 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.inspect.why.backward_matching import SourceRules
 from bloomish.runtime.inspect.why.explain import RowExplainer
 from bloomish.runtime.inspect.why.explanation_tree import render_lines
-from bloomish.runtime.inspect.why.question import answer_question, parse_question
+from bloomish.runtime.inspect.why.node_state import DerivableState, InMemorySource
+from bloomish.runtime.inspect.why.question_parsing import answer_question, parse_question
 from bloomish.runtime.inspect.why.row_patterns import WorkBudget
-from bloomish.runtime.inspect.why.state import DerivableState, InMemorySource
 from bloomish.runtime.simulation.coordinated.checked_world import JudgedWorld
 from bloomish.runtime.simulation.coordinated.load import (
     coordinate_with_original,

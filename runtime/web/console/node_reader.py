@@ -22,7 +22,7 @@ from bloomish.runtime.inspect.query.row_source import RowSource, target_external
 from bloomish.runtime.inspect.why.explain import RowExplainer
 from bloomish.runtime.inspect.why.explanation_tree import render_lines
 from bloomish.runtime.inspect.why.live_state import read_live_state
-from bloomish.runtime.inspect.why.question import answer_question, parse_question
+from bloomish.runtime.inspect.why.question_parsing import answer_question, parse_question
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.cluster.status_polling import Notice
 from bloomish.targets.load import load

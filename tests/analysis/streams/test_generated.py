@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from bloomish import coordinate, ir
-from bloomish.analysis.streams.batch_form import without_waits
+from bloomish.analysis.streams.batch_equivalent import without_waits
 from bloomish.analysis.streams.legacy_waits import LegacyWaitInserter
 from bloomish.analysis.streams.watermarks import with_watermarks
 from bloomish.runtime.node.step.suspended_views import SuspendedViews

@@ -38,9 +38,9 @@ from bloomish.runtime.inspect.why.backward_matching import SourceRules
 from bloomish.runtime.inspect.why.call_dry_run import CallState, StateAfterCall
 from bloomish.runtime.inspect.why.explain import RowExplainer
 from bloomish.runtime.inspect.why.explanation_tree import render_lines
-from bloomish.runtime.inspect.why.question import answer_question, parse_question
+from bloomish.runtime.inspect.why.node_state import DerivableState
+from bloomish.runtime.inspect.why.question_parsing import answer_question, parse_question
 from bloomish.runtime.inspect.why.row_patterns import FetchingSource, WorkBudget
-from bloomish.runtime.inspect.why.state import DerivableState
 from bloomish.runtime.simulation.services import reference_machine
 from tests.services.random_services import service as random_service
 from tests.services.test_columns import Cells

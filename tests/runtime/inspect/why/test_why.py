@@ -31,14 +31,14 @@ from bloomish.runtime.inspect.why import row_patterns
 from bloomish.runtime.inspect.why.backward_matching import SourceRules
 from bloomish.runtime.inspect.why.explain import RowExplainer
 from bloomish.runtime.inspect.why.explanation_tree import TreeLine, render_lines
-from bloomish.runtime.inspect.why.question import answer_question, parse_question
+from bloomish.runtime.inspect.why.node_state import DerivableState
+from bloomish.runtime.inspect.why.question_parsing import answer_question, parse_question
 from bloomish.runtime.inspect.why.row_patterns import (
     FetchingSource,
     Select,
     TooMuchWork,
     WorkBudget,
 )
-from bloomish.runtime.inspect.why.state import DerivableState
 
 a, b, c, d, n, s = variables("a b c d n s")
 

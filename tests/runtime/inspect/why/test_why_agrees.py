@@ -12,8 +12,8 @@ from bloomish.ir.order import order_key
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.inspect.why.explanation_tree import ExplanationNode, render_lines
+from bloomish.runtime.inspect.why.node_state import DerivableState
 from bloomish.runtime.inspect.why.row_patterns import OPEN
-from bloomish.runtime.inspect.why.state import DerivableState
 from bloomish.runtime.inspect.why.traced_run import TracedRun
 from bloomish.runtime.trace.table_changes import TableChanges
 from bloomish.runtime.trace.trace import Receive, Record, Send, TickRecord

@@ -17,8 +17,8 @@ from bloomish.runtime.inspect.why.backward_matching import SourceRules
 from bloomish.runtime.inspect.why.call_dry_run import CallState
 from bloomish.runtime.inspect.why.explain import RowExplainer
 from bloomish.runtime.inspect.why.explanation_tree import ExplanationNode
+from bloomish.runtime.inspect.why.node_state import DerivableState
 from bloomish.runtime.inspect.why.row_patterns import OPEN, Pattern, matches_pattern
-from bloomish.runtime.inspect.why.state import DerivableState
 from bloomish.runtime.inspect.why.value_parsing import parse_constant
 
 _HELP = """\n  help: write a row as in 'sold("gig", _)', where `_` stands for any value"""
