@@ -59,7 +59,10 @@ def _is_read(system: AnalysisGraph, role: str, path: str, submitting: ir.Rule) -
     """Return whether the commands of a rule leave nothing that must survive a crash."""
     name = atoms_of(submitting)[0].collection
     is_message = system.nodes[system.collection_id(role, name)].kind == "channel"
-    delivered = system.collection_id(role, delivered_collection_name(path, name))
+    delivered_name = delivered_collection_name(path, name)
+    if all(collection.name != delivered_name for collection in system.program(role).collections):
+        return False  # a later mechanism has put itself before the queue, so the rule reads that
+    delivered = system.collection_id(role, delivered_name)
     reached = system.downstream_collections(
         [delivered], lambda unit: unit.role == role and not unit.rule.head.startswith(f"{path}.")
     )

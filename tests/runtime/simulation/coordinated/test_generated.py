@@ -7,6 +7,7 @@ from itertools import islice
 
 import pytest
 
+from bloomish import coordinate
 from bloomish.runtime.node.step import runtime_rules
 from bloomish.runtime.node.step.suspended_views import SuspendedViews
 from tests.runtime.simulation.coordinated import planted
@@ -61,6 +62,12 @@ RARE = {
 @pytest.mark.parametrize("name", RARE)
 def test_the_judge_has_no_objection_to_rare_programs(name):
     assert_no_objection([RARE[name]], basic=True)
+
+
+@pytest.mark.slow
+def test_a_queue_may_stand_behind_a_commit():
+    made = coordinate(cluster_in(generated(122).text))
+    assert {"atomic commit", "local order"} <= {one.mechanism for one in made.plan.insertions}
 
 
 @pytest.mark.campaign
