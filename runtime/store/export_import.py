@@ -155,7 +155,7 @@ def import_rows(
     saved = saved_program(path)
     if saved is not None:
         old = Store(path, path.stem, saved, values, own)
-        number = old.number
+        number = old.last_commit
         notes = old.notes()
         notes.pop(OFFERED, None)  # the rows are for this version alone
         if SECRET_KEY in rows and not is_backup:  # no export has it

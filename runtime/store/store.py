@@ -229,7 +229,7 @@ class Store:
             )
 
     @property
-    def number(self) -> int:
+    def last_commit(self) -> int:
         """The number of the last commit."""
         return self._last.number
 

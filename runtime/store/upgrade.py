@@ -184,7 +184,7 @@ def open_store(
                 )
                 stack.pop_all()
                 return store
-            number = store.number
+            number = store.last_commit
             notes = store.notes()
         replace_store(path, address, program, values, own, None, number, notes)
     return Store(path, address, program, values, own)

@@ -53,7 +53,7 @@ class GroupCommits(CommitPipeline):
     def send_after_commit(self, send: Callable[[], None]) -> None:
         """Call `send` when the group has taken the next commit."""
         if self._is_open:
-            self._needed = self._disk.number + self._disk.is_committing + 1
+            self._needed = self._disk.last_commit + self._disk.is_committing + 1
             self._hold(send)
             self._commit_soon()
 
@@ -79,7 +79,7 @@ class GroupCommits(CommitPipeline):
             self._record_latency(self._syncing or 0.0)
             self._syncing = None
             self._release_held_messages()
-            if self._disk.has_uncommitted or self._needed > self._disk.number:
+            if self._disk.has_uncommitted or self._needed > self._disk.last_commit:
                 self._commit_soon()
 
     def _commit_soon(self) -> None:
@@ -97,5 +97,5 @@ class GroupCommits(CommitPipeline):
             self._disk.start_commit()
 
     def _release_held_messages(self) -> None:
-        while self._held and self._held[0][0] <= self._disk.number and not self.is_paused:
+        while self._held and self._held[0][0] <= self._disk.last_commit and not self.is_paused:
             self._held.popleft()[1]()

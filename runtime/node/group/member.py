@@ -303,7 +303,7 @@ class GroupMember:
         commits = 0
         while looks < STEP_DOWN:
             await asyncio.sleep(LOOK)
-            before, commits = commits, self._disk.number if self._disk else 0
+            before, commits = commits, self._disk.last_commit if self._disk else 0
             bundles.choose_spare_followers(commits - before, self._trusted_followers())
             command = self._disk.commands if self._disk and self._disk.is_committing else None
             waiting, looks = command, (looks + 1) * (command is not None and command == waiting)

@@ -59,7 +59,7 @@ class GroupDisk:
         self.path = path
         self.reign = reign
         self._submit = submit
-        self.number = 0
+        self.last_commit = 0
         """How many commits the group has taken in this term."""
         self.commands = 0
         """How many commands this term has submitted.  A commit has one or more."""
@@ -159,6 +159,6 @@ class GroupDisk:
         if self._parts:
             self._submit_part()
             return False
-        self.number = self.number + 1
+        self.last_commit += 1
         self.is_committing = False
         return True

@@ -106,7 +106,7 @@ class LogBootstrap:
         notes = store.notes() if store is not None else {}
         self.disks: dict[str, str] = json.loads(notes.get(DISKS, "{}"))
         """The names of the disks by replica, this one's included."""
-        self.begun = store is not None and store.number > 0
+        self.begun = store is not None and store.last_commit > 0
         if self.begun:
             context.identity = notes.get(IDENTITY, "")
         if not self.begun and context.address not in self.disks:

@@ -303,7 +303,7 @@ def _reset_blank_store(store: Store, address: str, old: Version, newest: Version
             name: [*rows] for name, rows in store.lazy_rows().items() if name.startswith(owner)
         }
         rows = upgrade_tables(bare, newest.program, tables, newest.values, store.path)
-        written = None if store.is_new else rows, store.number, store.notes()
+        written = None if store.is_new else rows, store.last_commit, store.notes()
     replace_store(store.path, address, newest.program, newest.values, TABLES, *written)
     return Store(store.path, address, newest.program, newest.values, TABLES)
 

@@ -324,7 +324,7 @@ class SnapshotTransfers:
         }
         notes = own.notes()
         arrived.reassign_to_node(
-            node.address, node.program, self._values, TABLES, rows, notes, own.number
+            node.address, node.program, self._values, TABLES, rows, notes, own.last_commit
         )
         for packed in writes:
             arrived.apply({name: packed[name] for name in packed.keys() - files.replaced})

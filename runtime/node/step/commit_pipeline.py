@@ -84,14 +84,14 @@ class CommitPipeline:
                 store.apply(packed)
         self._is_due = False
         if store is not None and store.has_uncommitted:
-            last = store.number
+            last = store.last_commit
             self._is_due = self._syncing is not None
             if not self._is_due:
                 self._start(store, wait or not store.is_slow)
             if is_needed and self._syncing is not None:
                 self._needed = last + 1 + self._is_due
             is_on_disk = self._syncing is None and not store.has_uncommitted
-            is_awaited = self._needed > store.number + store.has_uncommitted
+            is_awaited = self._needed > store.last_commit + store.has_uncommitted
             is_safe = is_on_disk or (not wait and (is_awaited or not is_needed))
             require_invariant(is_safe, "nothing leaves before its commit is on disk", store.path)
         acknowledgements = core.mark_synced()
@@ -159,7 +159,7 @@ class CommitPipeline:
 
     def _release_held_messages(self) -> None:
         """Send the held messages whose commits are on disk now."""
-        synced = self._needed if self._store is None else self._store.number
+        synced = self._needed if self._store is None else self._store.last_commit
         while self._held and self._held[0][0] <= synced and not self.is_paused:
             self._held.popleft()[1]()
         self.is_holding = synced < self._needed or self.is_paused

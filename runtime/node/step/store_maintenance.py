@@ -60,7 +60,7 @@ class StoreMaintenance:
                 self._saved = store.path.with_suffix(".erase").read_text()
             number, _, removals = self._saved.partition("\n")
             erasures.load(removals)
-            if not store.is_new and number != str(store.number):
+            if not store.is_new and number != str(store.last_commit):
                 erasures.assume_all_removed()
 
     def schedule_after_commit(self) -> None:
@@ -100,7 +100,9 @@ class StoreMaintenance:
                 or self._erasure is not None
                 or store.is_erasing
             )
-            self._save_removals(store, "" if is_due or store.erasure_problem else str(store.number))
+            self._save_removals(
+                store, "" if is_due or store.erasure_problem else str(store.last_commit)
+            )
         if store is not None and not keep_store:
             store.close()
 

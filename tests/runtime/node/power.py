@@ -91,7 +91,7 @@ def changes(store: Store) -> Iterator[int]:
     yield COMMITS + 1
     store.close()
     rows = {"rows": [row(number) for number in range(COMMITS + 2)]}
-    replace_store(store.path, "a-0", STORED, Values(), (), rows, store.number, {})
+    replace_store(store.path, "a-0", STORED, Values(), (), rows, store.last_commit, {})
     yield COMMITS + 2
 
 

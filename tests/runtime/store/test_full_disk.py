@@ -133,7 +133,9 @@ def test_a_store_is_replaced_only_by_a_file_that_has_all_rows(
     for free in range(200_000, 700_000, 60_000):
         small_disk(f"remount,size={used + free}")
         try:
-            replace_store(store.path, "a-0", STORED, Values(), (), {"rows": rows}, store.number, {})
+            replace_store(
+                store.path, "a-0", STORED, Values(), (), {"rows": rows}, store.last_commit, {}
+            )
             replaced.add(True)
         except StoreError:
             replaced.add(False)

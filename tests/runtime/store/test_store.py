@@ -124,7 +124,7 @@ def test_a_failure_of_the_thread_stops_the_commits_and_loses_none(tmp_path, monk
         patch.setattr(Database, "_write_rows", fail)
         fill_until(store, lambda: False)
     store.close()
-    assert rows(tmp_path) == [*range(20 * store.number)]
+    assert rows(tmp_path) == [*range(20 * store.last_commit)]
 
 
 def test_a_store_needs_no_thread(tmp_path, monkeypatch) -> None:
@@ -138,8 +138,8 @@ def test_a_store_needs_no_thread(tmp_path, monkeypatch) -> None:
     store = opened(tmp_path)
     with monkeypatch.context() as patch:
         patch.setattr(threading.Thread, "start", refuse)
-        last = fill_until(store, lambda: store.number > 300)
-    last = fill_until(store, lambda: store.number > 600, last)
+        last = fill_until(store, lambda: store.last_commit > 300)
+    last = fill_until(store, lambda: store.last_commit > 600, last)
     store.close()
     assert rows(tmp_path) == [*range(last)]
 

@@ -142,7 +142,7 @@ def test_a_store_is_new_until_its_first_commit(
         path.unlink()
     store = Store(path, "a-0", STORED, Values(), number=number)
     store.commit()  # nothing has been applied
-    assert (store.tables(), store.number, caplog.messages) == (None, number, [])
+    assert (store.tables(), store.last_commit, caplog.messages) == (None, number, [])
     store.close()
 
 

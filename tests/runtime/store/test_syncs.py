@@ -47,7 +47,7 @@ def test_a_commit_of_python_needs_its_sync(commit, has_engine, unsyncable, tmp_p
     store.apply(pack_changes({"voted": ([], [(2, "y-0")])}))
     with pytest.raises(StoreError, match=REFUSED):
         commit(store)
-    assert store.number == 1
+    assert store.last_commit == 1
     store.close()
 
 

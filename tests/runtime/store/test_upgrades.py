@@ -175,7 +175,8 @@ def test_notes_outlast_an_upgrade_but_what_was_offered_is_not_imported(data: Pat
     import_rows(data / "x.sqlite", compile(New).program, TABLES, lines)
     imported = store(New)
     assert imported.notes() == {"disks": "7"}
-    assert imported.number > upgraded.number > written.number  # old markers and copies fit none
+    # Old markers and copies fit none of these.
+    assert imported.last_commit > upgraded.last_commit > written.last_commit
     imported.close()
 
 

@@ -134,7 +134,7 @@ def test_a_group_takes_one_commit_at_a_time_from_one_primary():
         disk.start_commit()
     with pytest.raises(BrokenInvariant, match="only one primary"):
         disk.on_log_applied(LogHead(1, "", "", 2))
-    assert len(submitted) == 1 and disk.number == 0
+    assert len(submitted) == 1 and disk.last_commit == 0
 
 
 @pytest.mark.parametrize("numbers", [(4, 5), (3, 5), (3, 3)])

@@ -163,7 +163,7 @@ async def test_a_node_finds_out_that_its_disk_is_slow(
     for ballot in range(10):
         await ask_for_vote(node, ballot)
         await heard.get()
-        assert node.upkeep.store is not None and node.upkeep.store.number == ballot + 1
+        assert node.upkeep.store is not None and node.upkeep.store.last_commit == ballot + 1
         assert (node.upkeep.store._syncer is not None) == (ballot >= 5)
     assert len(after_a_crash(Voter, tmp_path / "data")["voted"]) == 10
     await node.close()
