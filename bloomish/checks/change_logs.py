@@ -6,6 +6,8 @@ from bloomish import ir
 
 OPERATION = ir.Column("op", ir.Plain("str"))
 """The column that says what has happened to a row, in Debezium's letters."""
+DELETE = "d"
+"""The letter for a delete."""
 SEQUENCE = ir.Column("sequence", ir.Plain("int"))
 """The column that orders the changes of one time."""
 

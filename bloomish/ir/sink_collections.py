@@ -27,6 +27,8 @@ DROP_COUNTS = f"{DROPPING}.counts"
 BLAME = f"{DROPPING}.blame"
 POSTPONE = f"{DROPPING}.postpone"
 REPLAYED = f"{DROPPING}.replayed"
+STALE_KEYS = f"{PIPES}.stale_keys"
+"""The keys whose latest change has not applied: see `runtime/node/step/change_rules.py`."""
 
 
 def outbox_path(output: str) -> str:
@@ -42,7 +44,7 @@ def owned_keys_table(output: str) -> str:
 def is_sink_counter(table: str) -> bool:
     """Return whether a table only counts results or dropped rows, so an upgrade may drop it."""
     is_of_sink = table.startswith(outbox_path("")) and not table.endswith(".waiting")
-    return is_of_sink or table == DROP_COUNTS
+    return is_of_sink or table in (DROP_COUNTS, STALE_KEYS)
 
 
 def with_durable_sink_paths(programs: Mapping[str, ir.Program]) -> Mapping[str, ir.Program]:

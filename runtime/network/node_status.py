@@ -204,6 +204,15 @@ class DroppedStatus(TypedDict):
     rows: int
 
 
+class StaleKeysStatus(TypedDict):
+    """The keys of a change log whose latest changes `head` lacks.  Without a head, all rules do."""
+
+    collection: str
+    head: str
+    keys: int
+    first_keys: Sequence[str]
+
+
 class SinkStatus(TypedDict):
     """How many results of an output its sink has stored, and how many wait."""
 
@@ -326,6 +335,7 @@ class Status(TypedDict):
     rejected_rows: int
     rejected_log_rows: NotRequired[int]
     dropped_rows: NotRequired[Sequence[DroppedStatus]]
+    stale_keys: NotRequired[Sequence[StaleKeysStatus]]
     suspended: NotRequired[Sequence[str]]
     suspension_reasons: NotRequired[Mapping[str, str]]
     service: NotRequired[ServiceStatus | None]

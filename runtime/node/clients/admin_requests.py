@@ -37,6 +37,7 @@ from bloomish.runtime.node.status.output_dedup_status import accept_gaps, output
 from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.node.status.stream_frontiers import frontier_statuses, late_row_counts
 from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
+from bloomish.runtime.node.step.change_recovery import stale_key_statuses
 from bloomish.runtime.node.step.store_maintenance import StoreMaintenance
 from bloomish.runtime.node.step.tick_loop import TickLoop
 from bloomish.runtime.store.errors import StoreError
@@ -183,6 +184,8 @@ class AdminRequests:
             status["rejected_log_rows"] = of_logs
         if dropped := core.dropped_rows.status(core.rejected_rows.rows):
             status["dropped_rows"] = dropped
+        if stale := stale_key_statuses(core.evaluator):
+            status["stale_keys"] = stale
         if views := core.suspended.views:
             status["suspension_reasons"] = {view: str(core.windows.explain(view)) for view in views}
         if context.kept_plan:

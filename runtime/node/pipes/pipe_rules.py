@@ -31,6 +31,7 @@ from bloomish.ir.walk import atoms_of
 from bloomish.programs.log.interface import DELIVER, SKIP
 from bloomish.runtime.node.pipes.upsert_rules import with_owned_keys, with_unique_keys
 from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.step.change_rules import with_stale_keys_table
 from bloomish.runtime.node.step.tick_recovery import skip_inputs
 from bloomish.targets.load import load
 from bloomish.targets.roles import Roles
@@ -55,7 +56,7 @@ def add_pipe_rules(program: ir.Program, declared: Roles) -> ir.Program:
         collection.sink for role in declared.roles for collection in role.program.collections
     ) and any(collection.durable or collection.sink for collection in program.collections)
     if feeds_a_sink or {LATE, ORDER} & inserted_paths(program):
-        program = _with_dropping(_add_source_rules(program))
+        program = with_stale_keys_table(_with_dropping(_add_source_rules(program)))
     for output in sinks:
         program = _add_outbox(program, output, declared.spec.coordinate)
         owners = (role for role in declared.roles if output in role.program.collections)

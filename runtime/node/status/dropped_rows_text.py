@@ -13,6 +13,7 @@ WHY = {
     "late": "behind the watermark",
     "rejected": "a rule has failed",
     "skipped": "a rule has failed",
+    "omitted": "a rule has failed, and only other rules have got the change",
     "missed": "a rule was suspended",
     "refused": "no channel of this program fits",
     "undeliverable": "too large, or for an unknown node",

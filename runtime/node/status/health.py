@@ -53,7 +53,7 @@ from bloomish.runtime.node.status.clocks import (
 )
 from bloomish.runtime.node.status.dropped_rows_text import drop_warnings, suspension_reason
 from bloomish.runtime.node.status.group_status import hosted_nodes, member_reports
-from bloomish.runtime.node.status.pipe_status import pipe_warnings
+from bloomish.runtime.node.status.pipe_status import pipe_problems, pipe_warnings
 
 BEHIND = 100
 """A replica that is this many slots behind is a problem."""
@@ -578,6 +578,7 @@ def _node_problems(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
     for view in status.get("suspended", ()):
         why = suspension_reason(status, view)
         yield why.what, why.cure
+    yield from pipe_problems(status)
     if (waited := status.get("undecided_seconds", 0)) > STUCK:
         yield (
             f"none of its commands has got through the log for {waited:.0f} s",

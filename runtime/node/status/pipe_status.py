@@ -40,6 +40,19 @@ def sink_text(sink: SinkStatus) -> str:
     return f"{stored}, lag {sink['lag']:,}" + (", not running" if _is_stopped(sink) else "")
 
 
+def pipe_problems(status: Status) -> Iterator[tuple[str, str]]:
+    """Yield each reason why the destination of a node's results is wrong, with its cure."""
+    for stale in status.get("stale_keys", ()):
+        named = ", ".join(stale["first_keys"])
+        more = ", ..." if stale["keys"] > len(stale["first_keys"]) else ""
+        yield (
+            f"{stale['head'] or 'the program'} lacks the latest change of "
+            f"{pluralize(stale['keys'], 'key')} of {stale['collection']}: {named}{more}",
+            "`bloomish rejected` says which rule has failed. Correct it, and restart the node. "
+            "Then let each key change again, as by `UPDATE ... SET id = id`",
+        )
+
+
 def pipe_warnings(status: Status) -> Iterator[tuple[str, str]]:
     """Yield each warning about a node's sources and sinks, with its fix."""
     sources = status.get("sources", ())

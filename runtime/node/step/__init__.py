@@ -10,6 +10,8 @@ The decisions, without I/O.  The simulator runs these, too:
 - `suspended_views.py`: suspends a view that fails although no row has arrived.
 - `window_recovery.py`: closes fewer windows in a tick, or skips the groups that fail.
 - `window_rules.py`: the rules that it needs for that.
+- `change_recovery.py`: keeps a change from the rules that fail on it, and applies it to the others.
+- `change_rules.py`: the rules that it needs for that.
 
 The driver on a real machine:
 

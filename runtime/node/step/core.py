@@ -29,6 +29,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
 from enum import Enum
+from functools import partial
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -64,6 +65,7 @@ from bloomish.runtime.node.replica.repairs import RepairResult, Repairs, agreein
 from bloomish.runtime.node.replica.snapshots import Snapshots
 from bloomish.runtime.node.replica.stalled_commands import Stalls
 from bloomish.runtime.node.status.clocks import ClockJumpDetector
+from bloomish.runtime.node.step.change_recovery import omission_rows
 from bloomish.runtime.node.step.dropped_rows import DroppedRows
 from bloomish.runtime.node.step.durable_delivery import (
     LARGEST,
@@ -512,6 +514,7 @@ class Core:
             self.stalls,
             suspend_for_arrivals,
             self.dropped_rows.before_retry,
+            partial(omission_rows, self.suspended.change_rules),
         )
         self.dropped_rows.after_retry(recovery.skipped_commands)
         if recovery.skipped is not None:

@@ -4,6 +4,7 @@
     rejected       has made its tick fail: see `tick_recovery.py`
     skipped        has failed when a queue or a log delivered it; or it stands for a group that
                    has failed when its window closed: see `window_recovery.py`
+    omitted        is a change that only some rules have got: see `change_recovery.py`
     missed         has arrived while a rule that reads it was suspended: see `suspended_views.py`
     refused        has come from a peer, and does not fit its channel
     undeliverable  is of a durable channel, but too large, or for a node that does not exist
@@ -213,7 +214,7 @@ class DroppedRows:
 
     def of_group(self, collection: str, row: Row, window: Any, failure: TickFailed) -> DroppedRow:
         """Return the entry for a group without which a window closes."""
-        reason = _printable(f"skipped: in the window {value_text(window)}: {failure}")
+        reason = printable(f"skipped: in the window {value_text(window)}: {failure}")
         return DroppedRow(next(self._serials), collection, row, reason, "skipped", None, window)
 
     # -- rows between nodes
@@ -237,7 +238,7 @@ class DroppedRows:
             if refusal.channel and not (is_of_log or refusal.channel in self._logs.channels):
                 row = () if refusal.row is None else _as_text(refusal.row)
                 reason = f"refused: from {sender}, for {refusal.channel}: {refusal.reason}"
-                reason = _printable(reason)
+                reason = printable(reason)
                 serial = next(self._serials)
                 dropped.append(DroppedRow(serial, name, row, reason, "refused", rows=refusal.rows))
         return dropped
@@ -245,7 +246,7 @@ class DroppedRows:
     def of_undeliverable(self, frame: bytes, why: str) -> list[DroppedRow]:
         """Return the rows of durable channels in a frame that cannot be sent, as texts."""
         durable = durable_channels(self._program)
-        reason = _printable(f"undeliverable: {why}")
+        reason = printable(f"undeliverable: {why}")
         return [
             DroppedRow(
                 next(self._serials),
@@ -275,12 +276,13 @@ def _why_skipped(commands: SkippedCommands) -> str:
         return (
             f"skipped: it is in the rest of a round in which {MOST_SEARCHES} commands have failed"
         )
-    return _printable(f"skipped: {commands.failure or 'it has made a tick fail'}")
+    return printable(f"skipped: {commands.failure or 'it has made a tick fail'}")
 
 
 def _as_text(row: object) -> Row:
-    return (_printable(repr(row)),)
+    return (printable(repr(row)),)
 
 
-def _printable(text: str) -> str:
+def printable(text: str) -> str:
+    """Return the beginning of a text, in a form that a table can hold."""
     return text[:SHOWN].encode(errors="backslashreplace").decode()

@@ -13,6 +13,7 @@ from bloomish.runtime.node.replica.member_rosters import bind_rosters_to_members
 from bloomish.runtime.node.replica.sender_sessions import add_session_inputs, add_stale_disk_rules
 from bloomish.runtime.node.replica.snapshots import send_snapshots_in_blocks
 from bloomish.runtime.node.replica.version_withdrawal import add_withdrawal_rules
+from bloomish.runtime.node.step.change_rules import add_change_rules
 from bloomish.runtime.node.step.suspended_views import SuspendedViews, add_suspension_rules
 
 
@@ -24,4 +25,7 @@ def add_runtime_rules(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
     program = add_learner_rules(
         add_file_snapshot_rules(send_snapshots_in_blocks(bind_rosters_to_members(program)))
     )
-    return add_suspension_rules(add_retention_rules(add_pause_rules(add_admission_rules(program))))
+    program = add_retention_rules(add_pause_rules(add_admission_rules(program)))
+    program, suspendable = add_suspension_rules(program)
+    program, suspendable.change_rules = add_change_rules(program)
+    return program, suspendable

@@ -63,6 +63,7 @@ from bloomish.programs.log.interface import (
 from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator, TickFailed
 from bloomish.runtime.node.replica.log_lookup import log_prefixes
 from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
+from bloomish.runtime.node.step.change_rules import ChangeRules
 from bloomish.runtime.node.step.tick_recovery import NEEDS, is_too_large, skip_inputs
 from bloomish.runtime.node.step.window_rules import (
     WaitingRule,
@@ -108,6 +109,8 @@ class SuspendedViews:
     """The suspended views, with their failures."""
     waiting_rules: Sequence[WaitingRule] = ()
     """The rules for which `window_recovery.py` tries other remedies first."""
+    change_rules: ChangeRules = field(default_factory=ChangeRules)
+    """The rules that `change_recovery.py` can leave out for one change."""
     retries: int = 0
 
     def suspend(self, failure: TickFailed, last_resort: bool) -> list[Arrival]:

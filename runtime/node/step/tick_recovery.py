@@ -76,6 +76,8 @@ Suspend = Callable[[TickFailed, bool], list[Arrival]]
 commands has not helped."""
 BeforeRetry = Callable[[Sequence[RejectedRow], Sequence["SkippedCommands"]], None]
 """Is told which rows and commands the next try of the tick leaves out."""
+Omit = Callable[["SkippedCommands", Probe], list[Arrival]]
+"""Returns the rows with which only some rules lack a failing command, if there are such rows."""
 
 
 @dataclass
@@ -161,6 +163,7 @@ def recover_failed_tick(
     stalls: Stalls | None = None,
     suspend_for_arrivals: Callable[[TickFailed], list[Arrival]] = lambda failure: [],
     before_retry: BeforeRetry = lambda rejected, skipped: None,
+    omit: Omit = lambda commands, probe: [],
 ) -> RecoveredTick:
     """Take the tick that failed with `failure`, without the rows that make it fail.
 
@@ -171,7 +174,7 @@ def recover_failed_tick(
     """
     arrivals = evaluator.arrivals()
     has_met_fault = bool(stalls and stalls.watch.faults)
-    remedies = _RemedySearch(evaluator, now, skips, suspend, stalls)
+    remedies = _RemedySearch(evaluator, now, skips, suspend, stalls, omit)
     remedy_rows = remedies.find_remedy_rows()
     log_outcomes = remedies.skipped, remedies.stalled, remedies.skipped_only_here, remedies.commands
     if stalls:
@@ -286,12 +289,14 @@ class _RemedySearch:
         skips: Sequence[str],
         suspend: Suspend,
         stalls: Stalls | None,
+        omit: Omit,
     ) -> None:
         self._evaluator = evaluator
         self._now = now
         self._skips = skips
         self._suspend = suspend
         self._stalls = stalls
+        self._omit = omit
         self._suspending: list[Arrival] = []
         self._faulty_view: TickFailed | None = None
         """The local fault, such as lack of memory, that has suspended a view needed by commands."""
@@ -367,7 +372,25 @@ class _RemedySearch:
         if self.stalled is None:
             self.skipped = _explain_suspension_failure(failure)
         self.commands = [*self._with_failures(ranges)]
-        return stalling + _skip_rows(ranges) + self._skip_reason_rows()
+        omitting = self._omission_rows(ranges)
+        return stalling + omitting + _skip_rows(ranges) + self._skip_reason_rows()
+
+    def _omission_rows(self, ranges: Ranges) -> list[Arrival]:
+        """Take each command out of `ranges` that only some rules need to lack."""
+        rows: list[Arrival] = []
+        for commands in [*self.commands]:
+            others = [other for other in ranges[commands.skip] if other[0] != commands.start]
+            fixed = [*rows, *_skip_rows({**ranges, commands.skip: others})]
+            if found := self._omit(commands, partial(self._probe_with, fixed)):
+                rows += found
+                ranges[commands.skip] = others
+                self.commands.remove(commands)
+        if rows and not self.commands:
+            self.skipped = None
+        return rows
+
+    def _probe_with(self, fixed: Sequence[Arrival], rows: Sequence[Arrival]) -> TickFailed | None:
+        return self._probe([*fixed, *rows])
 
     def _succeeds_with_skips(
         self, ranges: Ranges, name: str, skipped: list[tuple[int, int]]

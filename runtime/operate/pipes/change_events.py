@@ -16,16 +16,16 @@ from hashlib import blake2b
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.checks.change_logs import OPERATION, SEQUENCE
+from bloomish.checks.change_logs import DELETE, OPERATION, SEQUENCE
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.scalars import BY_NAME, EPOCH, EXACT
+from bloomish.ir.scalars import EPOCH, EXACT
 from bloomish.runtime.input.csv_layout import normalize_name
 from bloomish.runtime.input.json_values import json_shape
 from bloomish.runtime.input.stream_records import RecordReader, UnreadableRecord, parse_record
 from bloomish.runtime.input.time_parsing import UNITS
+from bloomish.runtime.input.zero_values import zero_of
 from bloomish.runtime.operate.pipes.interface import Record
 
-DELETE = "d"
 UNAVAILABLE = ("__debezium_unavailable_value", b"__debezium_unavailable_value")
 """What Debezium writes for a large value of PostgreSQL that an update has not changed."""
 TIMESTAMP_UNITS = {
@@ -36,17 +36,6 @@ TIMESTAMP_UNITS = {
 }
 SHORT = len('{"schema": null, "payload": null}  ')
 MICROSECOND = timedelta(microseconds=1)
-ZEROS: dict[str, Any] = {
-    "int": 0,
-    "float": 0.0,
-    "bool": False,
-    "str": "",
-    "Address": "",
-    "bytes": b"",
-    "Decimal": "0",
-    "datetime": EPOCH,
-    "date": EPOCH.date(),
-}
 
 
 class LastChange(NamedTuple):
@@ -77,7 +66,7 @@ class ChangeReader:
         self._column_of = lru_cache(4_096)(self._find_column)
         filled = (*key, SEQUENCE.name, OPERATION.name, self._time.name)
         self._zeros = {
-            column.name: _zero_of(column.type)
+            column.name: zero_of(column.type)
             for column in input.columns
             if column.name not in filled and not column.default
         }
@@ -189,7 +178,9 @@ class ChangeReader:
                 row[field] = value
             elif value in UNAVAILABLE:
                 raise ValueError(
-                    f"the database has not logged the value of {field}; set REPLICA IDENTITY FULL"
+                    f"the database has not logged the value of {field}, so this row stays stale. "
+                    "Set REPLICA IDENTITY FULL, which helps only later changes. Then update this "
+                    "row again"
                 )
             else:
                 row[name] = _convert_value(value, self._types[name], schemas.get(field, {}))
@@ -267,19 +258,3 @@ def _moment_of(number: int, unit: str) -> datetime:
 def _plain_name(type_: ir.Type) -> str:
     kind, parts = json_shape(type_)
     return _plain_name(parts[0]) if kind == "optional" else getattr(type_, "name", "")
-
-
-def _zero_of(type_: ir.Type) -> Any:
-    """Return the value that a column has in a delete, if the record has none."""
-    kind, parts = json_shape(type_)
-    if kind == "tuple":
-        return [*map(_zero_of, parts)]
-    if kind in ("list", "object"):
-        return []
-    if kind == "optional" or not isinstance(type_, ir.Plain):
-        return None
-    if type_.choices:
-        return type_.choices[0]
-    if type_.name in BY_NAME and type_.name not in ZEROS:
-        return BY_NAME[type_.name].example(0)
-    return ZEROS.get(type_.name)
