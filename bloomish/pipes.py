@@ -4,10 +4,11 @@ from bloomish.runtime.operate.pipes.interface import (
     Chunk,
     Cursor,
     Record,
+    Refused,
     Results,
     Sink,
     Source,
     Unreachable,
 )
 
-__all__ = ["Chunk", "Cursor", "Record", "Results", "Sink", "Source", "Unreachable"]
+__all__ = ["Chunk", "Cursor", "Record", "Refused", "Results", "Sink", "Source", "Unreachable"]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from pathlib import Path
 
 import click
 
@@ -28,11 +29,23 @@ from bloomish.runtime.operate.pipes.sink_runner import run_sink
     "this column.",
 )
 @click.option(
+    "--dead-letter",
+    type=click.Path(dir_okay=False, path_type=Path),
+    help="Append each result that the destination refuses for its values to this file, and go on.",
+)
+@click.option(
     "--until-quiet",
     is_flag=True,
     help="Stop when the cluster is quiescent, and has no result left.",
 )
-def sink(pair: str, cluster_file: str, table: str, since: str, until_quiet: bool) -> int:
+def sink(
+    pair: str,
+    cluster_file: str,
+    table: str,
+    since: str,
+    dead_letter: Path | None,
+    until_quiet: bool,
+) -> int:
     """Store the results of a running cluster in a file, table or topic, exactly once.
 
     \b
@@ -48,19 +61,25 @@ def sink(pair: str, cluster_file: str, table: str, since: str, until_quiet: bool
 
     Exit status: 0 if it has stored all results. 1 if its cursors do not fit the cluster, its table
     is gone, or two nodes have one key. With --until-quiet also 1 if a rule fails on the stored
-    rows, or if a node has dropped rows meanwhile. 2 after a permanent error, or if a newer sink has
-    replaced this one.
+    rows, if a node has dropped rows meanwhile, or if --dead-letter has got a result. 2 after a
+    permanent error, or if a newer sink has replaced this one.
     """
     output, _, place = pair.partition("=")
     if not (output and place) or "/" in output:
         raise BloomishError(
             "a sink is [WHO:]OUTPUT=PLACE", cure="write it like per_minute=results.jsonl"
         )
+    if dead_letter and dead_letter.resolve() == Path(place).resolve():
+        raise BloomishError("--dead-letter names the destination", cure="name another file")
     file = ClusterFile.read(cluster_file)
     target = resolve_sink(place, table)
     try:
-        with counts_printed_on_exit("result", "stored", "skipped") as counts:
-            asyncio.run(run_sink(file, output, target, since, until_quiet, print_notice, counts))
+        with counts_printed_on_exit("result", "stored", "skipped", "refused") as counts:
+            asyncio.run(
+                run_sink(
+                    file, output, target, since, until_quiet, print_notice, counts, dead_letter
+                )
+            )
     except Incomplete as refusal:
         print_notice(f"bloomish: {refusal}")
         return 1

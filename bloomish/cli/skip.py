@@ -53,6 +53,8 @@ async def _skip_failing_groups(file: ClusterFile, collection: str, is_for_all: b
     if not outcomes["nodes"]:
         raise BloomishError(
             f"no node that is up has a window{f' of {collection}' * bool(collection)} that fails",
-            cure="`bloomish status` names each suspended rule",
+            cure="`bloomish status` names each suspended rule. A failing row in the order of time "
+            "holds nothing back. For a result that a destination refuses, give the sink "
+            "`--dead-letter FILE`",
         )
     return 1 if outcomes["failures"] else 0

@@ -170,8 +170,14 @@ def _frontier_lines(statuses: Statuses) -> Iterator[str]:
             continue
         for stream in node_status.get("frontiers", ()):
             reached = f"has reached {stream['time']}" if stream["time"] else "has no frontier yet"
-            holders = ", ".join(stream["held_by"]) or "its clients"
-            state = "has ended" if stream.get("has_ended") else f"{reached}, held by {holders}"
+            if stream.get("has_ended"):
+                state = "has ended"
+            elif stream["held_by"]:
+                state = f"{reached}, held by {', '.join(stream['held_by'])}"
+            elif stream.get("is_idle"):
+                state = f"{reached}; all partitions are idle, so only a new record moves it"
+            else:
+                state = f"{reached}; only a client's next watermark moves it"
             yield f"{name}: {stream['stream']} {state}"
 
 

@@ -146,7 +146,8 @@ def output(*args: Any, **columns: Any) -> Collection:
 
     With `upsert="item"`, a result replaces the stored row with the same `item`.  With
     `delete_if="gone"`, a result whose `gone` is true deletes that row.  With `skip_failing=True`, a
-    window closes without the groups on which its rule fails.
+    window closes without the groups on which its rule fails, and a node stays healthy if its rule
+    fails on a change of a change log.
     """
     return _declare_collection("output", args, columns)
 

@@ -172,6 +172,8 @@ class FrontierStatus(TypedDict):
     number: float | None
     held_by: Sequence[str]
     has_ended: NotRequired[bool]
+    is_idle: NotRequired[bool]
+    """Whether all partitions that have not ended are idle."""
 
 
 class SourceStatus(TypedDict):
@@ -194,6 +196,7 @@ class SourceStatus(TypedDict):
     holds_back: bool
     others_time: NotRequired[str]
     """The time that other partitions have reached, if this one has long held them back."""
+    has_open_transaction: NotRequired[bool]
 
 
 class DroppedStatus(TypedDict):
@@ -222,6 +225,8 @@ class SinkStatus(TypedDict):
     silent_seconds: float | None
     upsert: NotRequired[Sequence[str]]
     delete_if: NotRequired[str]
+    refused: NotRequired[int | None]
+    """The number of the result that the destination refuses, so that the sink has stopped."""
 
 
 # -- the machine

@@ -24,6 +24,14 @@ from bloomish.ir.inserted_waits import (
 from bloomish.ir.walk import atoms_of
 
 GONE = "the rows of closed windows are gone"
+START_ANEW = (
+    "give all nodes of the new version empty data folders, and insert the stream again from the "
+    "beginning of a window"
+)
+KEEP_THE_RULES = (
+    "if the new rule corrects another one, change that rule instead, as in "
+    "`when(n != 0, 100 // n, -1)`: that keeps the data"
+)
 BOUNDS = {"span": "given", "due": "given", "consumers": "least"}
 """A collection by which a module is known, and the collection with its bound.  A bound limits the
 windows that a rule may emit, or what a producer may promise."""
@@ -38,13 +46,12 @@ def changed_windows(old: ir.Program, new: ir.Program) -> Iterator[str]:
     for path in sorted(paths):
         name = path.removeprefix(PREFIX).removeprefix("marks_")
         problem = f"the windows of {name} are new or have changed, and {GONE}"
+        cure = START_ANEW
         if path == ORDER:
             problem = "the rows that come in the order of time have other kinds, columns or keys"
-        yield Message(
-            problem,
-            "give all nodes of the new version empty data folders, and insert the stream again "
-            "from the beginning of a window",
-        )
+        elif path not in inserted_paths(old) and not path.startswith(f"{PREFIX}marks_"):
+            cure = f"{KEEP_THE_RULES}. Otherwise {cure}"
+        yield Message(problem, cure)
 
 
 def has_same_windows(old: ir.Program, new: ir.Program) -> bool:

@@ -49,6 +49,8 @@ class SinkRequests:
         self._has_queue = f"{ORDER}.ripe" in names
         self._heard: dict[str, float] = {}
         """For each output: when its sink has last asked."""
+        self._refused: dict[str, int] = {}
+        """For each output: the number of the last result at which its sink has stopped."""
         identity = token_hex(8)
         for path in self._paths.values():
             self._evaluator.insert(f"{path}.started", [(identity,)])
@@ -59,6 +61,7 @@ class SinkRequests:
         return {
             "acknowledged": self._handle_acknowledged,
             "results": self._handle_results,
+            "result_refused": self._handle_result_refused,
             "backlog": self._handle_backlog,
         }
 
@@ -104,6 +107,19 @@ class SinkRequests:
             del results[len(results) // 2 :]
         send_reply(client, request, [identity, results])
 
+    def _handle_result_refused(
+        self, client: ClientConnection, request: int, output: str, number: int
+    ) -> None:
+        """Note for the status that a sink has stopped, because its destination refuses a result."""
+        self._outbox_path(output)
+        self._refused[output] = int(number)
+        send_reply(client, request, None)
+
+    def _refused_number(self, output: str) -> int | None:
+        """Return the number of the result at which a sink has stopped, while the node keeps it."""
+        number = self._refused.get(output, 0)
+        return number if number > self._acknowledged_cursor(output)[0] else None
+
     def _handle_backlog(self, client: ClientConnection, request: int) -> None:
         """Reply how many results wait for a sink, and about how many messages for each peer.
 
@@ -130,6 +146,7 @@ class SinkRequests:
                 "lag": self._waiting_count(output),
                 "upsert": self._declared[output].upsert,
                 "delete_if": self._declared[output].delete_if,
+                "refused": self._refused_number(output),
                 "silent_seconds": now - self._heard[output] if output in self._heard else None,
             }
             for output in self._paths

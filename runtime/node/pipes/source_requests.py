@@ -128,6 +128,7 @@ class _Report(NamedTuple):
     lags: Mapping[str, int]
     idle: Sequence[Row] = ()
     """The idle partitions, in the form of the table `IDLE`."""
+    open_transactions: Sequence[str] = ()
 
 
 class SourceRequests:
@@ -348,6 +349,7 @@ class SourceRequests:
         unit: str,
         lags: dict[str, int],
         idle: Sequence[tuple[str, int]] = (),
+        open_transactions: Sequence[str] = (),
     ) -> None:
         """Note how much a source has yet to read, and which of its partitions are idle.
 
@@ -359,7 +361,8 @@ class SourceRequests:
             return
         rows = [(partition_name(source, name), int(records)) for name, records in idle]
         lags = {key: int(lags[key]) for key in lags}
-        self._reports[source] = _Report(time.monotonic(), str(unit), lags, rows)
+        blocked = [*map(str, open_transactions)]
+        self._reports[source] = _Report(time.monotonic(), str(unit), lags, rows, blocked)
         feeders = self._partitions(positions)
         inputs = _inputs_of(source, positions[source][1])
         peers = self._watermark_peers(feeders, inputs)
@@ -414,7 +417,7 @@ class SourceRequests:
     def _partition_status(self, feeder: _SourcePartition, holds_back: bool) -> SourceStatus:
         state = feeder.state
         source = feeder.source
-        heard, unit, lags, _ = self._reports.get(source, (None, "", {}, ()))
+        heard, unit, lags, _, blocked = self._reports.get(source, (None, "", {}, (), ()))
         marks = (end for end, inputs in self._ends if end.watermark and feeder.inputs & inputs)
         return {
             "name": feeder.name,
@@ -432,6 +435,7 @@ class SourceRequests:
             "implausible": state.implausible,
             "unreadable": state.unreadable,
             "holds_back": holds_back,
+            "has_open_transaction": state.name in blocked,
         }
 
 

@@ -27,6 +27,7 @@ def source_text(source: SourceStatus) -> str:
         parts += [f"up to {source['time']}"] if source["time"] else []
         if not _is_stopped(source) and source["lag"] is not None:
             parts.append(f"lag {source['lag']:,} {source['lag_unit']}")
+            parts += ["behind an open transaction"] if source.get("has_open_transaction") else []
         elif _is_stopped(source) and source["state"] != "ended":
             parts.append("not running")
     parts += [f"{pluralize(source['held'], 'row')} held"] if source["held"] else []
@@ -41,7 +42,7 @@ def sink_text(sink: SinkStatus) -> str:
 
 
 def pipe_problems(status: Status) -> Iterator[tuple[str, str]]:
-    """Yield each reason why the destination of a node's results is wrong, with its cure."""
+    """Yield each reason why the destination of a node's results is wrong, with its fix."""
     for stale in status.get("stale_keys", ()):
         named = ", ".join(stale["first_keys"])
         more = ", ..." if stale["keys"] > len(stale["first_keys"]) else ""
@@ -51,19 +52,35 @@ def pipe_problems(status: Status) -> Iterator[tuple[str, str]]:
             "`bloomish rejected` says which rule has failed. Correct it, and restart the node. "
             "Then let each key change again, as by `UPDATE ... SET id = id`",
         )
+    for sink in status.get("sinks", ()):
+        if number := sink.get("refused"):
+            yield (
+                f"the destination of {sink['output']} refuses result {number:,}, so all later "
+                "results wait",
+                "the sink has printed why. Let the destination take that result, or start the sink "
+                "with `--dead-letter FILE`",
+            )
 
 
 def pipe_warnings(status: Status) -> Iterator[tuple[str, str]]:
     """Yield each warning about a node's sources and sinks, with its fix."""
     sources = status.get("sources", ())
     for source in sources:
-        is_empty = source["time"] is None and not source["lag"]
+        is_blocked = source.get("has_open_transaction") and not _is_stopped(source)
+        if is_blocked and source["holds_back"]:
+            yield (
+                f"holds all results back, because {source['name']} has an open transaction",
+                "let its producer commit or abort. Otherwise the broker aborts it after the "
+                "producer's `transaction.timeout.ms`",
+            )
+        is_quiet = not (source["lag"] or is_blocked)
+        is_empty = source["time"] is None and is_quiet
         if source["holds_back"] and is_empty and any(other["time"] for other in sources):
             yield (
                 f"closes no window, because {source['name']} has no time yet",
                 f"if no rows are to come there: `bloomish idle {shlex.quote(source['name'])}`",
             )
-        if "others_time" in source and not source["lag"]:
+        if "others_time" in source and is_quiet:
             yield (
                 f"holds all results back at the time {source['time']}, because {source['name']} "
                 f"is quiet; other rows have reached {source['others_time']}",

@@ -39,6 +39,8 @@ def frontier_statuses(
             )
             if feeding and all(source["state"] == "ended" for source in feeding):
                 found[-1]["has_ended"] = True
+            elif feeding and not holders:
+                found[-1]["is_idle"] = True
         elif path.startswith(MARKS) and own == "holders":
             times = _column_values(evaluator, f"{path}.frontier")
             found.append(

@@ -15,15 +15,24 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from typing import cast
 
 from bloomish import ir
 from bloomish.analysis.streams.time_order_queue import LATER, SHOWN
-from bloomish.analysis.streams.wait_insertion import BOOL, STR, TIMELY, WILD, YES, atom, comparison
+from bloomish.analysis.streams.wait_insertion import (
+    BOOL,
+    STR,
+    TIMELY,
+    WILD,
+    YES,
+    make_atom,
+    make_comparison,
+)
 from bloomish.checks.change_logs import DELETE, OPERATION, declared_change_logs
 from bloomish.ir.inserted_waits import NEXT, ORDER, flatten_name, is_inserted
 from bloomish.ir.sink_collections import DROPPED, PIPES, STALE_KEYS
-from bloomish.ir.variable_binding import assignments, is_positive
-from bloomish.ir.walk import atoms_of, variables_of, walk
+from bloomish.ir.variable_binding import is_positive, possible_assignments
+from bloomish.ir.walk import atoms_of, variables_of, walk_expressions
 from bloomish.runtime.input.json_values import json_shape
 from bloomish.runtime.input.zero_values import zero_of
 
@@ -58,7 +67,7 @@ class ChangeRules:
     omitted_with: dict[str, frozenset[int]] = field(default_factory=dict)
     """For each rule: the numbers of all rules that must not get a change on which it fails."""
     head_of: dict[str, str] = field(default_factory=dict)
-    """For each rule: the user's name for its head."""
+    """For each rule: the collection that a message names as lacking the change."""
 
 
 def find_change_entries(program: ir.Program) -> list[ChangeEntry]:
@@ -146,20 +155,20 @@ class _Builder:
         name = ir.Const(entry.collection.name)
         dropped = ir.Var("entry")
         key = ir.TupleExpr(tuple(ir.Field(ir.Field(dropped, 2, ANY), at, ANY) for at in entry.key))
-        is_own = comparison(ir.Field(dropped, 1, STR), "==", name)
+        is_own = make_comparison(ir.Field(dropped, 1, STR), "==", name)
         for kind in ("rejected", "skipped", "missed"):
-            has_kind = comparison(ir.Field(dropped, 4, STR), "==", ir.Const(kind))
-            body = atom(DROPPED, dropped, WILD), is_own, has_kind
+            has_kind = make_comparison(ir.Field(dropped, 4, STR), "==", ir.Const(kind))
+            body = make_atom(DROPPED, dropped, WILD), is_own, has_kind
             self._add(STALE_KEYS, [name, key, ir.Const("")], *body, op="<+")
         row = _cells(entry)
-        stale = atom(STALE_KEYS, name, _key_of(entry, row), ir.Var("head"))
-        self._add(STALE_KEYS, stale.args, atom(entry.applied, *row), stale, op="<-")
+        stale = make_atom(STALE_KEYS, name, _key_of(entry, row), ir.Var("head"))
+        self._add(STALE_KEYS, stale.args, make_atom(entry.applied, *row), stale, op="<-")
 
     def add_omissions(self, entries: Sequence[ChangeEntry]) -> None:
         """Let each rule that reads changes from the queue be left out for one change."""
         for name in (OMIT, BLANK):
             self._declare(name, "input", INT, INT)
-            self._add(f"{ORDER}.partial_round", [YES], atom(name, WILD, WILD))
+            self._add(f"{ORDER}.partial_round", [YES], make_atom(name, WILD, WILD))
         self._declare(EXPLAIN, "input", INT, STR, STR)
         entry_of = {entry.applied: entry for entry in entries}
         for entry in entries:
@@ -174,23 +183,35 @@ class _Builder:
         for rule in triggered:
             heads = _reachable(rule.head, dependents)
             self.found.omitted_with[rule.name] = frozenset().union(*map(numbers.__getitem__, heads))
-            self.found.head_of[rule.name] = self._original[rule.head].name
+            self.found.head_of[rule.name] = self._lacking_collection(rule.head, heads)
+
+    def _lacking_collection(self, head: str, dependents: set[str]) -> str:
+        """Return the user's name for a head.  A scratch cannot accept a loss, so name a reader."""
+        own = self._original[head]
+        lasting = [self._original[name] for name in dependents]
+        lasting = [collection for collection in lasting if collection.kind != "scratch"]
+        if own.kind != "scratch" or not lasting:
+            return own.name
+        return min((collection.skip_failing, collection.name) for collection in lasting)[1]
 
     def _add_chosen_changes(self, entry: ChangeEntry) -> None:
         """Find the rows that have the ranks in the inputs, as the queue does when it delivers."""
         (delivery,) = (rule for rule in self._program.rules if rule.head == entry.applied)
-        row = delivery.args
+        row = cast("tuple[ir.Expr, ...]", delivery.args)
         time = row[entry.ordering[0]]
         tests = [literal for literal in delivery.body if isinstance(literal, ir.Condition)]
-        ranked = atom(f"{ORDER}.candidate", RANK, WILD, atoms_of(delivery)[0].args[-1]), *tests
+        ranked: tuple[ir.Literal, ...] = (
+            make_atom(f"{ORDER}.candidate", RANK, WILD, atoms_of(delivery)[0].args[-1]),
+            *tests,
+        )
         types = [column.type for column in entry.collection.columns]
         for name, given in ((_omitted(entry), OMIT), (_blanked(entry), BLANK)):
             self._declare(name, "scratch", INT, *types)
-            self._add(name, [NUMBER, *row], atom(given, RANK, NUMBER), *ranked)
+            self._add(name, [NUMBER, *row], make_atom(given, RANK, NUMBER), *ranked)
         head = ir.Var("-head")
         reason = ir.Var("-reason")
         label = ir.Const(entry.collection.name)
-        explained = atom(EXPLAIN, RANK, head, reason), *ranked
+        explained: list[ir.Literal] = [make_atom(EXPLAIN, RANK, head, reason), *ranked]
         why = reason, ir.Const("omitted"), ir.Const(None), time
         dropped = ir.TupleExpr((RANK, label, ir.TupleExpr(row), *why))
         self._add(DROPPED, [dropped, ir.Const(1)], *explained)
@@ -250,7 +271,7 @@ class _Builder:
             else:
                 body.append(literal)
         guards = (
-            atom(_omitted(entry_of[read.collection]), label, *read.args, negated=True)
+            make_atom(_omitted(entry_of[read.collection]), label, *read.args, negated=True)
             for read in reads
         )
         self.rules[rule.name] = replace(rule, body=(*guards, *body))
@@ -260,7 +281,7 @@ class _Builder:
         blank = _without_computed_values(replace(rule, body=tuple(body)), head, entry, reads[0])
         if len(reads) > 1 or not tests or blank is None:
             return
-        is_blanked = atom(_blanked(entry), label, *reads[0].args), *tests
+        is_blanked = make_atom(_blanked(entry), label, *reads[0].args), *tests
         self._add(_omitted(entry), [label, *reads[0].args], *is_blanked)
         name = f"{rule.name} for a delete"
         self.rules[name] = replace(blank, name=name, body=(*is_blanked, *blank.body))
@@ -279,8 +300,8 @@ def _cells(entry: ChangeEntry) -> list[ir.Var]:
     return [ir.Var(f"cell_{place}") for place in range(len(entry.collection.columns))]
 
 
-def _key_of(entry: ChangeEntry, row: Sequence[ir.HeadArg]) -> ir.Expr:
-    return ir.TupleExpr(tuple(row[place] for place in entry.key))  # type: ignore[misc]
+def _key_of(entry: ChangeEntry, row: Sequence[ir.Expr]) -> ir.Expr:
+    return ir.TupleExpr(tuple(row[place] for place in entry.key))
 
 
 def _reachable(start: str, edges: Mapping[str, set[str]]) -> set[str]:
@@ -302,13 +323,13 @@ def _delete_tests(
 ) -> list[ir.Literal]:
     """Return the conditions under which a rule derives a delete from a delete.  Most have none."""
     operations = [*_operation(entry, read)]
-    tests: list[ir.Literal] = [comparison(arg, "==", ir.Const(DELETE)) for arg in operations]
+    tests: list[ir.Literal] = [make_comparison(arg, "==", ir.Const(DELETE)) for arg in operations]
     if head.delete_if:
         flag = rule.args[[column.name for column in head.columns].index(head.delete_if)]
         if isinstance(flag, ir.Aggregate) or variables_of(flag) - variables_of(read):
             return []
-        return [*tests, comparison(flag, "==", YES)]
-    shown = {part for arg in rule.args for part in walk(arg)}
+        return [*tests, make_comparison(flag, "==", YES)]
+    shown = {part for arg in rule.args for part in walk_expressions(arg)}
     passes_on = any(arg == ir.Const(DELETE) or arg in shown for arg in operations)
     return tests if passes_on and head.kind in ("scratch", "channel") else []
 
@@ -328,7 +349,9 @@ def _without_computed_values(
     for literal in reversed(rule.body):  # leave out each `name == value` that only the head needs
         others = [other for other in body if other is not literal]
         needed = set[str]().union(*map(variables_of, others))
-        for name, value in assignments(literal.test) if isinstance(literal, ir.Condition) else ():
+        for name, value in (
+            possible_assignments(literal.test) if isinstance(literal, ir.Condition) else ()
+        ):
             if name not in needed and variables_of(value) & fields:
                 computed.add(name)
                 body = others

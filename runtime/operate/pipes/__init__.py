@@ -11,6 +11,7 @@
 | `source_batch.py` | what one commit of a node gets from a source |
 | `sink_runner.py` | runs a sink: stores results together with their numbers |
 | `upserts.py` | what a sink needs to keep one row for each key |
+| `dead_letters.py` | keeps the results that a destination refuses |
 | `driver_errors.py` | which errors of SQLite, PostgreSQL and Kafka pass, and which stay |
 | `dropped_row_notices.py` | tells both of the rows that the nodes drop meanwhile |
 | `node_connections.py` | the connections of both, which outlive any node |

@@ -32,6 +32,7 @@ from bloomish.runtime.operate.pipes.file_sink import has_name
 from bloomish.runtime.operate.pipes.interface import (
     Cursor,
     Incomplete,
+    Refused,
     Replaced,
     Results,
     Unreachable,
@@ -207,8 +208,9 @@ class _TableSink(UpsertingSink):
         elif rows < stored:
             log.warning(
                 "warning: the table %s has %s, but the sink has stored %s in it\n"
-                "  help: that is fine if you have deleted old results. If the table was restored "
-                "without `bloomish_cursors`, replay the stream to get the missing results",
+                "  help: that is fine if you have deleted old results, or used `--dead-letter`. If "
+                "the table was restored without `bloomish_cursors`, replay the stream to get the "
+                "missing results",
                 self._target,
                 pluralize(rows, "row"),
                 pluralize(stored, "result"),
@@ -288,12 +290,14 @@ class _TableSink(UpsertingSink):
     def _explain(self, driver: str, fault: Exception, where: str) -> BloomishError:
         """Return an error of the driver in its own words."""
         fix = f"check the destination, and that the table {self._target} takes the results"
-        if self.upsert:
-            fix += f". That table needs a unique index on ({_column_list(self.upsert.key_columns)})"
         error = translate(driver, fault, where, fix)
-        if isinstance(error, Unreachable):
+        if isinstance(error, Unreachable | Refused):
             return error
-        return BloomishError(error.what, cure=f"{error.cure}. {KEPT}")
+        cure = error.cure
+        if self.upsert and cure == fix:
+            key = _column_list(self.upsert.key_columns)
+            cure += f". That table needs a unique index on ({key})"
+        return BloomishError(error.what, cure=f"{cure}. {KEPT}")
 
 
 class SqliteSink(_TableSink):

@@ -11,7 +11,7 @@ from enum import Enum
 from typing import Any
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.operate.pipes.interface import Unreachable
+from bloomish.runtime.operate.pipes.interface import Refused, Unreachable
 
 
 class Transient(Unreachable):
@@ -26,6 +26,7 @@ class ErrorClass(Enum):
     ACCESS = "the address, the credentials or the rights are wrong"
     TOO_LARGE = "a row or a record exceeds a limit"
     ENCODING = "the database cannot store a character"
+    BAD_VALUE = "a value violates a constraint, or does not fit its column"
     PERMANENT = "any other error"
 
 
@@ -39,6 +40,7 @@ CODES: Mapping[str, Mapping[ErrorClass, str]] = {
         ErrorClass.TRANSIENT: "BUSY LOCKED FULL PROTOCOL",
         ErrorClass.ACCESS: "CANTOPEN NOTADB PERM READONLY",
         ErrorClass.TOO_LARGE: "TOOBIG",
+        ErrorClass.BAD_VALUE: "CONSTRAINT MISMATCH",
     },
     # An SQLSTATE, or else its class, which is its first two characters.
     POSTGRESQL: {
@@ -57,6 +59,7 @@ CODES: Mapping[str, Mapping[ErrorClass, str]] = {
         ErrorClass.ACCESS: "28 3D 3F 42501 57P04",
         ErrorClass.TOO_LARGE: "54 22001",
         ErrorClass.ENCODING: "22021 22P05",
+        ErrorClass.BAD_VALUE: "22 23 44 P0001",  # the last one is the `RAISE` of a trigger
     },
     # The names in librdkafka.  Those with an underscore in front come from the client itself.
     KAFKA: {
@@ -87,8 +90,12 @@ CODES: Mapping[str, Mapping[ErrorClass, str]] = {
             CLUSTER_AUTHORIZATION_FAILED TRANSACTIONAL_ID_AUTHORIZATION_FAILED
         """,
         ErrorClass.TOO_LARGE: "MSG_SIZE_TOO_LARGE RECORD_LIST_TOO_LARGE",
+        ErrorClass.BAD_VALUE: "INVALID_RECORD",
     },
 }
+
+OF_ONE_ROW = (ErrorClass.TOO_LARGE, ErrorClass.ENCODING, ErrorClass.BAD_VALUE)
+"""The classes of the errors that one result causes, so that others may still be stored."""
 
 STATES_OF_WORDS = {
     "authentication failed": "28P01",
@@ -116,7 +123,8 @@ LOST_CONNECTION = ("Local: Broker transport failure", "Local: Timed out", "Disco
 CURES = {
     (SQLITE, ErrorClass.ACCESS): "check the path, and the rights to the file and its folder",
     (POSTGRESQL, ErrorClass.ACCESS): "check the URL, the password and the rights of the user",
-    (POSTGRESQL, ErrorClass.TOO_LARGE): "widen the column, or drop the index that is too narrow",
+    (POSTGRESQL, ErrorClass.TOO_LARGE): "widen the column, or drop an index of your own. Keep the "
+    "index of an `upsert` key: that key cannot have more than about 2,700 bytes",
     (POSTGRESQL, ErrorClass.ENCODING): "use a database with the encoding UTF8",
     (KAFKA, ErrorClass.ACCESS): "check the settings for TLS and SASL, and the rights of the user",
     (KAFKA, ErrorClass.TOO_LARGE): "raise `max.message.bytes` of the topic, and add "
@@ -152,7 +160,8 @@ def translate(driver: str, error: Any, where: str, cure: str = "") -> BloomishEr
         return Unreachable(what)
     if error_class is ErrorClass.TRANSIENT:
         return Transient(what)
-    return BloomishError(what, cure=CURES.get((driver, error_class), cure))
+    error_type = Refused if error_class in OF_ONE_ROW else BloomishError
+    return error_type(what, cure=CURES.get((driver, error_class), cure))
 
 
 def _codes(driver: str, error: Any) -> list[str]:

@@ -15,6 +15,10 @@ class Unreachable(BloomishError):
     """The system behind a source or a sink fails for now.  It is closed, and opened again."""
 
 
+class Refused(BloomishError):
+    """A destination will never take one of the results of a write, and has stored none of them."""
+
+
 class Incomplete(BloomishError):
     """A sink lacks results: its cursors do not fit, its table is gone, or a rule fails."""
 
@@ -74,6 +78,8 @@ class Source(ABC):
     """Whether a decoder or a change log reads more than the values, if it gets each `Record`."""
     may_become_idle = False
     """Whether a lag of 0 lets the watermark go on, so that it must not hide any record."""
+    open_transactions: Sequence[str] = ()
+    """The partitions that an open transaction has held back for some seconds, for `status`."""
 
     @abstractmethod
     def open(self, positions: Mapping[str, Any]) -> None:

@@ -105,8 +105,8 @@ class KafkaSource(Source):
                 raise BloomishError(
                     f"the topic {self._topic.name} was made anew, or is in another Kafka, so the "
                     "stored offsets mean nothing",
-                    cure="read it with another --name, and declare "
-                    "the partitions of the old source idle",
+                    cure="read it with another --name. Then run `bloomish idle NAME` for each "
+                    "partition of the old source, or they hold all results back",
                 )
             wanted = {*map(int, filter(None, self._topic.partitions.split(",")))}
             if missing := wanted - {partition.id for partition in described.partitions}:
@@ -204,10 +204,13 @@ class KafkaSource(Source):
                 places[number].append(offset)
                 size += len(message)
                 self._move(number, offset, message.leader_epoch())
-            return [
+            chunks = [
                 Chunk(values[number], position, self._lag(number), str(number), places[number])
                 for number, position in self._positions.items()
             ]
+        blocked = (number for number, since in self._blocked_since.items() if since == math.inf)
+        self.open_transactions = [*map(str, blocked)]
+        return chunks
 
     def _decode(self, message: Any) -> Any:
         """Return the value of a message, or its `Record` if that is needed."""
@@ -284,8 +287,6 @@ class KafkaSource(Source):
         if self.may_become_idle:  # a partition is not known to be empty while its broker is silent
             is_silent = time.monotonic() - self._refreshed > 2 * REFRESH
             is_at_end &= not (is_silent or partition in self._leaderless)
-        elif is_at_end and not self._is_whole:
-            return 0
         _, high_watermark = self._consumer.get_watermark_offsets(
             TopicPartition(self._topic.name, partition), cached=True
         )
@@ -306,7 +307,7 @@ class KafkaSource(Source):
                 self._topic.name,
                 offset,
             )
-        return max(0, lag)
+        return max(0, lag) if self.may_become_idle or self._is_whole else 0
 
     def close(self) -> None:
         if self._consumer is not None:

@@ -6,6 +6,9 @@ sink has stored is never asked for again.
 
 After an error that may pass, nobody knows whether the last write was stored.  So the sink is opened
 again, and goes on from the cursors that it then has.
+
+If the destination refuses a write for one of its results, the writes get smaller until that result
+is alone.  So all earlier results are stored.  The sink then stops, or keeps it as a dead letter.
 """
 
 from __future__ import annotations
@@ -16,23 +19,27 @@ import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.sink_collections import outbox_path, owned_keys_table
-from bloomish.runtime.client.client import NodeUnavailable, RemoteNode
+from bloomish.ir.text import row_text
+from bloomish.runtime.client.client import NodeUnavailable, RemoteNode, RequestFailed
 from bloomish.runtime.input.cell_parsing import NumberParser, cell_parser
 from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.status.dropped_rows_text import suspension_reason
 from bloomish.runtime.operate.cluster.quiescence import QuiescenceDetector
+from bloomish.runtime.operate.pipes.dead_letters import append_dead_letter
 from bloomish.runtime.operate.pipes.driver_errors import Transient
 from bloomish.runtime.operate.pipes.dropped_row_notices import DROPPED, DropWatch
 from bloomish.runtime.operate.pipes.file_pipes import FileSink
 from bloomish.runtime.operate.pipes.interface import (
     Cursor,
     Incomplete,
+    Refused,
     Replaced,
     Results,
     Sink,
@@ -55,6 +62,8 @@ QUIET = 0.5
 """Seconds without news after which a cluster is quiescent."""
 BATCH = 10_000
 """How many results one write has at most."""
+SHOWN = 200
+"""How many characters of a refused result a message shows."""
 LISTED = "`bloomish rejected` prints the latest ones"
 
 
@@ -66,14 +75,16 @@ async def run_sink(
     until_quiet: bool,
     say: Say,
     counts: Counter[str],
+    dead_letters: Path | None = None,
 ) -> None:
-    """Run the sink of `[WHO:]OUTPUT`.  Count the results that it stores and skips.
+    """Run the sink of `[WHO:]OUTPUT`.  Count the results that it stores, skips and sees refused.
 
     `since` is `COLUMN=VALUE`: the time from which to follow a cluster that the sink does not know.
+    With `dead_letters`, refused results go to that file.  Otherwise the first one stops the sink.
     """
     notes = WaitReporter(say)
     nodes = NodeConnections(file, notes)
-    writer = _SinkRunner(output.rpartition(":")[2], sink, nodes, notes, counts)
+    writer = _SinkRunner(output.rpartition(":")[2], sink, nodes, notes, counts, dead_letters)
     dropped = Counter[str]()
     drops = DropWatch(nodes, notes, dropped)
     try:
@@ -86,6 +97,9 @@ async def run_sink(
     finally:
         await nodes.close()
         writer.close()
+    if refused := counts["refused"]:
+        what = f"the destination has refused {pluralize(refused, 'result')}"
+        raise Incomplete(what, cure=f"{dead_letters} has each one, with its error")
     if rows := dropped[DROPPED]:
         what = f"results may be missing: the nodes have dropped {pluralize(rows, 'row')}"
         raise Incomplete(what, cure=LISTED)
@@ -99,6 +113,7 @@ class _SinkRunner:
         nodes: NodeConnections,
         notes: WaitReporter,
         counts: Counter[str],
+        dead_letters: Path | None,
     ) -> None:
         self._output = output
         self._sink = sink
@@ -108,6 +123,7 @@ class _SinkRunner:
         self._is_open = False
         self._cursors: dict[str, Cursor] = {}
         self._counts = counts
+        self._dead_letters = dead_letters
         self._was_open = False
         self._furthest = Counter[str]()
         """For each node: the greatest number that this sink has found, or has tried to write."""
@@ -241,7 +257,7 @@ class _SinkRunner:
         self._furthest |= _numbers(cursors)
         try:
             await self._in_thread(self._sink.write, results, [*cursors.values()])
-        except Unreachable:  # a smaller write may end within the timeout
+        except (Unreachable, Refused):  # a smaller write may be in time, or lack the bad result
             self._batch = max(1, min(self._batch, len(results.rows) or BATCH) // 2)
             raise
         self._batch = min(BATCH, 2 * self._batch)
@@ -289,9 +305,41 @@ class _SinkRunner:
         if is_wanted := _parse_start_filter(cursor.since, self._columns):
             numbers = [number for number, row in zip(numbers, rows, strict=True) if is_wanted(row)]
             rows = [*filter(is_wanted, rows)]
-        await self._write(Results(name, identity, numbers, rows), self._cursors | {name: moved})
-        self._counts.update(stored=len(rows), skipped=moved.number - cursor.number - len(rows))
+        results = Results(name, identity, numbers, rows)
+        try:
+            await self._write(results, self._cursors | {name: moved})
+            self._counts.update(stored=len(rows))
+        except Refused as refusal:
+            if not rows:
+                raise
+            await self._open()
+            if len(rows) > 1 or self._node_cursor(name) != cursor:
+                return FEW  # go on at once, with a smaller write
+            await self._pass_refused_result(results, moved, refusal)
+        self._counts.update(skipped=moved.number - cursor.number - len(rows))
         return len(offered)
+
+    async def _pass_refused_result(self, result: Results, moved: Cursor, refusal: Refused) -> None:
+        """Keep a result as a dead letter, and move the cursor.  Without a file for that, raise."""
+        (number,) = result.numbers
+        shown = row_text(self._output, result.rows[0])
+        shown = shown if len(shown) <= SHOWN else f"{shown[:SHOWN]}..."
+        what = f"result {number:,} of {result.node} is refused: {refusal.what}\n  {shown}"
+        if self._dead_letters is None:
+            with suppress(RequestFailed):  # the node is down, or of an earlier release
+                await self._nodes.ask(result.node, "result_refused", self._output, number)
+            raise Refused(
+                what,
+                cure=f"{refusal.cure or 'let the destination take it'}. Or add `--dead-letter "
+                "FILE`, which keeps such results in that file. The earlier results are stored, and "
+                "the nodes keep the others: start the sink again",
+            )
+        append_dead_letter(self._dead_letters, self._columns, result, refusal.what)
+        self._counts.update(refused=1)
+        self._notes.report_once(
+            ("sink", "refused"), f"{what}\n  {self._dead_letters} gets this and later such results"
+        )
+        await self._write(Results(), self._cursors | {result.node: moved})
 
     async def _is_done(self, rest: QuiescenceDetector) -> bool:
         """Return whether the cluster is quiescent, and has no result left for this sink."""

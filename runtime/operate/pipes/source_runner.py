@@ -447,9 +447,11 @@ class _SourceRunner:
     async def _report_lag(self) -> None:
         """Tell the node the lags.  A partition counts as idle only right after a read."""
         arguments: list[Any] = [self.name, self._source.lag_unit, self._lags]
-        if self._feeding.idle_after is not None:
+        if self._source.open_transactions:
+            arguments += self._idle, self._source.open_transactions
+        elif self._feeding.idle_after is not None:
             arguments.append(self._idle)
-            self._idle = []
+        self._idle = []
         self._reached = await self._nodes.ask(self.node, "lag", *arguments)
 
     async def _wait_for_backpressure(self) -> None:

@@ -108,9 +108,12 @@ async def test_a_copy_of_the_data_goes_on_with_new_rules_but_not_with_new_window
     copy = shutil.copytree(tmp_path / "data", tmp_path / "copy")
     more = "; hours = table(hour=int, count=int); hours(t // 60, count()) <= rows(_, _, t)"
     for rules, name in ((COUNT.replace("10", "5"), "result_1"), (COUNT + more, "hours_1")):
-        with pytest.raises(Exception, match=f"the windows of {name} are new or have changed"):
+        with pytest.raises(
+            Exception, match=f"the windows of {name} are new or have changed"
+        ) as raised:
             await results(rules, copy, 15, 20)
-    summed = "result(t // 10, sum_(k)) <= rows(_, k, t)"
+        assert ("change that rule instead" in str(raised.value)) == (name == "hours_1")
+    summed = "result(t // 10, sum_(when(k != 0, 4 // k, -1))) <= rows(_, k, t)"
     assert await results(summed, copy, 15, 20) == [(0, 10), (1, 20)]
 
 

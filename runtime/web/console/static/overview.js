@@ -112,11 +112,13 @@ function rightTable({ rights }) {
 function frontierTable({ frontiers, nodes }) {
   const isDown = (name) => nodes.some((one) => one.name === name && one.state === "down");
   const holder = (name) => [isDown(name) ? badge(`${name} is down`, "bad") : name, " "];
+  const nextMove = (one) => (one.has_ended ? "nothing: it has ended"
+    : one.is_idle ? "nothing: all partitions are idle" : "a client's next watermark");
   const columns = [
     ["Node", (one) => el("b", one.node)],
     ["Stream", (one) => one.stream],
     ["Frontier", (one) => one.time ?? badge("none yet", "warn"), "number"],
-    ["Held by", (one) => (one.held_by.length ? one.held_by.map(holder) : "its clients"), "wraps"],
+    ["Held by", (one) => (one.held_by.length ? one.held_by.map(holder) : nextMove(one)), "wraps"],
   ];
   return frontiers.length > 0 && card("Frontiers", "all earlier windows are closed", table(columns, frontiers));
 }

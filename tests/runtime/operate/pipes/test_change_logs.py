@@ -153,7 +153,7 @@ def test_the_types_of_kafka_connect_and_a_delete_with_fillers():
     ("bad", "reason"),
     [
         (record(None, {"op": "t", "source": {"ts_ms": 1}}), "TRUNCATE"),
-        (record(1, envelope("u", 1, id=1, tier="__debezium_unavailable_value")), "IDENTITY FULL"),
+        (record(1, envelope("u", 1, id=1, tier="__debezium_unavailable_value")), "only later"),
         (record(None, None), "has no key"),
         (record({"other": 1}, None), "missing: id"),
         (record(1, envelope("u", 1, id=1)), "missing: tier"),

@@ -4,7 +4,7 @@ import sqlite3
 
 import pytest
 
-from bloomish.pipes import Unreachable
+from bloomish.pipes import Refused, Unreachable
 from bloomish.runtime.operate.pipes.driver_errors import (
     CODES,
     KAFKA,
@@ -35,7 +35,8 @@ def test_each_code_is_listed_once_and_is_known_to_its_driver():
         ("57P01", "terminating connection due to administrator command", "TRANSIENT"),
         ("57P04", "the database was dropped", "ACCESS"),
         ("54000", "index row size 4016 exceeds btree version 4 maximum", "TOO_LARGE"),
-        ("23505", "duplicate key value violates unique constraint", "PERMANENT"),
+        ("23505", "duplicate key value violates unique constraint", "BAD_VALUE"),
+        ("42703", "column does not exist", "PERMANENT"),
         ("08P01", "query_wait_timeout", "TRANSIENT"),
         ("08P01", "transaction blocks not allowed in statement pooling mode", "PERMANENT"),
         (None, "connection failed: Connection refused", "NO_CONNECTION"),
@@ -49,6 +50,7 @@ def test_an_error_of_postgresql_is_classified_by_its_state(state, words, expecte
     assert classify(POSTGRESQL, error) is ErrorClass[expected]
     translated = translate(POSTGRESQL, error, "there")
     assert isinstance(translated, Unreachable) == (expected in ("TRANSIENT", "NO_CONNECTION"))
+    assert isinstance(translated, Refused) == (expected in ("TOO_LARGE", "BAD_VALUE"))
     assert translated.what.split() == ["there:", *words.split()]
 
 

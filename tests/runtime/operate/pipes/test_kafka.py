@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import time
 from contextlib import closing
 
 import pytest
@@ -18,6 +19,7 @@ from tests.runtime.operate.pipes.pipeline import (
     clicks,
     wait_until,
 )
+from tests.runtime.operate.pipes.test_dropped_rows import BOXES
 
 pytestmark = pytest.mark.hosted
 
@@ -85,9 +87,33 @@ def test_an_input_ends_only_behind_an_open_transaction(end, broker, caplog):
     with closing(resolve_source(url, is_whole=True)) as source:
         source.open({})
         wait_until(is_waiting)
+        assert source.open_transactions == ["0"]
         getattr(producer, f"{end}_transaction")(PATIENCE)
         wait_until(lambda: not read())
+        assert not source.open_transactions
     assert b"".join(found) == (b"abc" if end == "commit" else b"ac")
+
+
+def test_status_names_an_open_transaction_and_idle_partitions(broker, tmp_path):
+    from confluent_kafka import Producer
+
+    def shows(words):
+        wait_until(lambda: time.sleep(1) or words in pipeline.run("status", status=None))
+
+    url = broker.topic("blocked")
+    broker.produce("blocked", [json.dumps(["tea", 1, 1, moment]) for moment in (1, 2)])
+    producer = Producer(broker.settings | {"transactional.id": "blocked"})
+    producer.init_transactions(PATIENCE)
+    with Pipeline(tmp_path, BOXES, ["node-0"]) as pipeline:
+        producer.begin_transaction()
+        producer.produce("blocked", json.dumps(["tea", 1, 1, 3]))
+        producer.flush(PATIENCE)
+        pipeline.start("source", "source", f"movement={url}", "--lateness", 0)
+        shows("holds all results back, because movement:blocked/0 has an open transaction")
+        producer.commit_transaction(PATIENCE)
+        shows("up to 3, lag 0 records; it holds")
+        pipeline.run("idle", "movement:blocked/0")
+        shows("watermark has reached 3; all partitions are idle")
 
 
 def test_a_lost_tail_stops_a_source_and_a_mere_restart_does_not(broker, caplog):

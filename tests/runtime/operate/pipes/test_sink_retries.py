@@ -1,6 +1,8 @@
 """What the runner of any sink does after an error, and what a node checks before it answers."""
 
 import json
+import sqlite3
+from contextlib import closing
 from types import SimpleNamespace
 
 import pytest
@@ -19,7 +21,7 @@ class Copy(Program):
 cluster = Cluster(node=Copy)
 """
 SINKS = """
-from bloomish.pipes import Sink, Unreachable
+from bloomish.pipes import Refused, Sink, Unreachable
 class Flaky(Sink):
     rows, cursors, writes = [], [], 0
     def open(self, output, columns):
@@ -33,6 +35,11 @@ class Flaky(Sink):
             raise Unreachable("the answer is lost")
     def close(self):
         print("has", *(n for (n,) in self.rows), ".")
+class Picky(Flaky):
+    def write(self, results, cursors):
+        if (6,) in results.rows:
+            raise Refused("no six")
+        super().write(results, cursors)
 class Overtaken(Sink):
     cursors = []
     def open(self, output, columns):
@@ -52,6 +59,49 @@ def test_a_retry_reads_the_cursors_writes_less_and_stops_a_replaced_sink(tmp_pat
         assert "a newer sink writes" in pipeline.run("sink", "copy=sinks.py:Overtaken", status=2)
         said = pipeline.run("sink", "copy=sinks.py:Flaky", "--until-quiet")
     assert "has 0 1 2 3 4 5 6 7 8 9 ." in said and "waiting: too slow" in said
+
+
+def dead_letters(pipeline):
+    lines = (pipeline.folder / "dead.jsonl").read_text().splitlines()
+    return [json.loads(line)["result"] for line in lines]
+
+
+@pytest.mark.slow
+def test_a_refused_result_stops_the_sink_behind_the_earlier_ones_or_is_a_dead_letter(tmp_path):
+    def stored():
+        return [n for (n,) in database.execute("SELECT n FROM copy")]
+
+    sink = "sink", "copy=out.sqlite", "--until-quiet"
+    with (
+        Pipeline(tmp_path, COPY, ["node-0"]) as pipeline,
+        closing(sqlite3.connect(tmp_path / "out.sqlite")) as database,
+    ):
+        database.execute("CREATE TABLE copy (other)")
+        pipeline.append("given.jsonl", (json.dumps([n]) for n in range(50)))
+        pipeline.run("source", "given=given.jsonl", "--until-quiet")
+        assert "no column" in pipeline.run(*sink, "--dead-letter", "dead.jsonl", status=2)
+        database.execute("ALTER TABLE copy ADD COLUMN n CHECK (n NOT IN (17, 18, 49))")
+        said = pipeline.run(*sink, status=2)
+        assert "result 18 of node-0 is refused" in said and "copy(17)" in said
+        assert stored() == [*range(17)]
+        assert "refuses result 18" in pipeline.run("status", status=1)
+        assert "cannot keep" in pipeline.run(*sink, "--dead-letter", "no/dead.jsonl", status=2)
+        said = pipeline.run(*sink, "--dead-letter", "dead.jsonl", status=1)
+        assert "30 results stored, 3 refused" in said
+        assert stored() == [*range(17), *range(19, 49)]
+        assert dead_letters(pipeline) == [{"n": 17}, {"n": 18}, {"n": 49}]
+        pipeline.run("status", "--patience", 60)
+
+
+@pytest.mark.slow
+def test_a_sink_of_your_own_refuses_a_result_between_lost_answers(tmp_path):
+    (tmp_path / "sinks.py").write_text(SINKS)
+    with Pipeline(tmp_path, COPY, ["node-0"]) as pipeline:
+        pipeline.append("given.jsonl", (json.dumps([n]) for n in range(5, 8)))
+        pipeline.run("source", "given=given.jsonl", "--until-quiet")
+        words = "copy=sinks.py:Picky", "--dead-letter", "dead.jsonl", "--until-quiet"
+        assert "has 5 7 ." in pipeline.run("sink", *words, status=1)
+    assert dead_letters(pipeline) == [{"n": 6}]
 
 
 def test_a_node_hands_out_no_results_with_a_gap():

@@ -20,9 +20,10 @@ from bloomish.runtime.operate.pipes.database_sinks import PostgresqlSink
 from bloomish.runtime.operate.pipes.driver_errors import Transient
 from bloomish.runtime.operate.pipes.interface import Incomplete, Replaced
 from bloomish.runtime.operate.pipes.upserts import Upsert
-from tests.runtime.operate.pipes.pipeline import PATIENCE, Pipeline, wait_until
+from tests.pages import ROOT
+from tests.runtime.operate.pipes.pipeline import PATIENCE, Pipeline, block, wait_until
 from tests.runtime.operate.pipes.test_kafka import read_all
-from tests.runtime.operate.pipes.test_sink_retries import COPY
+from tests.runtime.operate.pipes.test_sink_retries import COPY, dead_letters
 from tests.runtime.operate.pipes.test_upserts import (
     CHANGES,
     CHANGING,
@@ -262,6 +263,28 @@ def test_permanent_errors_of_postgresql_have_its_own_words(postgresql):
     postgresql.restart()
     sink = PostgresqlSink(postgresql.url.replace("postgres@", "guarded:wrong@"), "")
     assert_permanent(lambda: sink.open("out", COLUMNS), "password authentication failed")
+
+
+@pytest.mark.parametrize("server", ["postgresql", "broker"])
+def test_a_key_that_is_too_long_becomes_a_dead_letter(server, request, tmp_path):
+    running = request.getfixturevalue(server)
+    long = "a" + Random(0).randbytes(4000).hex()
+    if server == "broker":
+        place = [f"stock={running.topic('poison', config={'max.message.bytes': '4000'})}"]
+    else:
+        place = [f"stock={running.url}", "--table", "poison"]
+    program = block(ROOT / "docs" / "reference" / "sinks.md", "stock.py")
+    with Pipeline(tmp_path, program, ["shop-0"]) as pipeline:
+        moves = ([time, item, 1, time] for time, item in enumerate(["a", long, "b"]))
+        pipeline.append("moves.jsonl", map(json.dumps, moves))
+        pipeline.run("source", "move=moves.jsonl", "--lateness", 0, "--end")
+        said = pipeline.run("sink", *place, "--until-quiet", status=2)
+        assert "1 result stored" in said and "--dead-letter" in said and long not in said
+        said = pipeline.run(
+            "sink", *place, "--until-quiet", "--dead-letter", "dead.jsonl", status=1
+        )
+    assert "1 result stored, 1 refused" in said
+    assert [result["item"] for result in dead_letters(pipeline)] == [long]
 
 
 def test_a_server_that_hangs_is_given_up(postgresql, monkeypatch):
