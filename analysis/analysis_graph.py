@@ -51,7 +51,7 @@ class AnalysisGraph(DependencyGraph):
 
     def __init__(self, target: Target, given: frozenset[str] = frozenset()) -> None:
         self.implicit: dict[str, dict[int, ir.Lattice | None] | None] = {}
-        """The results of `properties.cells.implicit_cells`, by collection."""
+        """The results of `properties/lattice_variables.py`, by collection."""
         self._has_frames = False
         super().__init__(without_ghosts(as_batch(target)), given)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import asdict
 from typing import Any, cast
 
@@ -345,7 +345,7 @@ class AdminRequests:
 
         The order "state" gets the reply "waiting", "founding" or "begun".  A node without a log
         replies "", unless the order has the argument True.  "version" gets the version of the
-        program.  Any other order calls the method of that name in `bootstrap_wait.py`.
+        program.  Any other order calls a method in `bootstrap_wait.py`.
         """
         founding = self._node.founding
         waiting = self._node.waiting
@@ -357,12 +357,18 @@ class AdminRequests:
             return send_reply(client, request, state)
         if order == "version":
             return send_reply(client, request, waiting.version)
-        if order not in ("found", "take", "keep", "start"):
+        actions: dict[str, Callable[..., Awaitable[None]]] = {
+            "found": waiting.found_log,
+            "take": waiting.receive_store_piece,
+            "keep": waiting.verify_and_sync_store,
+            "start": waiting.start,
+        }
+        if order not in actions:
             raise RequestError(f"unknown order {order!r}")
 
         async def obey() -> None:
             try:
-                await getattr(waiting, order)(*more)
+                await actions[order](*more)
             except (BloomishError, OSError, TypeError) as fault:
                 raise RequestError(str(fault)) from fault
 

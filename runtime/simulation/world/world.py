@@ -445,7 +445,7 @@ class World:
         for receiver, body in frames:
             self._digest.update(body)
             if receiver not in self.nodes or len(body) > FRAME_MAXIMUM:
-                continue  # as a node does: see `Sender._is_deliverable`
+                continue  # as a node does: see `Sender._check_frame_deliverable`
             self.messages += 1
             message, arrivals = self.network.send(self.now, node.name, receiver, body)
             if self.recorder is not None:
