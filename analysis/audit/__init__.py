@@ -11,6 +11,7 @@ What the audit reads:
 - `messages.py`: the messages that one row causes in the whole cluster.
 - `mechanisms.py`: what the plan claims, as far as the coordinated program confirms it.
 - `writes.py`: whether a write can be repeated, swapped or refused.
+- `conditions.py`: whether a row has some effect, whatever its values are.
 
 What it asks:
 

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence, Set
+from dataclasses import replace
 
-from bloomish.analysis.audit.effects import Rules
+from bloomish.analysis.audit.effects import Effect, Rules
 from bloomish.analysis.audit.mechanisms import COMMIT, LOG, Mechanisms
 from bloomish.analysis.audit.messages import Message, writers_of
 from bloomish.analysis.audit.needs import Need
 from bloomish.analysis.audit.once import changed_by_a_copy
-from bloomish.analysis.audit.terms import Term
-from bloomish.analysis.audit.writes import increments, is_idempotent
+from bloomish.analysis.audit.terms import SEVERAL, WILDCARD, Term, Test
+from bloomish.analysis.audit.writes import adds_a_value, increments, is_idempotent
 
 
 def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]:
@@ -26,15 +27,16 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
         deciders = [row for row in _deciders(message, messages) if _is_at_copies(mechanisms, row)]
         if not deciders:
             continue
-        changed = changed_by_a_copy(rules, message)
+        changed = changed_by_a_copy(rules, message) or _total_of_all_signers(rules, message)
         if any(mechanisms.order_of(decider.arrival) == LOG for decider in deciders):
             changed = changed or _shown_by(mechanisms, message)
         if changed:
+            cure = "give each row an id, and ignore the ids that are known"
             yield Need(
                 "copies",
                 f"each node of {cause.role} sends {message.name}, but it must reach {changed} once",
                 message.span,
-                "give each row an id, and ignore the ids that are known",
+                f"leave out `here`, or {cure}" if message.signatures else cure,
                 _mechanism_for(mechanisms, message),
             )
 
@@ -78,11 +80,45 @@ def _are_senders_told_apart(rules: Rules, message: Message) -> bool:
     writes = [(later, write) for later in message.consequences() for write in later.arrival.writes]
     signed = {write.head for later, write in writes if _contains(later, write.row, signatures)}
     for later, write in writes:
-        tested = [term for test in write.tests for term in test.terms]
-        is_aware = _contains(later, (*rules.key_of(write), *tested), signatures)
-        if not (is_aware or write.reads & signed or is_idempotent(rules, later.arrival, write)):
+        is_aware = _contains(later, rules.key_of(write), signatures) or any(
+            _admits_one_sender(rules, later, test, signatures) for test in write.tests
+        )
+        # A table of the senders lets a node count them.  But a total would get each amount again.
+        counts_senders = write.reads & signed and not adds_a_value(write)
+        if not (is_aware or counts_senders or _ignores_copies(rules, later, write, signatures)):
             return False
     return bool(signatures)
+
+
+def _total_of_all_signers(rules: Rules, message: Message) -> str:
+    """Return a table to which each signer's row may add its amount, or ""."""
+    signatures = {message.row[place] for place in message.signatures}
+    sums = filter(adds_a_value, message.arrival.writes)
+    repeated = (write for write in sums if not _ignores_copies(rules, message, write, signatures))
+    return next((write.head for write in repeated), "")
+
+
+def _ignores_copies(rules: Rules, message: Message, write: Effect, signatures: Set[Term]) -> bool:
+    """Return whether a write is idempotent, also if the second row has another signature."""
+    tests = tuple(test for test in write.tests if not _contains(message, test.terms, signatures))
+    return is_idempotent(rules, message.arrival, replace(write, tests=tests))
+
+
+def _admits_one_sender(rules: Rules, message: Message, test: Test, signatures: Set[Term]) -> bool:
+    """Return whether a test compares the signature with one address."""
+    if test.negated or test.collection in rules.events:
+        return False
+    if test.collection:
+        compared = test.terms
+        fixed = [compared[place] for place in rules.key_places(test.collection)]
+    elif test.terms[0].name == "==":
+        compared = test.terms[0].args
+        fixed = [term for term in compared if message.value_of(term) not in signatures]
+    else:
+        return False
+    is_single = not any(term == WILDCARD or term.has(*SEVERAL) for term in fixed)
+    is_signed = any(message.value_of(term) in signatures for term in compared)
+    return is_signed and is_single and not _contains(message, fixed, signatures)
 
 
 def _contains(message: Message, terms: Iterable[Term], values: Set[Term]) -> bool:

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bloomish import ir
-from bloomish.analysis.audit.effects import Arrival, Effect, Rules, reachable
-from bloomish.analysis.audit.mechanisms import TIME_ORDER, Mechanisms
+from bloomish.analysis.audit.effects import VIEWS, Arrival, Effect, Rules, reachable
+from bloomish.analysis.audit.mechanisms import COMMIT, LOG, QUEUE, TIME_ORDER, Mechanisms
 from bloomish.analysis.audit.messages import Message
 from bloomish.analysis.audit.needs import Need
+from bloomish.analysis.audit.terms import Term
 
-PROVED = ("monotone", "local", "protocol", "ordered")
+PROVED = ("monotone", "local", "protocol")
 
 
 def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]:
@@ -25,7 +26,9 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
                     continue
                 if arrival.kind == "standing":
                     yield from _wait_needs(mechanisms, arrival, effect, output)
-                elif arrival.kind != "periodic":
+                elif arrival.kind == "periodic":
+                    yield from _timer_needs(mechanisms, arrival, effect, output)
+                else:
                     yield _lookup_need(mechanisms, arrival, effect, output)
 
 
@@ -34,40 +37,102 @@ def _lookup_need(mechanisms: Mechanisms, arrival: Arrival, effect: Effect, outpu
     rules = mechanisms.rules
     is_timed = arrival.name in _stream(rules)
     met_by = mechanisms.order_of(arrival)
-    # Outside a stream, a queue or a log makes the order that counts.
-    if is_timed and met_by != TIME_ORDER:
+    awaited = effect.reads - _tables_taken_in_turn(rules, arrival, effect)
+    # A queue or a log lets rows take turns at a table.  It does not make a row wait for another.
+    if met_by != TIME_ORDER and (is_timed or awaited):
         met_by = ""
     met_by = met_by or max(mechanisms.wait_of(arrival.role, rule) for rule in effect.rules)
     if not met_by and mechanisms.is_read_as_written(arrival):
-        met_by = _proof(mechanisms, output, is_timed)
+        met_by = _proof(mechanisms, output, accepts_ordered=not is_timed)
+    table = min(awaited or effect.reads)
     return Need(
         "final",
-        f"{output} is final, so a row of {arrival.name} must wait for {min(effect.reads)}",
+        f"{output} is final, so a row of {arrival.name} must wait for {table}",
         effect.rule.span,
         f"give the rows of {arrival.name} and of that table a time with a watermark, or store "
-        "them in a table and join the two",
+        "them in a table and join the two. If the order of arrival may decide, let the output "
+        "not be final",
         met_by,
     )
+
+
+def _tables_taken_in_turn(rules: Rules, arrival: Arrival, effect: Effect) -> set[str]:
+    """Return the tables that a row changes by what it finds there, or at the key that it reads."""
+    return {
+        write.head
+        for write in arrival.writes
+        if write.head in write.reads
+        or _looked_up_keys(rules, effect, write.head) == {rules.key_of(write)}
+    }
+
+
+def _looked_up_keys(rules: Rules, effect: Effect, table: str) -> set[tuple[Term, ...]]:
+    lookups = (test for test in effect.tests if test.collection == table)
+    return {tuple(test.terms[place] for place in rules.key_places(table)) for test in lookups}
+
+
+def _timer_needs(
+    mechanisms: Mechanisms, timer: Arrival, effect: Effect, output: str
+) -> Iterator[Need]:
+    """Yield the need of a timer that hands out a result which a later row could change."""
+    if _is_provisional(mechanisms.rules, timer, effect):
+        wait = max(mechanisms.wait_of(timer.role, rule) for rule in effect.rules)
+        yield Need(
+            "final",
+            f"{output} is final, so {timer.name} must wait for all rows of {min(effect.reads)}",
+            effect.rule.span,
+            f"leave {timer.name} out of the rule, or let the output not be final",
+            wait or _proof(mechanisms, output, accepts_ordered=False),
+        )
+
+
+def _is_provisional(rules: Rules, arrival: Arrival, effect: Effect) -> bool:
+    """Return whether an effect reports a total, an absence, or a value that will be replaced."""
+    behind = reachable(
+        {test.collection for test in effect.tests} & rules.changing,
+        lambda name: rules.sources(name) if rules.kind(name) in VIEWS else (),
+    )
+    local = [name for name in behind & rules.changing if rules.kind(name) != "channel"]
+    deriving = [rule for name in local for _, rule in rules.producers[name]]
+    if any(map(_has_aggregate, (*effect.rules, *deriving))):
+        return True
+    is_replaced = any(rule.op == "<+-" for rule in deriving) or any(
+        isinstance(column.type, ir.Lattice)
+        for name in local
+        for column in rules.declared[name].columns
+    )
+    if is_replaced and any(term.has("stored") for term in effect.row):
+        return True
+    is_sent = rules.kind(effect.head) == "channel"  # a retry stops when it is acknowledged
+    return not is_sent and bool(effect.negates - _tables_taken_in_turn(rules, arrival, effect))
+
+
+def _has_aggregate(rule: ir.Rule) -> bool:
+    return any(isinstance(arg, ir.Aggregate) for arg in rule.args)
 
 
 def _wait_needs(
     mechanisms: Mechanisms, standing: Arrival, effect: Effect, output: str
 ) -> Iterator[Need]:
     """Yield the need of a standing rule whose result a later row could take back."""
-    has_aggregate = any(isinstance(arg, ir.Aggregate) for arg in effect.rule.args)
-    if has_aggregate or effect.negates:
+    rules = mechanisms.rules
+    orders = map(mechanisms.order_of, rules.writers(effect.reads))
+    is_queued = any(order in (QUEUE, LOG, COMMIT) for order in orders)
+    has_later_results = is_queued and _is_provisional(rules, standing, effect)
+    if _has_aggregate(effect.rule) or effect.negates or has_later_results:
+        proof = _proof(mechanisms, output, accepts_ordered=not is_queued)
         yield Need(
             "final",
             f"{output} is final, so this rule must wait for all rows of {min(effect.reads)}",
             effect.rule.span,
             'say when the input ends, with `assume("ends", ...)`',
-            mechanisms.wait_of(standing.role, effect.rule) or _proof(mechanisms, output, False),
+            mechanisms.wait_of(standing.role, effect.rule) or proof,
         )
 
 
-def _proof(mechanisms: Mechanisms, output: str, is_in_a_stream: bool) -> str:
+def _proof(mechanisms: Mechanisms, output: str, accepts_ordered: bool) -> str:
     word = mechanisms.verdicts.get(output)
-    is_proved = word in PROVED and not (is_in_a_stream and word == "ordered")
+    is_proved = word in PROVED or (accepts_ordered and word == "ordered")
     return f"the proof that {output} is {word}" if is_proved else ""
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from itertools import combinations, groupby, pairwise, product
+from itertools import combinations, pairwise, product
 from typing import NamedTuple
 
 from bloomish.analysis.audit.effects import Effect, Rules
@@ -115,7 +115,7 @@ def _routes_to(mechanisms: Mechanisms, message: Message) -> Iterator[Route]:
     path = message.path
     for place in reversed(range(len(path) - 1)):
         hops = path[place + 1 :]
-        if len(hops) > 1 and _is_a_new_request(path[place], hops):
+        if len(hops) > 1 and _turns_around(path[place], hops):
             return
         if _makes_an_order(mechanisms, path[place], hops[0]):
             yield from (Route(path[place], hops, write) for write in writes)
@@ -134,11 +134,29 @@ def _depends_on_order(rules: Rules, route: Route) -> bool:
     )
 
 
-def _is_a_new_request(orderer: Message, hops: Sequence[Message]) -> bool:
-    """Return whether a route turns around: a node sends a new row because of a reply."""
-    roles = [role for role, _ in groupby(hop.role for hop in (orderer, *hops))]
-    turns = any(first.is_reply and not second.is_reply for first, second in pairwise(hops))
-    return turns or len(set(roles)) < len(roles) or hops[0].role == hops[-1].role
+def _turns_around(orderer: Message, hops: Sequence[Message]) -> bool:
+    """Return whether a route has a reply to one of its own nodes, or a request after a reply.
+
+    A gateway that hands a reply back towards the client makes no request.
+    """
+    roles = [hop.role for hop in hops[-1].path]
+    route = (orderer, *hops)
+    returns = any(
+        _is_addressed_as_a_reply(hop) and any(hop.role == other.role for other in route[:place])
+        for place, hop in enumerate(route)
+    )
+    return returns or any(
+        _is_addressed_as_a_reply(first) and roles.index(second.role) >= roles.index(first.role)
+        for first, second in pairwise(hops)
+    )
+
+
+def _is_addressed_as_a_reply(message: Message) -> bool:
+    """Return whether a row is a reply.  A sender that computes a new address chooses a relay."""
+    address = message.address
+    is_computed = address.kind == "computed" and not address.has("stored")
+    is_known = any(earlier.address == address for earlier in message.path[:-1])
+    return message.is_reply and (is_known or not is_computed)
 
 
 def _makes_an_order(mechanisms: Mechanisms, orderer: Message, sent: Message) -> bool:
@@ -193,6 +211,8 @@ def _two_route_needs(rules: Rules, routes: Sequence[Route]) -> Iterator[Need]:
         by_relays[route.relays(rules)][route.orderer.arrival, route.write] = route
     for some, others in combinations(by_relays.values(), 2):
         for first, second in product(some.values(), others.values()):
+            if _ends_at_a_relay(first, second) or _ends_at_a_relay(second, first):
+                continue
             if _share_a_table(first, second) and _must_keep_their_order(rules, first, second):
                 names = " and ".join(sorted({first.hops[-1].name, second.hops[-1].name}))
                 yield Need(
@@ -202,6 +222,12 @@ def _two_route_needs(rules: Rules, routes: Sequence[Route]) -> Iterator[Need]:
                     first.hops[0].span,
                     "send both through the same nodes",
                 )
+
+
+def _ends_at_a_relay(route: Route, longer: Route) -> bool:
+    """Return whether a route is the beginning of another one, as in a chain of replicas."""
+    ends, passed = route.hops[-1], longer.hops[:-1]
+    return any(hop.arrival is ends.arrival and hop.span == ends.span for hop in passed)
 
 
 def _must_keep_their_order(rules: Rules, first: Route, second: Route) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from itertools import permutations
 
+from bloomish.analysis.audit.conditions import key_lookups_of, missable_writes, one_happens
 from bloomish.analysis.audit.effects import Arrival, Effect, Rules
 from bloomish.analysis.audit.mechanisms import COMMIT, Delivery, Line, Mechanisms
 from bloomish.analysis.audit.messages import Message
@@ -84,13 +85,14 @@ def _commit_needs(mechanisms: Mechanisms, parts: Sequence[Message]) -> Iterator[
         yield from _relay_needs(mechanisms, part, parts)
         if is_committed:
             yield from _vote_needs(mechanisms, part.arrival)
+            yield from _missed_write_needs(mechanisms, part.arrival)
             yield from _isolation_needs(mechanisms, part.arrival)
 
 
 def _can_fail(rules: Rules, arrival: Arrival) -> bool:
     """Return whether a row may lack a write, by the state of its node or by its own values."""
     return bool(arrival.writes) and (
-        bool(refusable_writes(rules, arrival.writes))
+        bool(refusable_writes(rules, arrival.writes) or missable_writes(rules, arrival.writes))
         or all(_has_test(rules, write) for write in arrival.writes)
     )
 
@@ -107,7 +109,12 @@ def _relay_needs(mechanisms: Mechanisms, part: Message, parts: Sequence[Message]
     for onward in part.onward:
         if onward.is_reply or onward in parts:
             continue
-        if refusable_writes(rules, onward.arrival.writes):
+        writes = onward.arrival.writes
+        if (
+            refusable_writes(rules, writes)
+            or missable_writes(rules, writes)
+            or (writes and _may_drop(rules, part.arrival))
+        ):
             line = mechanisms.line_about(onward.name, "apart")
             yield Need(
                 "transaction",
@@ -117,6 +124,11 @@ def _relay_needs(mechanisms: Mechanisms, part: Message, parts: Sequence[Message]
                 str(line or ""),
             )
         yield from _relay_needs(mechanisms, onward, parts)
+
+
+def _may_drop(rules: Rules, gateway: Arrival) -> bool:
+    """Return whether a node that writes nothing may also pass nothing on."""
+    return not (gateway.writes or one_happens(rules, gateway.sends))
 
 
 def _vote_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]:
@@ -147,8 +159,45 @@ def _vote_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]:
         cure = f'write `assume("decides", {name})`'
         if any(voter.head == write.head for voter in hiding):
             cure = "give the row that changes in any case a table of its own"
-        what = f"{arrival.role} must vote no if {arrival.name} does not change {name}"
-        yield Need("transaction", what, write.rule.span, cure, met_by)
+        yield Need("transaction", _vote_text(arrival, name), write.rule.span, cure, met_by)
+
+
+def _missed_write_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]:
+    """Yield an open need if a node votes yes, though a row's own values keep a write from it."""
+    rules = mechanisms.rules
+    if any(line.names & arrival.written for line in mechanisms.lines("decides")):
+        return
+    voters = [write for write in arrival.writes if mechanisms.is_voted_on(arrival, write)]
+    missable = missable_writes(rules, arrival.writes)
+    has_conditional_vote = any(voter in missable for voter in voters)
+    for write in missable:
+        if only_adds(write) and write not in voters and has_conditional_vote:
+            continue  # the write only records the part
+        table = [other for other in missable if other.head == write.head]
+        for voter in voters:
+            given = set(voter.tests)
+            if voter in missable and key_lookups_of(rules, voter):
+                # A key that one table has is taken to be in the other table, too.
+                given.update(*(key_lookups_of(rules, other) for other in table))
+            is_other_kind = exclude_each_other(_equalities(voter), _equalities(write))
+            if voter.head != write.head and not (is_other_kind or one_happens(rules, table, given)):
+                name, other_name = (rules.declared[one.head].name for one in (write, voter))
+                yield Need(
+                    "transaction",
+                    _vote_text(arrival, name),
+                    write.rule.span,
+                    f'write `assume("decides", {name})`. If the transaction may commit without '
+                    f'that change, write `assume("decides", {other_name})`',
+                )
+
+
+def _vote_text(arrival: Arrival, table: str) -> str:
+    return f"{arrival.role} must vote no if {arrival.name} does not change {table}"
+
+
+def _equalities(write: Effect) -> list[Test]:
+    tests = _tests_of_values(write)
+    return [test for test in tests if test.terms[0].name == "==" and not test.negated]
 
 
 def _tests_of_values(write: Effect) -> list[Test]:

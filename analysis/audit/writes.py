@@ -77,7 +77,12 @@ def increments(rules: Rules, arrival: Arrival) -> list[Effect]:
 
 def adds_up_values(rules: Rules, arrival: Arrival) -> bool:
     """Return whether a node adds a value of each row to a total."""
-    sums = (term for write in increments(rules, arrival) for term in write.row if _is_sum(term))
+    return any(map(adds_a_value, increments(rules, arrival)))
+
+
+def adds_a_value(write: Effect) -> bool:
+    """Return whether a write adds a value of the arriving row to a stored one."""
+    sums = filter(_is_sum, write.row)
     return any(
         amount.has("column") and not amount.has("stored") for total in sums for amount in total.args
     )

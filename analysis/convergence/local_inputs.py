@@ -66,7 +66,11 @@ def _locally_changed_tables(system: AnalysisGraph, input: str) -> list[str]:
     ]
     if any(sent for _, sent in tables):
         return []
-    own = (table for table, _ in tables if not table.collection.inserted_by)
+    own = [table for table, _ in tables if not table.collection.inserted_by]
+    if delivered := [*_ordered_collections(system, input)]:
+        # A queue also leads to the tables that only its other entries change.
+        reached = system.downstream_collections(delivered)
+        own = [table for table in own if table.id in reached]
     return [table.collection.name for table in own if not _is_one_tick_table(system, table.id)]
 
 
@@ -77,6 +81,15 @@ def _is_one_tick_table(system: AnalysisGraph, table: str) -> bool:
         for unit in system.producers[table]
         if unit.uses
     )
+
+
+def _ordered_collections(system: AnalysisGraph, input: str) -> Iterator[str]:
+    """Yield the collections from which the rules get an input's rows, behind a queue or a log."""
+    node = system.nodes[input]
+    ending = ORDERED + node.collection.name.replace(".", "_")
+    for other in system.nodes.values():
+        if other.role == node.role and other.collection.name.endswith(ending):
+            yield other.id
 
 
 def _log_delivery_collections(system: AnalysisGraph, input: str) -> Iterator[str]:

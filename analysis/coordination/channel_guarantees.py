@@ -556,6 +556,8 @@ def _role_where_paths_cross(ways: MessagePaths, visit: Visit) -> str:
                 later_visit.is_repeated for later_visit in way[place + 1 :]
             ):
                 for relay in way[place + 1 : -1]:
+                    if _is_reply_to_a_client(ways, maker, relay):
+                        break  # what the client sends now is a new request
                     if relay.role == visit.role:
                         continue
                     if relay.at.as_function_of_key(write.known_key_columns).contains_kind(
@@ -563,6 +565,17 @@ def _role_where_paths_cross(ways: MessagePaths, visit: Visit) -> str:
                     ):
                         return relay.role
     return ""
+
+
+def _is_reply_to_a_client(ways: MessagePaths, server: Visit, visit: Visit) -> bool:
+    """Return whether a row goes to a client of `server`, and no computed address chooses it."""
+    sources = (other.path_from_input[0] for other in ways.visits if other.role == server.role)
+    is_a_client = visit.role != server.role and any(
+        source.role == visit.role and ways.system.nodes[source.arrival].kind == "input"
+        for source in sources
+    )
+    is_named = visit.at.kind == "column" or visit.at.contains_kind("stored", *SEVERAL)
+    return is_a_client and is_named
 
 
 def _two_routes(ways: MessagePaths, committed: Collection[str]) -> Iterator[str]:

@@ -296,8 +296,10 @@ class _CommitInserter:
             effects = MessageEffects(self.system.program(name), entries)
             for rule in effects.vote_deciding_rules:
                 if is_volatile(rule):
+                    # An inserted rule reads the clock for the rules behind a queue.
+                    reader = f"a rule of {name}" if rule.origin else rule.name
                     return (
-                        f"{rule.name} reads the clock or chance, so a node may vote yes and find "
+                        f"{reader} reads the clock or chance, so a node may vote yes and find "
                         "later that the message has no effect"
                     )
         triggered = {message.rule.name for fan_out in self.sending for message in fan_out.messages}

@@ -71,8 +71,59 @@ def transaction(server):
 """
 
 
+def passed_on(shop, condition=""):
+    """Return a transaction whose part `a` passes a gateway, and reaches the shop as `c`."""
+    return f"""  gateway:
+    c(x, k, v) <~ a(_, k, v) & shops(x){condition}
+  shop:
+    {shop}
+  worker:
+    value <= [(0, 10)]; value(k, n - v) <+- b(_, k, v) & value(k, n) & (n >= v)
+  client:
+    a(x, k, v) <~ put(k, v) & gateways(x)
+    b(x, k, v) <~ put(k, v) & workers(x)
+    assume("together", a, b)
+"""
+
+
+def through_workers(choice):
+    """Return a store whose writes pass the relay with the rank `choice`, and reach another."""
+    return f"""  store:
+    value(k, v) <+- put(k, v)
+    {RANKS}; a(x, k, v) <~ put(k, v) & rank({choice}, x)
+  relay * 3:
+    {RANKS}; value(k, v) <+- c(_, k, v)
+    c(x, k, v) <~ a(_, k, v) & rank(2, x)
+"""
+
+
+def final(rules):
+    """Return a server with a final output.  A counter gives the server a queue."""
+    return f"""  server:
+    other <= [(0, 0)]; other(0, n + 1) <+- a(_, _, _) & other(0, n)
+    {rules}
+  client * 2:
+    a(x, k, v) <~ put(k, v) & servers(x)
+"""
+
+
+TAKING = "value <= [(0, 10)]; value(0, n - 1) <+- a(_, k, _) & value(0, n)"
+COUNTING = "value <= [(0, 0)]; value(0, n + 1) <+- c(_, _, _) & value(0, n)"
+PAYING = "value <= [(0, 0)]; value(0, n + v) <+- Wire.signed(_, x, k, v) & value(0, n)"
+VOTERS = "acks = table(k=int, x=Address, durable=True); acks(k, x) <+ Wire.signed(_, x, k, _)"
 RANKS = "rank = scratch(n=Key(int), x=Address); rank(index(x), x) <= relays(x)"
 SIGNING = "Wire.signed(x, here, k, v) <~ a(_, k, v) & workers(x)"
+AUCTION = """  wire:
+    signed = channel(to=Address, x=Address, k=int, v=int)
+  server:
+    best = table(k=Key(int), x=Address, v=int, durable=True)
+    best(0, x, v) <+- Wire.signed(_, x, _, v) & notin(best(0, _, _))
+    best(0, x, v) <+- Wire.signed(_, x, _, v) & best(0, _, n) & (v > n)
+    a(y, k, v) <~ Wire.signed(_, _, k, v) & best(0, y, n) & (v > n)
+  client * 2:
+    Wire.signed(x, here, k, v) <~ put(k, v) & servers(x)
+    Wire.signed(x, here, k, v + 1) <~ a(_, k, v) & (v < 9) & servers(x)
+"""
 MUTUAL = """  server:
     seen(k, v) <+ a(_, k, v)
     done(k, v) <= a(_, k, v) & seen(v, k)
@@ -165,10 +216,74 @@ OPEN = {
         transaction("c(x, k, v) <~ a(_, k, v) & shops(x)"),
         "a vote must cover Wire.c",
     ),
+    "a counter hides a test of the row": (transaction(f"{TAKING} & (k < 3)"), "must vote no"),
+    "a counter hides a lookup in fixed rows": (
+        transaction(f"{TAKING} & fixed(k, _)"),
+        "must vote no if Wire.a does not change value",
+    ),
+    "a counter hides a test in a view": (
+        transaction(f"view(k, v) <= a(_, k, v) & (k < 3); {TAKING} & view(k, _)"),
+        "must vote no if Wire.a does not change value",
+    ),
+    "a key is missing behind a gateway": (passed_on(adding("c")), "a vote must cover Wire.c"),
+    "a gateway drops a part": (passed_on(COUNTING, " & (k < 3)"), "a vote must cover Wire.c"),
+    "relays of the receiver's role": (through_workers("v % 2"), "must pass the same node of relay"),
+    "every signature passes a test": (
+        replicas(SIGNING, f"{PAYING} & servers(x)"),
+        "must reach worker.value once",
+    ),
+    "each signer's amount is added": (
+        replicas(SIGNING, f"{VOTERS}; {PAYING} & notin(acks(k, x))"),
+        "must reach worker.value once",
+    ),
+    "a queue does not make a lookup wait": (
+        final("seen(k, v) <= a(_, k, v); total(k, v) <= a(_, k, _) & seen(k + 1, v)"),
+        "must wait for server.seen",
+    ),
+    "a final output looks up another key": (
+        final("value(k, v) <+- a(_, k, v); total(k, v) <= a(_, k, _) & value(k + 1, v)"),
+        "must wait for server.value",
+    ),
+    "a timer shows a final count": (
+        final("seen(k, v) <+ a(_, k, v); total(0, count()) <= beat(_) & seen(_, _)"),
+        "server.beat must wait",
+    ),
+    "a timer shows a final counter": (
+        final("total(k, n) <= beat(_) & other(k, n)"),
+        "server.beat must wait",
+    ),
 }  # fmt: skip
 """Programs whose plan has no mechanism for a need, with a part of the need's text."""
 
 CURED = {
+    "the tested write decides": transaction(f'{TAKING} & (k < 3); assume("decides", value)'),
+    "either case writes": transaction(
+        f"{TAKING} & (k < 3); value(0, n - 2) <+- a(_, k, _) & value(0, n) & (k >= 3)"
+    ),
+    "nothing fails behind a gateway": passed_on(COUNTING),
+    "the key chooses a relay of the receiver's role": through_workers("k % 2"),
+    "only the first signer pays": replicas(
+        SIGNING, f"first = scratch(x=Address); first(min_(x)) <= servers(x); {PAYING} & first(x)"
+    ),
+    "rows take turns at a counter": final("total(k, n) <= a(_, k, _) & other(0, n)"),
+    "a timer shows rows that stay": final(
+        "seen(k, v) <+ a(_, k, v); total(k, v) <= beat(_) & seen(k, v)"
+    ),
+    "a client compensates": """  server:
+    value <= [(0, 10)]; value(0, n - 1) <+- Wire.signed(_, _, _, _) & value(0, n) & (n > 0)
+    a(x, k, v) <~ Wire.signed(_, x, k, v) & value(0, n) & (n > 0)
+    value(0, n + 1) <+- c(_, _, _) & value(0, n)
+  worker:
+    value <= [(0, 10)]; value(0, n - v) <+- Wire.pay(_, _, _, v) & value(0, n) & (n >= v)
+    b(x, k, v) <~ Wire.pay(_, x, k, v) & value(0, n) & (n < v)
+  client * 2:
+    Wire.signed(x, here, k, v) <~ put(k, v) & servers(x)
+    Wire.pay(x, here, k, v) <~ a(_, k, v) & workers(x)
+    c(x, k, v) <~ b(_, k, v) & servers(x)
+  wire:
+    signed = channel(to=Address, x=Address, k=int, v=int)
+    pay = channel(to=Address, x=Address, k=int, v=int)
+""",
     "decides": transaction(
         'gone(k, v) <= drop(k, v); seen(k, v) <+ a(_, k, v) & gone(k, _); assume("decides", seen)'
     ),

@@ -16,6 +16,7 @@ from bloomish.analysis.audit.mechanisms import Claim, PlanData
 from bloomish.analysis.checking import as_deployment
 from bloomish.analysis.coordination.stored_plan import StoredPlan
 from bloomish.analysis.load import load_target, load_with_stored_plan, missing_coordination_warning
+from bloomish.analysis.report.plan_report import as_data
 from bloomish.cli.main import run
 from bloomish.runtime.node.replica.stored_plan import plan_like_stored
 from bloomish.targets.spec import TargetSpec
@@ -67,7 +68,7 @@ def test_the_audit_shares_no_code_with_the_planner():
 
 
 @pytest.mark.slow(quick=2)
-@pytest.mark.sample(9)
+@pytest.mark.sample(13)
 @pytest.mark.parametrize("name", OPEN)
 def test_a_need_without_a_mechanism_is_open(name):
     text, what = OPEN[name]
@@ -75,10 +76,39 @@ def test_a_need_without_a_mechanism_is_open(name):
 
 
 @pytest.mark.slow
-@pytest.mark.sample("known ids", "a quorum", "the key chooses the relay")
+@pytest.mark.sample("known ids", "a quorum", "the key chooses the relay", "a client compensates")
 @pytest.mark.parametrize("name", CURED)
 def test_a_near_miss_has_no_open_need(name):
     assert not objections(plan_of(CURED[name]))
+
+
+@pytest.mark.slow
+def test_a_message_to_another_client_is_a_reply():
+    assert coordinate(cluster(programs.AUCTION)).status == 0
+
+
+@pytest.mark.slow
+def test_an_input_that_only_reads_behind_a_queue_gets_no_warning():
+    text = """  store:
+    value(k, v) <+- put(k, v); a(x, k, v) <~ put(k, v) & caches(x)
+  cache * 2:
+    value(k, v) <+- a(_, k, v); done(k, v) <= ask(k, _) & value(k, v)
+"""
+    made = coordinate(cluster(text))
+    assert any("cache.ask" in insertion.entries for insertion in made.plan.insertions)
+    assert not as_data(made)["warnings"]
+
+
+@pytest.mark.slow
+def test_a_refusal_for_a_clock_names_no_inserted_rule():
+    deadline = (
+        "until = table(k=Key(int), v=float, durable=True); "
+        "until(0, now() + v) <+ put(_, v) & notin(until(0, _)); "
+        f"{programs.TAKING} & until(0, v) & (now() < v)"
+    )
+    made = coordinate(cluster(programs.transaction(deadline)))
+    reasons = " ".join(refusal.why for refusal in made.plan.refusals)
+    assert "a rule of server reads the clock" in reasons and "submit" not in reasons
 
 
 # ------------------------------------------------------------------ plans without their repair
