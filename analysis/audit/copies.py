@@ -71,7 +71,7 @@ def _table_needs(
             'send all writes of a key through one node, or write `assume("varies", ...)`',
             met_by or ("rules that only merge rows" if only_merges else proof),
         )
-        if line.is_stated and table in message.arrival.written:
+        if table in message.arrival.written:
             yield from _reach_needs(mechanisms, message, messages, table)
 
 
@@ -90,6 +90,7 @@ def _reach_needs(
         other
         for other in writers_of([*message.path[0].consequences()], {table})
         if other.address != message.address and not other.excludes(message)
+        if not _has_a_reply_between(message, other)
     ]
     is_gossiped = any(
         other.is_repeated and other.send and table in other.send.reads
@@ -101,9 +102,14 @@ def _reach_needs(
         "copies",
         f"a row of {message.name} must change all copies of {table}, and not only one",
         message.span,
-        "send the row to all nodes that hold its key",
+        'send the row to all nodes that hold its key, or write `assume("varies", ...)`',
         "the rules that send it" if reaches_all else "",
     )
+
+
+def _has_a_reply_between(first: Message, second: Message) -> bool:
+    """Return whether one of two messages is part of a new request, and so no copy of the other."""
+    return any(hop.is_reply and hop.role != first.role for hop in {*first.path} ^ {*second.path})
 
 
 def _lead_of(mechanisms: Mechanisms, writers: Sequence[Message], tables: set[str]) -> str:

@@ -12,11 +12,11 @@ from itertools import product
 import networkx as nx
 
 from bloomish.analysis.audit.effects import Arrival, Rules
-from bloomish.analysis.audit.mechanisms import LOG, QUEUE, Mechanisms
+from bloomish.analysis.audit.mechanisms import LOG, QUEUE, Delivery, Mechanisms
 from bloomish.analysis.audit.messages import Message
 from bloomish.analysis.audit.needs import Need
-from bloomish.analysis.audit.terms import SEVERAL
-from bloomish.analysis.audit.writes import do_conflict
+from bloomish.analysis.audit.terms import SEVERAL, Term
+from bloomish.analysis.audit.writes import do_conflict, increments
 
 PHASES = {"<=": 0, "<-": 1, "<+": 2, "<+-": 2}
 """The order in which the writes of one tick take effect."""
@@ -38,6 +38,8 @@ def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]
     for arrival in arrivals:
         yield from _settling_needs(mechanisms, arrival)
     yield from _atomic_message_needs(mechanisms, messages)
+    for message in messages:
+        yield from _equal_row_needs(mechanisms, message)
 
 
 def _tables_between(rules: Rules, first: Arrival, second: Arrival) -> set[str]:
@@ -119,6 +121,37 @@ def _settling_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]:
             )
 
 
+def _equal_row_needs(mechanisms: Mechanisms, message: Message) -> Iterator[Need]:
+    """Yield a need if a relay makes equal rows of different ones, and a later node counts them."""
+    cause, send = message.cause, message.send
+    if not (cause and send and cause.arrival.kind == "channel") or message.is_repeated:
+        return
+    rules = mechanisms.rules
+    kept = {part for term in send.row for part in term.parts()}
+    conditions = (test.terms[0] for test in send.tests if not (test.collection or test.negated))
+    fixed = {side for term in conditions if term.name == "==" for side in term.args}
+    columns = {Term("column", str(place)) for place in range(1, len(cause.row))}
+    counts = [write for row in message.consequences() for write in increments(rules, row.arrival)]
+    if counts and columns - kept - fixed:
+        yield Need(
+            "one at a time",
+            f"two rows of {cause.name} in one tick must not become one row of {message.name}, "
+            f"because {counts[0].head} counts them",
+            message.span,
+            f"pass all columns of {cause.name} on in {message.name}",
+            mechanisms.order_of(cause.arrival) or _paced_by(mechanisms, cause),
+        )
+
+
+def _paced_by(mechanisms: Mechanisms, message: Message) -> str:
+    """Return the FIFO way on which one ordered sender hands over a row at a time, or ""."""
+    cause = message.cause
+    if not (cause and mechanisms.order_of(cause.arrival)):
+        return ""
+    is_alone = mechanisms.rules.roles[cause.role].size == 1 or mechanisms.is_deduplicated(message)
+    return mechanisms.delivery(message, Delivery.FIFO) if is_alone else ""
+
+
 def _atomic_message_needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]:
     """Yield a need if a queue or a log would split the FIFO rows that one row causes for a node."""
     declared = mechanisms.rules.declared
@@ -144,4 +177,21 @@ def _atomic_message_needs(mechanisms: Mechanisms, messages: Sequence[Message]) -
                 message.span,
                 "send them as one row, with a tuple",
                 "an atomic message" if is_atomic else "",
+            )
+            if mechanisms.has_module(message.role, "whole:Unpacker"):
+                yield from _merged_message_needs(mechanisms, message)
+
+
+def _merged_message_needs(mechanisms: Mechanisms, message: Message) -> Iterator[Need]:
+    """Yield a need if the FIFO rows of a sender's tick, which form one command, lose an update."""
+    assert message.cause
+    for write in message.arrival.writes:
+        if write.rule.op == "<+-" and write.head in write.reads:
+            yield Need(
+                "one at a time",
+                f"the rows of {message.name} that two rows of {message.cause.name} cause must "
+                f"change {write.head} one after the other",
+                message.span,
+                "send all that one row causes as one row, on one channel",
+                mechanisms.order_of(message.cause.arrival),
             )

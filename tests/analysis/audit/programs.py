@@ -244,6 +244,35 @@ OPEN = {
         final("value(k, v) <+- a(_, k, v); total(k, v) <= a(_, k, _) & value(k + 1, v)"),
         "must wait for server.value",
     ),
+    "a relay makes equal rows": (
+        f"""  relay:
+    c(x, 0, 0) <~ a(_, _, _) & servers(x)
+  server:
+    {COUNTING}
+  client:
+    a(x, k, v) <~ put(k, v) & relays(x)
+""",
+        "must not become one row of Wire.c",
+    ),
+    "two inputs become one FIFO message": (
+        f"""  server:
+    {adding("d")}; other(0, v) <+- e(_, _, v)
+  client:
+    d(x, 0, v) <~ put(_, v) & servers(x); e(x, 0, v) <~ put(_, v) & servers(x)
+""",
+        "must change server.value one after the other",
+    ),
+    "each row reaches one of the guessed copies": (
+        """  server * 3:
+    value(0, v) <+ a(_, _, v) & notin(value(0, _)); value(0, v) <+- c(_, _, v)
+    b(x, k, v) <~ a(_, k, v) & notin(value(0, _)) & clients(x)
+  client * 2:
+    rank = scratch(n=Key(int), x=Address); rank(index(x), x) <= servers(x)
+    a(x, k, v) <~ put(k, v) & rank(v % 3, x)
+    c(x, k, v) <~ b(_, k, v) & rank(0, x)
+""",
+        "must change all copies",
+    ),
     "a timer shows a final count": (
         final("seen(k, v) <+ a(_, k, v); total(0, count()) <= beat(_) & seen(_, _)"),
         "server.beat must wait",
@@ -265,6 +294,12 @@ CURED = {
     "only the first signer pays": replicas(
         SIGNING, f"first = scratch(x=Address); first(min_(x)) <= servers(x); {PAYING} & first(x)"
     ),
+    "a queue paces the replies": f"""  server:
+    {COUNTING}; value(0, n - 1) <+- a(_, _, _) & value(0, n) & (n > 0)
+    b(x, k, v) <~ a(_, k, v) & value(0, n) & (n > 0) & clients(x)
+  client:
+    a(x, k, v) <~ put(k, v) & servers(x); c(x, 0, 0) <~ b(_, _, _) & servers(x)
+""",
     "rows take turns at a counter": final("total(k, n) <= a(_, k, _) & other(0, n)"),
     "a timer shows rows that stay": final(
         "seen(k, v) <+ a(_, k, v); total(k, v) <= beat(_) & seen(k, v)"
