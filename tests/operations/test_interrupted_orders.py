@@ -20,6 +20,7 @@ from bloomish.runtime.node.startup import NodeOptions
 from bloomish.runtime.operate.pipes import node_connections
 from tests.operations.cashbook import until, version, words
 from tests.operations.slips import each_full_disk, each_kill
+from tests.runtime.node.step.test_window_recovery import RATE
 from tests.runtime.operate.continuous.test_continuous import pay
 from tests.runtime.operate.edits.sites import Site, site_of
 from tests.runtime.operate.pipes.test_pipelines import PROGRAM
@@ -119,6 +120,21 @@ def idle(folder, patch):
         assert sorted(site.rows("rows")) == [(n, 1, n) for n in range(20, 30)]
 
 
+def skip(folder, patch):
+    def is_suspended():
+        return bool(site.nodes["job-0"].status().get("suspended"))
+
+    (program := folder / "rate.py").write_text(RATE.format(more=""))
+    (seen := folder / "seen.jsonl").write_text('["a", 1, 4, 0]\n["b", 1, 0, 0]\n')
+    with site_of(folder, program, "job-0", settings=COORDINATED) as site:
+        site.run("source", f"seen={seen}", "--lateness", 0, "--end")
+        until(is_suspended)
+        yield Order(site, "skip --all", "job-0", seen.read_text, lambda: not is_suspended())
+        site.run("sink", f"rate={folder}/rate.jsonl", "--until-quiet")
+        assert len((folder / "rate.jsonl").read_text().splitlines()) == 1
+        assert len(site.run("rejected", "--format", "json")[1].splitlines()) == 1
+
+
 def source(folder, patch):
     def gives_up(notes, subject, why):
         raise BloomishError("the operator ends a source that waits for its node")
@@ -211,6 +227,8 @@ def case(scene, fault, tier, *arguments):
         case(repair, "full", "campaign"),
         case(reset_time, "full", "campaign"),
         case(reset_time, "killed", "slow"),
+        case(skip, "full", "campaign"),
+        case(skip, "killed", "slow"),
         case(source, "full", "slow"),
     ],
 )
@@ -220,7 +238,7 @@ def test_an_order_changes_nothing_else_and_can_be_repeated(tmp_path, monkeypatch
         if fault == "killed":
             runs = each_kill(command, is_done)
         else:  # a command would wait for the node that has stopped
-            briefly = () if order.startswith(("idle", "source")) else ("--patience", 2)
+            briefly = () if order.startswith(("idle", "skip", "source")) else ("--patience", 2)
             runs = each_full_disk(site, node, partial(command, *briefly), is_done)
         for _ in runs:
             assert kept() == before

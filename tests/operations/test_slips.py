@@ -153,7 +153,7 @@ def test_no_command_takes_rows_from_a_foreign_cluster_or_a_foreign_store(kept, t
             assert site.run(*words_)[0] in (1, 2), words_
         for words_ in (
             *("repair --from book-0", "drop-hidden --all", "give-up 1", "reset-time"),
-            *("accept-version", "found", "idle payments", "lost-calls --forget"),
+            *("accept-version", "found", "idle payments", "lost-calls --forget", "skip --all"),
         ):
             assert site.run(*words_.split())[0] in (0, 1, 2), words_
         assert site.rows("payments") == paid
@@ -571,6 +571,7 @@ WRITERS = {
     "run": ("a_slip_costs_no_file", NO_CLUSTER, DISK, COMMITS),
     "sim": (OUTPUT, NO_CLUSTER, OUTPUT, OUTPUT),
     "sink": (SINK, FOREIGN, SINK, f"{SINK} {PIPES}"),
+    "skip": (NO_FILE, FOREIGN, ORDER, ORDER),
     "source": (NO_FILE, FOREIGN, ORDER, PIPES),
     "torture": (HISTORY, NO_CLUSTER, HISTORY, HISTORY),
     "trace": (OUTPUT, NO_CLUSTER, OUTPUT, OUTPUT),

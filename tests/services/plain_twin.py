@@ -15,7 +15,10 @@ def twin_of(attempts, reply, loop):
     """Return what the engine makes of a reply: an `Ok`, or None if it leaves that to Python."""
     from bloomish.runtime.client.service.fast_path_calls import FastPathCalls
 
-    signature, caller = attempts.signature, SimpleNamespace(token=attempts.token, go_on=print)
+    signature, caller = (
+        attempts.signature,
+        SimpleNamespace(token=attempts.token, finish_released_call=print),
+    )
     calls = FastPathCalls(caller, loop)
     signature.enable_fast_path(calls)
     future = calls.ask(signature.name, tuple(attempts.arguments), False, False)

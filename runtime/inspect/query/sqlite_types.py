@@ -217,7 +217,11 @@ def define_sqlite_functions(db: sqlite3.Connection) -> list[str]:
     """Add collations and functions.  Return a list that gets the errors of the functions."""
     for scalar in TABLE:
         db.create_collation(scalar.name, partial(_compare_collated, scalar))
-    functions = _time_arithmetic, _time_total, _require_comparable_time_text, _time_shift
-    return sqlite_decimals.register_decimal_functions(
-        db, {function.__name__[1:]: function for function in functions} | {"cast_to": _cast}
-    )
+    functions: dict[str, Callable[..., Any]] = {
+        "time_arithmetic": _time_arithmetic,
+        "time_total": _time_total,
+        "time_bound": _require_comparable_time_text,
+        "time_shift": _time_shift,
+        "cast_to": _cast,
+    }
+    return sqlite_decimals.register_decimal_functions(db, functions)

@@ -46,7 +46,7 @@ class GroupDisk:
     needs_checkpoint = is_erasing = False
     erasure_problem = ""
     size = 0
-    disk_free = None
+    free_disk_bytes = None
 
     def __init__(
         self,

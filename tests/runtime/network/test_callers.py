@@ -64,7 +64,7 @@ async def test_clients_send_no_rows_and_peers_no_requests(
     kind, reason = wire.got[-1][1]
     assert kind == MessageKind.REFUSED and why in reason and wire.is_closing()
     node, counters = inbound.context.loop, inbound.context.counters
-    assert node.times_of("rows_arrived") == node.times_of("request") == []
+    assert node.times_of("on_rows_arrived") == node.times_of("request") == []
     assert (counters.frames_refused, counters.connections_refused) == (1, 0)
 
 
@@ -101,7 +101,7 @@ async def test_the_rows_of_a_peer_are_taken_although_it_reads_nothing() -> None:
     wire.connection.pause_writing()
     wire.say(MessageKind.PING)
     wire.say(MessageKind.ROWS, "b-0", {})
-    assert inbound.context.loop.times_of("rows_arrived") == [0] and not wire.is_closing()
+    assert inbound.context.loop.times_of("on_rows_arrived") == [0] and not wire.is_closing()
     wire.connection.resume_writing()
     assert inbound.context.loop.times_of("congestion_changed") == []
 

@@ -336,7 +336,7 @@ async def test_a_peer_that_calls_again_is_told_how_far_its_process_has_come() ->
         await asyncio.sleep(0)
     assert told == [0, 4, 6, 0]
     assert [wire.is_closing() for wire in wires[:2]] == [True, True]
-    arrived = [row[1:3] for name, _, row in inbound.context.loop.calls if name == "rows_arrived"]
+    arrived = [row[1:3] for name, _, row in inbound.context.loop.calls if name == "on_rows_arrived"]
     assert arrived == [(1, 3), (1, 4), (1, 5), (1, 6), (1, 9), (1, 10), (2, 1), (2, 2)]
     assert inbound.context.counters.frames_missed == 2
 
