@@ -264,10 +264,10 @@ class Migration(CompoundCollection):
 
 def _check_limit(name: str, value: Any, types: tuple[type, ...], most: int) -> None:
     if value is not None and not (type(value) in types and 0 < value <= most):
-        number = "number" if float in types else "integer"
+        number = "a number" if float in types else "an integer"
         fail(
             "SRV05",
-            f"`{name}` of a task is {value!r}, but must be a {number} above 0 and up to {most:,}",
+            f"`{name}` of a task is {value!r}, but must be {number} above 0 and up to {most:,}",
             f"write `{name}=5`, or leave it out",
         )
 

@@ -20,7 +20,7 @@ def test_the_page_names_every_file_of_the_prover():
         *searching,
         "rule_failures",
         "integer_encoding",
-        "models",
+        "solver_models",
         "induction_solver",
         "solver_watchdog",
     ]

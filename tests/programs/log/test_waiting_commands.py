@@ -80,7 +80,7 @@ def test_who_waits_for_a_decision_does_not_read_all_that_waits() -> None:
     )
     host.core.delivery.sends = False
     others = {name: Mock() for name in ("values", "loop", "commits", "traffic")}
-    others["commits"].is_paused = False
+    others["commits"].is_paused_by_backup = False
     clients = ClientRequests(PROGRAM.program, node=host, observer=Mock(outputs=[]), **others)
     client = Mock()
     clients.on_connect(client)
