@@ -17,6 +17,8 @@ DECLARE_IDLE = f"{PIPES}.declare_idle"
 IDLE = f"{PIPES}.idle"
 PUT_ASIDE = f"{PIPES}.put_aside"
 ASIDE = f"{PIPES}.aside"
+UNREADABLE = f"{PIPES}.unreadable"
+UNREADABLE_KEYS = f"{PIPES}.unreadable_keys"
 KEPT = 1_000
 """How many of the rows that were rejected or dropped a node keeps."""
 DROPPING = f"{PIPES}.dropping"

@@ -32,10 +32,14 @@ class Partition(NamedTuple):
     """The inputs that it feeds beside the one in the name of its source."""
     last_change: tuple[Any, ...] = ()
     """For a change log: see `LastChange` in `change_events.py`."""
+    tombstones: tuple[Any, ...] = ()
+    """The deletes whose times are estimated.  They wait for the time of the next row."""
+    estimated_time: Any = None
+    """The last estimated time with which a delete has passed."""
 
     def as_stored(self) -> tuple[Any, ...]:
         """Return the state as a tuple.  Release 0.8.0 can read it if the last fields are unused."""
-        return tuple(self) if self.other_inputs or self.last_change else self[:-2]
+        return tuple(self) if self.other_inputs or self.last_change else self[:-4]
 
     @property
     def unopposed_times(self) -> list[Any]:

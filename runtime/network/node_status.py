@@ -227,6 +227,8 @@ class SinkStatus(TypedDict):
     delete_if: NotRequired[str]
     refused: NotRequired[int | None]
     """The number of the result that the destination refuses, so that the sink has stopped."""
+    dead_letters: NotRequired[int]
+    """How many of the `stored` results have become dead letters since the node's start."""
 
 
 # -- the machine

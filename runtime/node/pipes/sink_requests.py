@@ -8,6 +8,7 @@ the same history up to there, even if the node has been restored from a copy.
 from __future__ import annotations
 
 import time
+from collections import Counter
 from collections.abc import Callable
 from itertools import takewhile
 from operator import itemgetter
@@ -51,6 +52,7 @@ class SinkRequests:
         """For each output: when its sink has last asked."""
         self._refused: dict[str, int] = {}
         """For each output: the number of the last result at which its sink has stopped."""
+        self._dead_letters = Counter[str]()
         identity = token_hex(8)
         for path in self._paths.values():
             self._evaluator.insert(f"{path}.started", [(identity,)])
@@ -62,6 +64,7 @@ class SinkRequests:
             "acknowledged": self._handle_acknowledged,
             "results": self._handle_results,
             "result_refused": self._handle_result_refused,
+            "dead_letter": self._handle_dead_letter,
             "backlog": self._handle_backlog,
         }
 
@@ -115,6 +118,12 @@ class SinkRequests:
         self._refused[output] = int(number)
         send_reply(client, request, None)
 
+    def _handle_dead_letter(self, client: ClientConnection, request: int, output: str) -> None:
+        """Note for the status that a sink has gone on without storing a result."""
+        self._outbox_path(output)
+        self._dead_letters[output] += 1
+        send_reply(client, request, None)
+
     def _refused_number(self, output: str) -> int | None:
         """Return the number of the result at which a sink has stopped, while the node keeps it."""
         number = self._refused.get(output, 0)
@@ -147,6 +156,7 @@ class SinkRequests:
                 "upsert": self._declared[output].upsert,
                 "delete_if": self._declared[output].delete_if,
                 "refused": self._refused_number(output),
+                "dead_letters": self._dead_letters[output],
                 "silent_seconds": now - self._heard[output] if output in self._heard else None,
             }
             for output in self._paths

@@ -22,7 +22,7 @@ from typing import Any, NamedTuple
 from bloomish import ir
 from bloomish.checks.change_logs import declared_change_logs
 from bloomish.ir.inserted_waits import PREFIX, flatten_name
-from bloomish.ir.sink_collections import DECLARE_IDLE, IDLE, MOVED, POSITIONS, PUT_ASIDE
+from bloomish.ir.sink_collections import DECLARE_IDLE, IDLE, MOVED, POSITIONS, PUT_ASIDE, UNREADABLE
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.input.end_of_input import EndInput, end_inputs, time_after_all_windows
@@ -286,11 +286,12 @@ class SourceRequests:
         aside: Sequence[Row],
         packed_spans: bytes = b"",
         others: Sequence[tuple[str, bytes, bytes]] = (),
+        unreadable_keys: Sequence[Row] = (),
     ) -> None:
         """Put rows and the position behind them into one tick.  `earliest` is their least time.
 
         `packed_spans` has a list of `Span`, which say where these rows were read.  `others` has the
-        name, the rows and the spans of each further input.
+        name, the rows and the spans of each further input.  `unreadable_keys` are for `UNREADABLE`.
         """
         self._require_tables()
         input = source.partition(":")[0]
@@ -314,7 +315,7 @@ class SourceRequests:
         }
         rows = batches[input].rows
         entries = [((order, *entry),) for order, entry in enumerate(aside)]
-        own = (MOVED, [(source, new, state)]), (PUT_ASIDE, entries)
+        own = (MOVED, [(source, new, state)]), (PUT_ASIDE, entries), (UNREADABLE, unreadable_keys)
         given = ((name, batch.rows) for name, batch in batches.items())
         self._insert_atomically([*own, *given, *self._watermark_rows(feeders, inputs)])
         if packed_spans:
@@ -379,6 +380,11 @@ class SourceRequests:
         )
         if found is None:
             raise RequestError(f"this node has no source or partition {name!r}")
+        if found.state.tombstones:
+            raise RequestError(
+                f"{name} ends with a tombstone, which waits for the time of the next change",
+                cure=f"give its source `--idle-after {found.input}=SECONDS`, so that it applies",
+            )
         row = name, found.state.records
         marks = self._watermark_rows(self._partitions(positions, [row]), found.inputs)
         self._insert_atomically([(DECLARE_IDLE, [row]), *marks])
@@ -430,7 +436,7 @@ class SourceRequests:
             "lag_unit": unit,
             "silent_seconds": None if heard is None else time.monotonic() - heard,
             "state": "ended" if state.has_ended else "idle" if feeder.is_idle else "open",
-            "held": len(state.held),
+            "held": len(state.held) + len(state.tombstones),
             "late": state.late,
             "implausible": state.implausible,
             "unreadable": state.unreadable,

@@ -38,6 +38,9 @@ def source_text(source: SourceStatus) -> str:
 def sink_text(sink: SinkStatus) -> str:
     """Return a line on the sink of one output."""
     stored = f"sink {sink['output']} has stored {pluralize(sink['stored'], 'result')}"
+    if refused := sink.get("dead_letters"):
+        taken = f"sink {sink['output']} has taken {pluralize(sink['stored'], 'result')}"
+        stored = f"{taken}, {refused:,} of them as dead letters"
     return f"{stored}, lag {sink['lag']:,}" + (", not running" if _is_stopped(sink) else "")
 
 
@@ -49,16 +52,15 @@ def pipe_problems(status: Status) -> Iterator[tuple[str, str]]:
         yield (
             f"{stale['head'] or 'the program'} lacks the latest change of "
             f"{pluralize(stale['keys'], 'key')} of {stale['collection']}: {named}{more}",
-            "`bloomish rejected` says which rule has failed. Correct it, and restart the node. "
-            "Then let each key change again, as by `UPDATE ... SET id = id`",
+            "`bloomish rejected` says why. Correct the rule or the input's columns, and restart "
+            "the node. Then let each key change again, as by `UPDATE ... SET id = id`",
         )
     for sink in status.get("sinks", ()):
         if number := sink.get("refused"):
             yield (
                 f"the destination of {sink['output']} refuses result {number:,}, so all later "
                 "results wait",
-                "the sink has printed why. Let the destination take that result, or start the sink "
-                "with `--dead-letter FILE`",
+                "the sink has printed why, and what to do. Then start it again",
             )
 
 
@@ -103,6 +105,11 @@ def pipe_warnings(status: Status) -> Iterator[tuple[str, str]]:
             "start it with `bloomish source`. If it runs, its output says what it waits for",
         )
     for sink in status.get("sinks", ()):
+        if refused := sink.get("dead_letters"):
+            yield (
+                f"the destination of {sink['output']} has refused {pluralize(refused, 'result')}",
+                "the file of `--dead-letter` has each one, with its error",
+            )
         if sink["lag"] and _is_stopped(sink):
             yield (
                 f"keeps {pluralize(sink['lag'], 'result')} of {sink['output']}, and no sink runs",

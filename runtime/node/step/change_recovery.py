@@ -16,7 +16,7 @@ from __future__ import annotations
 from typing import Any
 
 from bloomish.ir.inserted_waits import ORDER
-from bloomish.ir.sink_collections import STALE_KEYS
+from bloomish.ir.sink_collections import STALE_KEYS, UNREADABLE_KEYS
 from bloomish.ir.text import value_text
 from bloomish.programs.log.interface import SKIP
 from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator
@@ -71,6 +71,11 @@ def stale_key_statuses(evaluator: Evaluator) -> list[StaleKeysStatus]:
     for collection, key, head in rows:
         if head not in accepting:
             keys.setdefault((collection, head), []).append(key)
+    if any(collection.name == UNREADABLE_KEYS for collection in collections):
+        rows = evaluator.contents(UNREADABLE_KEYS)
+        for collection, key, _ in rows:
+            keys.setdefault((collection, ""), []).append(key)
+    keys = {subject: [*dict.fromkeys(stale)] for subject, stale in keys.items()}
     return [
         {
             "collection": collection,

@@ -7,7 +7,7 @@ runtime rules, so no plan and no store has them.  The queue knows a change by it
     blank     if this change is a delete, a rule computes no value from its other fields
     explain   why rules do not get this change, for `dropped_rows.py`
 
-A key is *stale* from a change that was dropped or omitted until its next change.
+A key is *stale* from a change that was dropped, omitted or unreadable until its next change.
 """
 
 from __future__ import annotations
@@ -28,9 +28,9 @@ from bloomish.analysis.streams.wait_insertion import (
     make_atom,
     make_comparison,
 )
-from bloomish.checks.change_logs import DELETE, OPERATION, declared_change_logs
+from bloomish.checks.change_logs import DELETE, OPERATION, SEQUENCE, declared_change_logs
 from bloomish.ir.inserted_waits import NEXT, ORDER, flatten_name, is_inserted
-from bloomish.ir.sink_collections import DROPPED, PIPES, STALE_KEYS
+from bloomish.ir.sink_collections import DROPPED, PIPES, STALE_KEYS, UNREADABLE, UNREADABLE_KEYS
 from bloomish.ir.variable_binding import is_positive, possible_assignments
 from bloomish.ir.walk import atoms_of, variables_of, walk_expressions
 from bloomish.runtime.input.json_values import json_shape
@@ -43,6 +43,8 @@ ANY = ir.Plain("Any")
 INT = ir.Plain("int")
 RANK = ir.Var("-rank")
 NUMBER = ir.Var("-number")
+PER_PARTITION = ir.Const(1 << 40)
+"""How many sequence numbers a partition has: see `_next_id` in `record_admission.py`."""
 
 
 @dataclass(frozen=True)
@@ -95,12 +97,15 @@ def find_change_entries(program: ir.Program) -> list[ChangeEntry]:
 
 
 def with_stale_keys_table(program: ir.Program) -> ir.Program:
-    """Declare the table of the stale keys, if a program has changes.  A store must know it."""
+    """Declare the tables of the stale keys, if a program has changes.  A store must know them."""
     if not find_change_entries(program):
         return program
     columns = ir.Column("collection", STR), ir.Column("key", ANY), ir.Column("head", STR)
     table = ir.Collection(STALE_KEYS, "table", columns, durable=True)
-    return replace(program, collections=(*program.collections, table))
+    columns = *columns[:2], ir.Column("sequence", INT)
+    unreadable = ir.Collection(UNREADABLE, "input", columns)
+    kept = ir.Collection(UNREADABLE_KEYS, "table", columns, durable=True)
+    return replace(program, collections=(*program.collections, table, unreadable, kept))
 
 
 def add_change_rules(program: ir.Program) -> tuple[ir.Program, ChangeRules]:
@@ -111,6 +116,7 @@ def add_change_rules(program: ir.Program) -> tuple[ir.Program, ChangeRules]:
     entries = find_change_entries(program)
     for entry in entries:
         builder.add_stale_keys(entry)
+        builder.add_unreadable_keys(entry)
     if queued := [entry for entry in entries if entry.ordering]:
         builder.add_omissions(queued)
     changed = replace(
@@ -163,6 +169,23 @@ class _Builder:
         row = _cells(entry)
         stale = make_atom(STALE_KEYS, name, _key_of(entry, row), ir.Var("head"))
         self._add(STALE_KEYS, stale.args, make_atom(entry.applied, *row), stale, op="<-")
+
+    def add_unreadable_keys(self, entry: ChangeEntry) -> None:
+        """Keep the key of each change that a source cannot read, until a later change applies.
+
+        The earlier changes of its partition may still wait in the queue.  They repair nothing.
+        """
+        if entry.collection.kind != "input" or UNREADABLE not in self._declared:
+            return
+        row = _cells(entry)
+        lacking = ir.Const(entry.collection.name), ir.Var("key"), NUMBER
+        self._add(UNREADABLE_KEYS, lacking, make_atom(UNREADABLE, *lacking))
+        sequence = row[[column.name for column in entry.collection.columns].index(SEQUENCE.name)]
+        kept = make_atom(UNREADABLE_KEYS, lacking[0], _key_of(entry, row), NUMBER)
+        new, old = (ir.Binary("//", number, PER_PARTITION) for number in (sequence, NUMBER))
+        for is_later in (make_comparison(sequence, ">", NUMBER), make_comparison(new, "!=", old)):
+            body = make_atom(entry.applied, *row), kept, is_later
+            self._add(UNREADABLE_KEYS, kept.args, *body, op="<-")
 
     def add_omissions(self, entries: Sequence[ChangeEntry]) -> None:
         """Let each rule that reads changes from the queue be left out for one change."""

@@ -34,6 +34,8 @@ TIMESTAMP_UNITS = {
     "io.debezium.time.MicroTimestamp": "us",
     "io.debezium.time.NanoTimestamp": "ns",
 }
+FAULTS = ValueError, LookupError, TypeError, AttributeError, ArithmeticError
+"""What a record of the wrong form may raise."""
 SHORT = len('{"schema": null, "payload": null}  ')
 MICROSECOND = timedelta(microseconds=1)
 
@@ -44,6 +46,12 @@ class LastChange(NamedTuple):
     record_time: datetime | None = None
     deleted_key: str = ""
     """A hash of the record's key, if the record was a delete."""
+    has_record_time: bool = False
+    """Whether the time of the change was the timestamp of its record."""
+
+
+class Tombstone(dict[str, Any]):
+    """A delete from a record without a value.  Its time may be only an estimate."""
 
 
 class ChangeReader:
@@ -56,12 +64,14 @@ class ChangeReader:
         time: int,
         unit: str | None,
         reader: RecordReader,
+        key_reader: RecordReader,
     ) -> None:
         self._input = input.name
         self._key = key
         self._time = input.columns[time]
         self._unit = unit
         self._reader = reader
+        self._key_reader = key_reader
         self._types = {column.name: _plain_name(column.type) for column in input.columns}
         self._column_of = lru_cache(4_096)(self._find_column)
         filled = (*key, SEQUENCE.name, OPERATION.name, self._time.name)
@@ -78,6 +88,7 @@ class ChangeReader:
 
         Also return the new `last`.  `latest` is the time of the previous change, for a tombstone.
         """
+        has_record_time = last.has_record_time
         try:
             payload, schema = _without_schema(parse_record(value))
             if payload is None:
@@ -86,12 +97,32 @@ class ChangeReader:
                 change = payload
             elif _is_envelope(payload):
                 change = self._read_envelope(payload, schema, record)
+                has_record_time = False
             else:
                 change = self._read_plain_row(payload, schema, record)
-        except (ValueError, LookupError, TypeError, AttributeError, ArithmeticError) as fault:
+                has_record_time = self._field_of(payload, self._time.name) is None
+        except FAULTS as fault:
             change = UnreadableRecord(str(fault), value)
         is_delete = isinstance(change, dict) and change[OPERATION.name] == DELETE
-        return change, LastChange(record.time, self._key_hash(record) if is_delete else "")
+        deleted_key = self._key_hash(record) if is_delete else ""
+        return change, LastChange(record.time, deleted_key, has_record_time)
+
+    def find_key(self, value: Any, record: Record) -> tuple[Any, ...] | None:
+        """Return the key of an unreadable change, from its row or its record, or None."""
+        if isinstance(value, UnreadableRecord):  # a decoder might have changed the key
+            return None
+        given: dict[str, Any] = {}
+        with suppress(*FAULTS):
+            fields, schema = _without_schema(parse_record(value))
+            if _is_envelope(fields):
+                side = "after" if fields.get("after") else "before"
+                fields, schema = fields[side], _field_schemas(schema).get(side)
+            given = self._convert_fields(fields, schema, skips_faults=True)
+        with suppress(*FAULTS):
+            given = self._with_key(given, record)
+            (key,), _ = self._key_reader.rows([{name: given[name] for name in self._key}])
+            return key if type(key) is tuple else None
+        return None
 
     def read_clock(self) -> Any:
         """Return the present as a value of the time column, or None if its unit is unknown."""
@@ -107,7 +138,8 @@ class ChangeReader:
             what = "a TRUNCATE" if operation == "t" else f"the operation {operation!r}"
             raise ValueError(f"{what} names no row, so it cannot be applied")
         side = "before" if operation == DELETE else "after"
-        row = self._convert_fields(envelope.get(side) or {}, _field_schemas(schema).get(side))
+        fields = envelope.get(side) or {}
+        row = self._convert_fields(fields, _field_schemas(schema).get(side), operation == DELETE)
         milliseconds = (envelope.get("source") or {}).get("ts_ms", envelope.get("ts_ms"))
         moment = record.time if milliseconds is None else _moment_of(milliseconds, "ms")
         row[self._time.name] = self._time_value(moment)
@@ -115,36 +147,50 @@ class ChangeReader:
         return self._complete_delete(row, record) if operation == DELETE else row
 
     def _read_plain_row(self, fields: Any, schema: Any, record: Record) -> Any:
-        row = self._convert_fields(fields, schema)
-        if row.get("__deleted") in ("true", True):  # from Debezium's ExtractNewRecordState
+        is_flagged = fields.get("__deleted") in ("true", True)  # by ExtractNewRecordState
+        is_delete = is_flagged or self._field_of(fields, OPERATION.name) == DELETE
+        row = self._convert_fields(fields, schema, skips_faults=is_delete)
+        if is_delete:
             row[OPERATION.name] = DELETE
         row.setdefault(OPERATION.name, "u")
         if row.get(self._time.name) is None:
             row[self._time.name] = self._time_value(record.time)
-        return self._complete_delete(row, record) if row[OPERATION.name] == DELETE else row
+        return self._complete_delete(row, record) if is_delete else row
+
+    def _field_of(self, fields: Mapping[str, Any], column: str) -> Any:
+        """Return the value of the field that fills a column, or None."""
+        similar = (value for field, value in fields.items() if self._column_of(field) == column)
+        return fields[column] if column in fields else next(similar, None)
 
     def _read_tombstone(self, record: Record, last: LastChange, latest: Any) -> Any:
         if latest is None or last.deleted_key == self._key_hash(record):
             return None
+        if record.time and last.has_record_time:
+            latest = self._time_value(record.time)
         # The clock of the records may be far from that of the changes, so only a difference counts.
-        if record.time and last.record_time and record.time > last.record_time:
+        elif record.time and last.record_time and record.time > last.record_time:
             passed = record.time - last.record_time
             if self._time.type in (ir.Plain("date"), ir.Plain("datetime")):
                 latest += passed
             else:
                 latest += self._time_value(EPOCH + passed)
-        return self._complete_delete({OPERATION.name: DELETE, self._time.name: latest}, record)
+        delete = {OPERATION.name: DELETE, self._time.name: latest}
+        return Tombstone(self._complete_delete(delete, record))
 
     def _complete_delete(self, row: dict[str, Any], record: Record) -> dict[str, Any]:
         """Return a delete with all columns.  A database may log only the key of a deleted row."""
-        given = {name: value for name, value in row.items() if value is not None}
-        if not all(name in given for name in self._key):
-            given = self._read_key(record.key) | given
+        given = self._with_key(row, record)
         (parsed,), _ = self._reader.rows([self._zeros | given])
         if isinstance(parsed, UnreadableRecord):  # Debezium's filler for a column may not fit it
             needed = (*self._key, OPERATION.name, self._time.name)
             given = {name: given[name] for name in needed if name in given}
         return self._zeros | given
+
+    def _with_key(self, row: dict[str, Any], record: Record) -> dict[str, Any]:
+        """Return the fields that have a value.  The record's key stands in for missing ones."""
+        given = {name: value for name, value in row.items() if value is not None}
+        has_key = all(name in given for name in self._key)
+        return given if has_key else self._read_key(record.key) | given
 
     def _read_key(self, key: Any) -> dict[str, Any]:
         """Return the key columns from the key of a record: an object, or a single value."""
@@ -168,14 +214,22 @@ class ChangeReader:
         similar = (name for name in self._types if normalize_name(name) == normalize_name(field))
         return field if field in self._types else next(similar, field)
 
-    def _convert_fields(self, fields: Mapping[str, Any], schema: Any) -> dict[str, Any]:
-        """Return the fields of a row under the names of their columns."""
+    def _convert_fields(
+        self, fields: Mapping[str, Any], schema: Any, skips_faults: bool = False
+    ) -> dict[str, Any]:
+        """Return the fields of a row under the names of their columns.
+
+        `skips_faults` leaves out a field that cannot be read.  A delete needs only its key.
+        """
         schemas = _field_schemas(schema)
         row = {}
         for field, value in fields.items():
             name = self._column_of(field)
             if name not in self._types or (name != field and name in fields):
                 row[field] = value
+            elif skips_faults:
+                with suppress(*FAULTS):
+                    row |= self._convert_fields({field: value}, schema)
             elif value in UNAVAILABLE:
                 raise ValueError(
                     f"the database has not logged the value of {field}, so this row stays stale. "

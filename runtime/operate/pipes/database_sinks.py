@@ -27,7 +27,14 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.input.json_values import json_shape, json_value
-from bloomish.runtime.operate.pipes.driver_errors import POSTGRESQL, SQLITE, Transient, translate
+from bloomish.runtime.operate.pipes.driver_errors import (
+    POSTGRESQL,
+    SQLITE,
+    Transient,
+    lacks_unique_index,
+    null_column,
+    translate,
+)
 from bloomish.runtime.operate.pipes.file_sink import has_name
 from bloomish.runtime.operate.pipes.interface import (
     Cursor,
@@ -291,10 +298,16 @@ class _TableSink(UpsertingSink):
         """Return an error of the driver in its own words."""
         fix = f"check the destination, and that the table {self._target} takes the results"
         error = translate(driver, fault, where, fix)
-        if isinstance(error, Unreachable | Refused):
-            return error
         cure = error.cure
-        if self.upsert and cure == fix:
+        required = null_column(driver, fault)
+        written = {column.name.casefold() for column in self._columns}
+        if required and required.casefold() not in written:  # no result could be stored
+            cure = (
+                f"the sink does not write the column {required}: give it a default, or allow NULL"
+            )
+        elif isinstance(error, Unreachable | Refused):
+            return error
+        elif self.upsert and lacks_unique_index(driver, fault):
             key = _column_list(self.upsert.key_columns)
             cure += f". That table needs a unique index on ({key})"
         return BloomishError(error.what, cure=f"{cure}. {KEPT}")
@@ -382,6 +395,7 @@ class PostgresqlSink(_TableSink):
                 cure="in the folder of bloomish, run `pip install '.[postgresql]'`",
             ) from None
         self._driver = psycopg
+        logging.getLogger("psycopg").addFilter(_is_news)
 
     def _connect(self) -> Any:
         given = self._driver.conninfo.conninfo_to_dict(self._place)
@@ -468,6 +482,11 @@ class PostgresqlSink(_TableSink):
         with self._database.cursor().copy(f"COPY {target} FROM STDIN") as copy:
             for row in rows:
                 copy.write_row(row)
+
+
+def _is_news(record: logging.LogRecord) -> bool:
+    """Return False for the driver's note that an error has also aborted the later statements."""
+    return not str(record.msg).startswith("error ignored terminating")
 
 
 def _without_nul(text: str) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from bloomish import ir
@@ -12,6 +13,18 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.operate.pipes.file_sink import json_objects
 from bloomish.runtime.operate.pipes.interface import Results
 from bloomish.runtime.store.disk_files import sync_folder
+
+
+def read_dead_letter_numbers(path: Path) -> set[tuple[str, int]]:
+    """Return the node and the number of each result that a file has."""
+    found = set[tuple[str, int]]()
+    if path.is_file():
+        with suppress(OSError), path.open("rb") as file:  # the next append reports such an error
+            for line in file:
+                with suppress(ValueError, LookupError, TypeError):  # a kill has torn the line
+                    letter = json.loads(line)
+                    found.add((letter["node"], letter["number"]))
+    return found
 
 
 def append_dead_letter(

@@ -164,6 +164,21 @@ def translate(driver: str, error: Any, where: str, cure: str = "") -> BloomishEr
     return error_type(what, cure=CURES.get((driver, error_class), cure))
 
 
+def null_column(driver: str, error: Any) -> str:
+    """Return the column whose NOT NULL constraint an error of a database is about, or ""."""
+    if driver == POSTGRESQL:
+        return (error.diag.column_name or "") if error.sqlstate == "23502" else ""
+    is_null = getattr(error, "sqlite_errorname", "") == "SQLITE_CONSTRAINT_NOTNULL"
+    return str(error).rpartition(".")[2] if is_null else ""
+
+
+def lacks_unique_index(driver: str, error: Any) -> bool:
+    """Return whether a database has found no index for the key in `ON CONFLICT`."""
+    if driver == POSTGRESQL:
+        return bool(error.sqlstate == "42P10")
+    return str(error).startswith("ON CONFLICT clause does not match")
+
+
 def _codes(driver: str, error: Any) -> list[str]:
     """Return the codes under which the table may have an error, the most exact one first."""
     if driver == SQLITE:

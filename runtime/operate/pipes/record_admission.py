@@ -3,6 +3,9 @@
 That depends on the earlier records of the same partition, and all that is known of these is in its
 `Partition`.  So neither batches nor a restart change a decision.  Other partitions matter in two
 ways: they may confirm a held row, and the watermark may pass a partition that is idle.
+
+A tombstone may have only an estimated time.  That must not move a later change, so the tombstone
+waits for the next row, and gets that row's time if it is earlier.
 """
 
 from __future__ import annotations
@@ -32,7 +35,12 @@ from bloomish.runtime.input.timestamp_outliers import (
     default_jump_bound,
     duration_like,
 )
-from bloomish.runtime.operate.pipes.change_events import ChangeReader, LastChange, may_be_tombstone
+from bloomish.runtime.operate.pipes.change_events import (
+    ChangeReader,
+    LastChange,
+    Tombstone,
+    may_be_tombstone,
+)
 from bloomish.runtime.operate.pipes.interface import Chunk, Source
 from bloomish.runtime.operate.pipes.record_decoding import DecodedRow
 from bloomish.runtime.operate.pipes.source_batch import PackedBatchRows, RejectedRecord, SourceBatch
@@ -41,6 +49,8 @@ SHOWN = 1_000
 """How many characters of an unreadable record are kept."""
 HALVED = 128
 """If the engine cannot take all records of a chunk, it is halved until it has at most so many."""
+WAITING_TOMBSTONES = 1_000
+"""If more tombstones wait in a partition, the oldest one gets the time of the previous change."""
 
 
 @dataclass(frozen=True)
@@ -107,6 +117,7 @@ class RecordAdmission:
                 input.time,
                 reading.times.unit,
                 self._readers_of(input, "")[0],
+                self._key_reader(input),
             )
             for input in inputs
             if input.change_key and input.time is not None
@@ -133,20 +144,79 @@ class RecordAdmission:
     ) -> Partition:
         """Admit some rows of one input.  Only the first of them may be a tombstone."""
         input = self._inputs[run[0].input]
-        pairs = [(decoded.row, decoded.place) for decoded in run]
-        if input.change_key and not header:
-            last = LastChange(*state.last_change)
-            latest = max(state.unopposed_times, default=state.newest)
-            pairs = []
-            for _, value, record, place in run:
-                change, last = self._change_readers[input.name].read(value, record, last, latest)
-                if change is not None:
-                    pairs.append((change, place))
-            state = state._replace(last_change=tuple(last))
+        pairs = [(decoded.row, decoded) for decoded in run]
+        has_changes = bool(input.change_key) and not header
+        if has_changes:
+            state, pairs = self._read_changes(input, state, run, batch)
         if not pairs:
             return state
-        records, places = map(list, zip(*pairs, strict=True))
-        return self._admit_records(input, state, header, records, places, batch)
+        records = [record for record, _ in pairs]
+        places = [decoded.place for _, decoded in pairs]
+        if state.tombstones and input.time is not None:
+            rows = self._parse_rows(input, state, header, records)
+            if times := [row[input.time] for row in rows if type(row) is tuple]:
+                state = self._release_tombstones(state, len(state.tombstones), times[0], batch)
+        unreadable = batch.counts["unreadable"]
+        admitted = self._admit_records(input, state, header, records, places, batch)
+        if has_changes and batch.counts["unreadable"] > unreadable:
+            rows = self._parse_rows(input, state, header, records)
+            for row, (_, decoded), sequence in zip(rows, pairs, count(self._next_id(state))):
+                if isinstance(row, UnreadableRecord):
+                    if key := self._change_readers[input.name].find_key(
+                        decoded.row, decoded.record
+                    ):
+                        batch.unreadable_keys.append((input.name, key, sequence))
+        return admitted
+
+    def _parse_rows(
+        self, input: SourceInput, state: Partition, header: str, records: Sequence[Any]
+    ) -> list[Any]:
+        rows, _ = self._readers_of(input, header)[0].rows(records)
+        return self._add_record_ids(input, state, rows)
+
+    def _read_changes(
+        self, input: SourceInput, state: Partition, run: Sequence[DecodedRow], batch: SourceBatch
+    ) -> tuple[Partition, list[tuple[Any, DecodedRow]]]:
+        """Return the changes of a run, each with its origin.  A tombstone may wait in the state."""
+        reader = self._change_readers[input.name]
+        last = LastChange(*state.last_change)
+        known = max(state.unopposed_times, default=state.newest)
+        latest = state.tombstones[-1][0] if state.tombstones else known
+        pairs = []
+        for decoded in run:
+            change, last = reader.read(decoded.row, decoded.record, last, latest)
+            if isinstance(change, Tombstone) and not last.has_record_time:
+                (row,) = self._parse_rows(input, state, "", [dict(change)])
+                if type(row) is tuple and input.time is not None and row[input.time] > known:
+                    waiting = row[input.time], (row, str(decoded.place), input.name)
+                    tombstones = *state.tombstones, waiting
+                    state = state._replace(tombstones=tombstones, records=state.records + 1)
+                    continue
+            if change is not None:
+                pairs.append((dict(change) if isinstance(change, Tombstone) else change, decoded))
+        if len(state.tombstones) > WAITING_TOMBSTONES:
+            state = self._release_tombstones(state, 1, known, batch)
+        return state._replace(last_change=tuple(last)), pairs
+
+    def _release_tombstones(
+        self, state: Partition, number: int, bound: Any, batch: SourceBatch
+    ) -> Partition:
+        """Admit the first waiting tombstones.  A `bound`, if there is one, limits their times."""
+        for time, item in state.tombstones[:number]:
+            input, row, place = self.unpack_held_row(item)
+            assert input.time is not None
+            if bound is None or time < bound:
+                state = state._replace(estimated_time=time)
+            else:
+                row = (*row[: input.time], bound, *row[input.time + 1 :])
+            state = self._admit_parsed_rows(input, state, [row], [row], [place], batch)
+        return state._replace(tombstones=state.tombstones[number:])
+
+    def pass_tombstones(self, state: Partition, batch: SourceBatch) -> Partition:
+        """Admit the waiting tombstones with their estimated times, because no row follows them."""
+        before = batch.counts.copy()
+        state = self._release_tombstones(state, len(state.tombstones), None, batch)
+        return _add_counts(state, batch.counts - before)
 
     def _admit_records(
         self,
@@ -226,6 +296,7 @@ class RecordAdmission:
 
     def end_partition(self, state: Partition, batch: SourceBatch) -> Partition:
         """End a partition, and decide its held rows."""
+        state = self.pass_tombstones(state, batch)
         return self._decide_held_rows(state, OutlierFilter.decide_held_rows, batch)._replace(
             has_ended=True
         )
@@ -259,6 +330,11 @@ class RecordAdmission:
             reader = RecordReader(self._source, input.name, given, times, header, input.defaults)
             self._readers[input.name, header] = reader, reader.native_reader(columns, input.time)
         return self._readers[input.name, header]
+
+    def _key_reader(self, input: SourceInput) -> RecordReader:
+        declared = {column.name: column for column in input.collection.columns}
+        key = [declared[name] for name in input.change_key]
+        return RecordReader(self._source, input.name, key, self._reading.times, "", input.defaults)
 
     def _next_id(self, state: Partition) -> int:
         """Return the next record's number: 23 bits tell the partitions apart, and 40 bits count."""
@@ -352,6 +428,9 @@ class RecordAdmission:
         if why := self._why_passed(time):
             self._reject(input, batch, state, row, place, "late", f"{why}, so it applies from then")
             time = self.floor
+        elif row[input.time] < time == state.estimated_time:
+            why = f"a tombstone has passed with the estimated time {value_text(time)}"
+            self._reject(input, batch, state, row, place, "late", f"{why}, so it applies from then")
         change = (*row[: input.time], time, *row[input.time + 1 :])
         self._pass(input, batch, state, [change], [place])
 

@@ -32,7 +32,7 @@ from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.status.dropped_rows_text import suspension_reason
 from bloomish.runtime.operate.cluster.quiescence import QuiescenceDetector
-from bloomish.runtime.operate.pipes.dead_letters import append_dead_letter
+from bloomish.runtime.operate.pipes.dead_letters import append_dead_letter, read_dead_letter_numbers
 from bloomish.runtime.operate.pipes.driver_errors import Transient
 from bloomish.runtime.operate.pipes.dropped_row_notices import DROPPED, DropWatch
 from bloomish.runtime.operate.pipes.file_pipes import FileSink
@@ -64,6 +64,8 @@ BATCH = 10_000
 """How many results one write has at most."""
 SHOWN = 200
 """How many characters of a refused result a message shows."""
+REFUSED_IN_A_ROW = 100
+"""After so many dead letters of one node in a row, the destination itself counts as faulty."""
 LISTED = "`bloomish rejected` prints the latest ones"
 
 
@@ -124,6 +126,8 @@ class _SinkRunner:
         self._cursors: dict[str, Cursor] = {}
         self._counts = counts
         self._dead_letters = dead_letters
+        self._refused = read_dead_letter_numbers(dead_letters) if dead_letters else set()
+        """The dead letters.  Those of earlier runs count, because a supervisor restarts a sink."""
         self._was_open = False
         self._furthest = Counter[str]()
         """For each node: the greatest number that this sink has found, or has tried to write."""
@@ -316,8 +320,19 @@ class _SinkRunner:
             if len(rows) > 1 or self._node_cursor(name) != cursor:
                 return FEW  # go on at once, with a smaller write
             await self._pass_refused_result(results, moved, refusal)
+            self._counts.update(skipped=moved.number - cursor.number - len(rows))
+            return FEW
+        except BloomishError as fault:
+            if not isinstance(fault, Unreachable | Replaced):
+                await self._tell_node(name, "result_refused", cursor.number + 1)
+            raise
         self._counts.update(skipped=moved.number - cursor.number - len(rows))
         return len(offered)
+
+    async def _tell_node(self, name: str, verb: str, *arguments: Any) -> None:
+        """Give a node some news for its status."""
+        with suppress(RequestFailed):  # the node is down, or of an earlier release
+            await self._nodes.ask(name, verb, self._output, *arguments)
 
     async def _pass_refused_result(self, result: Results, moved: Cursor, refusal: Refused) -> None:
         """Keep a result as a dead letter, and move the cursor.  Without a file for that, raise."""
@@ -326,20 +341,30 @@ class _SinkRunner:
         shown = shown if len(shown) <= SHOWN else f"{shown[:SHOWN]}..."
         what = f"result {number:,} of {result.node} is refused: {refusal.what}\n  {shown}"
         if self._dead_letters is None:
-            with suppress(RequestFailed):  # the node is down, or of an earlier release
-                await self._nodes.ask(result.node, "result_refused", self._output, number)
+            await self._tell_node(result.node, "result_refused", number)
             raise Refused(
                 what,
                 cure=f"{refusal.cure or 'let the destination take it'}. Or add `--dead-letter "
                 "FILE`, which keeps such results in that file. The earlier results are stored, and "
                 "the nodes keep the others: start the sink again",
             )
+        earlier = range(number - REFUSED_IN_A_ROW, number)
+        if all((result.node, other) in self._refused for other in earlier):
+            await self._tell_node(result.node, "result_refused", number)
+            raise BloomishError(
+                f"the destination has refused {REFUSED_IN_A_ROW} results in a row, and {what}",
+                cure="repair the destination, and start the sink again: the nodes keep this result "
+                f"and the later ones. {self._dead_letters} has the earlier ones. If all these "
+                "results are really bad, move that file away first",
+            )
         append_dead_letter(self._dead_letters, self._columns, result, refusal.what)
+        self._refused.add((result.node, number))
         self._counts.update(refused=1)
         self._notes.report_once(
             ("sink", "refused"), f"{what}\n  {self._dead_letters} gets this and later such results"
         )
         await self._write(Results(), self._cursors | {result.node: moved})
+        await self._tell_node(result.node, "dead_letter")
 
     async def _is_done(self, rest: QuiescenceDetector) -> bool:
         """Return whether the cluster is quiescent, and has no result left for this sink."""

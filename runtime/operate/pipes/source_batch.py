@@ -77,6 +77,8 @@ class SourceBatch:
     """How many records were late, implausible and unreadable."""
     firsts: dict[tuple[str, str], RejectedRecord] = field(default_factory=dict)
     """The first record of each of these kinds and each partition."""
+    unreadable_keys: list[tuple[str, Row, int]] = field(default_factory=list)
+    """The input, the key and the sequence number of each unreadable change that has a key."""
 
     @property
     def size(self) -> int:

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.ir.sink_collections import DROP, KEPT
+from bloomish.ir.sink_collections import DROP, KEPT, UNREADABLE
 from bloomish.ir.text import row_text
 from bloomish.runtime.client.client import NodeUnavailable, RequestFailed
 from bloomish.runtime.input.source_partitions import (
@@ -224,7 +224,7 @@ class _SourceRunner:
         self._admission.floor = floor
         for partition in self._partitions.values():
             missing = {*partition.other_inputs}.difference(self._feeding.other_inputs)
-            if missing and partition.held:
+            if missing and (partition.held or partition.tombstones):
                 raise BloomishError(
                     f"{self.name} may still hold rows for {min(missing)}",
                     cure="name the same inputs as before",
@@ -285,6 +285,8 @@ class _SourceRunner:
                 for name, partition in partitions.items()
             }
         else:
+            for name in idle:
+                partitions[name] = self._admission.pass_tombstones(partitions[name], batch)
             partitions = self._confirm_held_rows(partitions, idle, batch)
         if has_moved := partitions != self._partitions:
             await self._commit_batch(partitions, batch)
@@ -346,12 +348,15 @@ class _SourceRunner:
         first = _rejection_text(next(row for row in batch.aside if row.kind == "unreadable"))
         if is_last_read or records >= EVIDENCE:
             unreadable = sum(state.unreadable for state in partitions.values())
+            debezium = 'for Debezium, `assume("changes", ...)`'
+            if any(input.change_key for input in self.inputs):
+                debezium = "for decimals in base64, give Debezium `decimal.handling.mode=string`"
             raise BloomishError(
                 f"{self.name}: {unreadable:,} of the first {pluralize(records, 'record')} cannot "
                 f"be read, so the source stops before them\n  {first}",
                 cure="correct the input's columns, or name a decoder with --decode. For Avro, add "
-                '?schema.registry.url=URL; for Debezium, `assume("changes", ...)`. To reject such '
-                "records and go on, add --allow-unreadable",
+                f"?schema.registry.url=URL; {debezium}. To reject such records and go on, add "
+                "--allow-unreadable",
             )
         self._undecided += (chunk for chunk in chunks if chunk.records)
         self._notes.report_once(
@@ -427,12 +432,15 @@ class _SourceRunner:
         state = [partition.as_stored() for partition in partitions.values()]
         first = batch.inputs[self._feeding.input]
         arguments = [self.name, versions, state, first.all_rows(), earliest, batch.aside[-KEPT:]]
-        if DROP in (await self._nodes.get(self.node)).collections:  # earlier releases take no more
+        collections = (await self._nodes.get(self.node)).collections
+        if DROP in collections:  # earlier releases take no more
             others = [
                 (name, batch.inputs[name].all_rows(), batch.inputs[name].all_spans())
                 for name in self._feeding.other_inputs
             ]
             arguments += first.all_spans(), others
+        if UNREADABLE in collections:
+            arguments.append(batch.unreadable_keys)
         rejected, reasons = await self._nodes.ask(self.node, "insert_at", *arguments)
         self._version = versions[1]
         self._partitions = partitions

@@ -15,6 +15,7 @@ from bloomish.notation.columns import parse_column
 from bloomish.runtime.input.source_partitions import Partition
 from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.framing import pack, unpack_value
+from bloomish.runtime.operate.pipes import record_admission
 from bloomish.runtime.operate.pipes.interface import Chunk, Record
 from bloomish.runtime.operate.pipes.record_admission import (
     RecordAdmission,
@@ -116,6 +117,61 @@ def test_envelopes_and_tombstones(size):
         ],
         [],
     )
+
+
+@pytest.mark.parametrize("size", [1, 2, 100])
+def test_the_estimated_time_of_a_tombstone_moves_no_other_change(size, monkeypatch):
+    records = [
+        record(1, envelope("c", 10, id=1, tier="silver")),
+        record(2, None, seconds=5),
+        record(3, None, seconds=3_000),  # the connector was down
+        record(4, None, seconds=3_000),
+        record(1, envelope("u", 30, id=1, tier="gold"), seconds=3_000),
+        record(3, envelope("c", 40, id=3, tier="back"), seconds=3_000),
+        record(1, None, seconds=3_007),
+    ]
+    rows, reasons = admitted(records, size)
+    wanted = [(1, 10), (2, 15), (3, 30), (4, 30), (1, 30), (3, 40), (1, 47)]
+    assert [(row[1], row[3]) for row in rows] == wanted and not reasons
+    monkeypatch.setattr(record_admission, "WAITING_TOMBSTONES", 1)
+    assert [row[3] for row in admitted(records, size)[0]] == [10, 10, 10, 30, 30, 40, 47]
+
+
+def test_a_change_behind_a_tombstone_that_has_passed_is_reported():
+    def admit(state, *records):
+        chunk = decode_chunk(Chunk(records, 0), 1, ["customer"], None, False)
+        return admission.admit_chunk(state, chunk, batch)
+
+    declared = {"sequence": int, "op": str, "id": int, "time": int}
+    columns = tuple(parse_column(*column) for column in declared.items())
+    input = SourceInput(ir.Collection("customer", "input", columns), 3, ("id",))
+    admission = RecordAdmission(SOURCE, [input], SourceOptions(0, times=TimeParser(unit="s")))
+    batch = SourceBatch()
+    changes = (record(key, envelope("c", 10, id=key)) for key in (1, 2))
+    state = admit(Partition("0"), *changes, record(2, None, seconds=50))
+    assert state.mark == 10
+    state = admit(admission.pass_tombstones(state, batch), record(2, envelope("c", 20, id=2)))
+    assert [row[1:] for row in batch.inputs["customer"].rows[2:]] == [("d", 2, 60), ("c", 2, 60)]
+    assert state.late == 1 and "estimated time 60" in batch.aside[0].reason
+
+
+def test_a_delete_needs_only_its_key():
+    unlogged = "__debezium_unavailable_value"
+    records = [
+        record(1, envelope("d", 1, id=1, tier=unlogged, photo="no base64")),
+        record(2, envelope("d", 2, id=unlogged, tier="a")),
+        record(3, {"id": 3, "tier": unlogged, "time": 3, "__deleted": "true"}),
+        record(4, {"id": 4, "tier": unlogged, "time": 4, "__op": "d"}),
+    ]
+    rows, reasons = admitted(records, tier=str, photo=bytes)
+    assert [row[:2] for row in rows] == [("d", key) for key in (1, 2, 3, 4)] and not reasons
+
+
+@pytest.mark.parametrize("number", ["1e999", "-1.00000000000000000001e999"])
+def test_a_number_beyond_all_floats_is_unreadable(number):
+    value = '{"id": 1, "time": 1, "x": NUMBER}'.replace("NUMBER", number)
+    rows, (reason,) = admitted([record(1, None)._replace(value=value)], x=float)
+    assert not rows and "too large for a float" in reason
 
 
 def test_plain_rows_of_a_compacted_topic():

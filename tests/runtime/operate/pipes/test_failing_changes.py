@@ -1,6 +1,7 @@
 """A rule that fails on a change costs only its own result, and never a delete."""
 
 import json
+import re
 import sqlite3
 from contextlib import closing
 
@@ -145,3 +146,40 @@ def test_a_change_that_fails_before_the_queue_makes_its_key_stale(tmp_path):
         feed(pipeline, CHANGES[:3], [[1, 1, 10]])
         stale = "entry-0: the program lacks the latest change of 1 key of c: 2\n"
         assert stale in pipeline.run("status", status=1)
+
+
+TOPIC = """
+import json
+from datetime import UTC, datetime
+from bloomish.pipes import Chunk, Record, Source
+class Topic(Source):
+    def open(self, positions):
+        self.last = positions.get("", 0)
+    def read(self):
+        lines = [*map(json.loads, open("topic.jsonl"))][self.last :]
+        self.last += len(lines)
+        stamped = ((key, value, datetime.fromtimestamp(at, UTC)) for key, value, at in lines)
+        return [Chunk([Record(key, value, {}, at, 0, 0) for key, value, at in stamped], self.last)]
+"""
+
+
+def test_an_unreadable_change_makes_its_key_stale_and_a_last_tombstone_applies(tmp_path):
+    def run(records, *more, status):
+        pipeline.append("topic.jsonl", map(json.dumps, records))
+        words = "c=topic.py:Topic", "order=orders.jsonl", "--time-unit", "s", "--lateness", 0
+        pipeline.run("source", *words, "--until-quiet", *more, status=status)
+
+    records = [(key, envelope("c", 10, id=key, v=5), 0) for key in (1, 2, 3, 4)]
+    records += [(key, envelope("u", 20, id=key, v=None), 10) for key in (1, 2)]
+    records += [(3, envelope("u", 20, id="three", v=1) | {"after": "text"}, 10)]
+    records += [(2, envelope("u", 30, id=2, v=2), 20), (4, None, 25)]
+    with pipeline_of(tmp_path, IN_THE_HEAD) as pipeline:
+        (tmp_path / "topic.py").write_text(TOPIC)
+        (tmp_path / "orders.jsonl").touch()
+        run(records, status=1)
+        assert "ends with a tombstone" in pipeline.run("idle", "c:Topic", status=2)
+        pipeline.restart("node-0")
+        run([], "--idle-after", 0, status=0)
+        assert table(pipeline, "rates") == [(1, 20), (2, 50), (3, 20)]
+        said = pipeline.run("status", status=1)
+        assert re.search("lacks the latest change of 2 keys of c: (1, 3|3, 1)\n", said)

@@ -90,7 +90,27 @@ def test_a_refused_result_stops_the_sink_behind_the_earlier_ones_or_is_a_dead_le
         assert "30 results stored, 3 refused" in said
         assert stored() == [*range(17), *range(19, 49)]
         assert dead_letters(pipeline) == [{"n": 17}, {"n": 18}, {"n": 49}]
-        pipeline.run("status", "--patience", 60)
+        assert "3 of them as dead letters" in pipeline.run("status", "--patience", 60)
+
+
+@pytest.mark.slow
+def test_a_destination_that_refuses_everything_stops_a_sink_with_dead_letters(tmp_path):
+    sink = "sink", "copy=out.sqlite", "--until-quiet", "--dead-letter", "dead.jsonl"
+    with (
+        Pipeline(tmp_path, COPY, ["node-0"]) as pipeline,
+        closing(sqlite3.connect(tmp_path / "out.sqlite")) as database,
+    ):
+        database.execute("CREATE TABLE copy (n, tenant NOT NULL)")
+        pipeline.append("given.jsonl", (json.dumps([n]) for n in range(150)))
+        pipeline.run("source", "given=given.jsonl", "--until-quiet")
+        said = pipeline.run(*sink, status=2)
+        assert "does not write the column tenant" in said and "--dead-letter" not in said
+        said = pipeline.run("status", status=1)
+        assert "refuses result 1," in said and "--dead-letter" not in said
+        database.executescript("DROP TABLE copy; CREATE TABLE copy (n CHECK (n < 0))")
+        for _ in range(2):  # a restart loses no further result
+            assert "100 results in a row" in pipeline.run(*sink, status=2)
+            assert dead_letters(pipeline) == [{"n": n} for n in range(100)]
 
 
 @pytest.mark.slow

@@ -287,6 +287,24 @@ def test_a_key_that_is_too_long_becomes_a_dead_letter(server, request, tmp_path)
     assert [result["item"] for result in dead_letters(pipeline)] == [long]
 
 
+@pytest.mark.parametrize(
+    ("columns", "advice"),
+    [
+        ("n int PRIMARY KEY, text text, tenant text NOT NULL", "does not write the column tenant"),
+        ("n int PRIMARY KEY, renamed text", "takes the results. The nodes"),
+        ("n int, text text", "needs a unique index"),
+    ],
+)
+def test_an_error_of_the_whole_table_is_no_refused_result(columns, advice, postgresql, caplog):
+    postgresql.run(f"DROP TABLE IF EXISTS migrated; CREATE TABLE migrated ({columns})")
+    with closing(PostgresqlSink(postgresql.url, "migrated")) as sink:
+        sink.upsert = Upsert(COLUMNS, ["n"], "")
+        sink.open("out", sink.upsert.columns)
+        with pytest.raises(BloomishError, match=advice) as raised:
+            sink.write(*batch(500, *["a"] * 500))
+    assert type(raised.value) is BloomishError and not caplog.text
+
+
 def test_a_server_that_hangs_is_given_up(postgresql, monkeypatch):
     with closing(PostgresqlSink(postgresql.url, "hanging")) as sink:
         sink.open("out", COLUMNS)
