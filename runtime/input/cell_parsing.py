@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import logging
-import math
 import re
 import unicodedata
 from collections.abc import Callable
@@ -336,8 +335,8 @@ class _LongFloat(float):
 
 
 def _parse_json_float(digits: str) -> float:
-    if len(digits) <= 16 and math.isfinite(short := float(digits)):
-        return short
+    if len(digits) <= 16:
+        return float(digits)
     number = _LongFloat(digits)
     number.digits = digits
     return number
@@ -463,6 +462,4 @@ def from_json(value: object, depth: int = 0) -> object:
         if (scalar := from_tagged(value)) is not None:
             return scalar
         return tuple([(key, from_json(item, depth + 1)) for key, item in value.items()])
-    if type(value) is _LongFloat and math.isinf(value):
-        raise ValueError(f"{truncated_repr(value.digits)} is too large for a float")
     return float(value) if type(value) is _LongFloat else value

@@ -52,8 +52,8 @@ def pipe_problems(status: Status) -> Iterator[tuple[str, str]]:
         yield (
             f"{stale['head'] or 'the program'} lacks the latest change of "
             f"{pluralize(stale['keys'], 'key')} of {stale['collection']}: {named}{more}",
-            "`bloomish rejected` says why. Correct the rule or the input's columns, and restart "
-            "the node. Then let each key change again, as by `UPDATE ... SET id = id`",
+            "`bloomish rejected` says why. Remove that cause; after a change of the program, "
+            "restart the node. Then let each key change again, as by `UPDATE ... SET id = id`",
         )
     for sink in status.get("sinks", ()):
         if number := sink.get("refused"):

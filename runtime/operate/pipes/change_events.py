@@ -6,7 +6,7 @@ number, and keeps the times of a partition from going back.
 
 from __future__ import annotations
 
-from base64 import b64decode
+from base64 import b64decode, b64encode
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -26,8 +26,18 @@ from bloomish.runtime.input.time_parsing import UNITS
 from bloomish.runtime.input.zero_values import zero_of
 from bloomish.runtime.operate.pipes.interface import Record
 
-UNAVAILABLE = ("__debezium_unavailable_value", b"__debezium_unavailable_value")
+PLACEHOLDER = "__debezium_unavailable_value"
 """What Debezium writes for a large value of PostgreSQL that an update has not changed."""
+PLACEHOLDER_BYTES = PLACEHOLDER.encode()
+PLACEHOLDER_SCALARS = (PLACEHOLDER, PLACEHOLDER_BYTES, b64encode(PLACEHOLDER_BYTES).decode())
+UNAVAILABLE = (
+    *PLACEHOLDER_SCALARS,
+    *([scalar] for scalar in PLACEHOLDER_SCALARS),
+    list(PLACEHOLDER_BYTES),
+    {PLACEHOLDER: PLACEHOLDER},
+    f'{{"{PLACEHOLDER}":"{PLACEHOLDER}"}}',
+)
+"""The placeholder in a text, in bytes, in an array of these or of ints, and in an `hstore`."""
 TIMESTAMP_UNITS = {
     "org.apache.kafka.connect.data.Timestamp": "ms",
     "io.debezium.time.Timestamp": "ms",

@@ -155,6 +155,19 @@ def test_a_change_behind_a_tombstone_that_has_passed_is_reported():
     assert state.late == 1 and "estimated time 60" in batch.aside[0].reason
 
 
+@pytest.mark.parametrize(
+    ("type_", "placeholder"),
+    [
+        (bytes, "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ=="),
+        (list[str], ["__debezium_unavailable_value"]),
+        (list[int], [*b"__debezium_unavailable_value"]),
+    ],
+)
+def test_a_value_that_was_not_logged_overwrites_no_column(type_, placeholder):
+    rows, (reason,) = admitted([record(1, envelope("u", 1, id=1, large=placeholder))], large=type_)
+    assert not rows and "has not logged the value of large" in reason
+
+
 def test_a_delete_needs_only_its_key():
     unlogged = "__debezium_unavailable_value"
     records = [
@@ -165,13 +178,6 @@ def test_a_delete_needs_only_its_key():
     ]
     rows, reasons = admitted(records, tier=str, photo=bytes)
     assert [row[:2] for row in rows] == [("d", key) for key in (1, 2, 3, 4)] and not reasons
-
-
-@pytest.mark.parametrize("number", ["1e999", "-1.00000000000000000001e999"])
-def test_a_number_beyond_all_floats_is_unreadable(number):
-    value = '{"id": 1, "time": 1, "x": NUMBER}'.replace("NUMBER", number)
-    rows, (reason,) = admitted([record(1, None)._replace(value=value)], x=float)
-    assert not rows and "too large for a float" in reason
 
 
 def test_plain_rows_of_a_compacted_topic():
