@@ -72,8 +72,8 @@ def stale_key_statuses(evaluator: Evaluator) -> list[StaleKeysStatus]:
         if head not in accepting:
             keys.setdefault((collection, head), []).append(key)
     if any(collection.name == UNREADABLE_KEYS for collection in collections):
-        rows = evaluator.contents(UNREADABLE_KEYS)
-        for collection, key, _ in rows:
+        unreadable: list[Any] = evaluator.contents(UNREADABLE_KEYS)
+        for collection, key, _ in unreadable:
             keys.setdefault((collection, ""), []).append(key)
     keys = {subject: [*dict.fromkeys(stale)] for subject, stale in keys.items()}
     return [
