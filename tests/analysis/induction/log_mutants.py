@@ -140,7 +140,8 @@ class Proofs:
                 feeds.add_edges_from((atom.collection, head) for atom in atoms_of(rule))
             feeds.add_edge(rule.head, ("next", rule.head))
         for one in self._claims.observed:
-            feeds.add_edge(("next", one.sources[ROLE]), ("claims", one.name))
+            if ROLE in one.sources:
+                feeds.add_edge(("next", one.sources[ROLE]), ("claims", one.name))
             for name in part.observed if one.view == "synced" else ():
                 if part.collections[name].durable:  # its change may be what forces the sync
                     feeds.add_edge(("next", name), ("claims", one.name), weight=5)
