@@ -54,7 +54,7 @@ def covers(access, call, row):
     """Return whether an access of a call names a row."""
     return all(
         origins is None
-        or any(value in values_at_route(o.route, call.id, call.args) for o in origins)
+        or any(value in values_at_route(o.origin_route, call.id, call.args) for o in origins)
         for origins, value in zip(access.columns, row, strict=True)
     )
 
