@@ -89,7 +89,7 @@ def test_all_three_commands_say_what_is_not_proved_behind_a_log(written, capsys,
     target, forced = written(FINAL), ["--with", "paxos"]
     assert run(["coordinate", target, *forced, "-o", str(tmp_path / "out.py")]) == 1
     said = capsys.readouterr().out
-    assert "total: not proved" in said and said.endswith("1 now (1 not proved)\n")
+    assert "total: not proved" in said and "1 now (1 not proved), and 1 open need" in said
     assert (tmp_path / "out.py").exists()
     assert run(["check", target, "--coordinate", *forced, "--no-explore"]) == 1
     for _planned_and_remembered in range(2):
