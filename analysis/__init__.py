@@ -8,26 +8,26 @@ report.verdict("elected").word  # "monotone"
 From a target to a report:
 
 - `target_loading.py`: loads what `check` is given, without importing the analysis.
-- `checking.py`: `check`, the whole analysis.
+- `check_pipeline.py`: `check`, the whole analysis.
 - `dependency_graph.py`: which rule reads and fills which collection.
-- `analysis_graph.py`: the same graph, with the queries that `check` needs.
+- `dependency_graph_queries.py`: the same graph, with the queries that `check` needs.
 - `ghost_collections.py`: leaves out the collections that exist only for tests.
-- `modes.py`: what is known about the history of a collection.
-- `mode_inference.py`: finds the mode of every collection, as a fixpoint.
+- `monotonicity_modes.py`: what is known about the history of a collection.
+- `monotonicity_inference.py`: finds the mode of every collection, as a fixpoint.
 - `mode_read_tracking.py`: records which modes a rule has read, so that the inference can skip it.
-- `order_findings.py`: the points of order that the inference finds.
-- `result.py`, `cost_note.py`: the report as plain data.
-- `untyped_sets.py`: finds sets in columns of type `Any`.
+- `points_of_order.py`: the points of order that the inference finds.
+- `check_result.py`, `rule_cost_note.py`: the report as plain data.
+- `sets_in_any_columns.py`: finds sets in columns of type `Any`.
 - `shipped_programs.py`: tells the programs of bloomish from those of its users.
-- `progress.py`: reports the progress of a long check.
+- `check_progress.py`: reports the progress of a long check.
 - `pytest_plugin.py`: verdicts as assertions in a project's tests.
 
 From a target to a program that runs:
 
 - `coordinate.py`: `coordinate`, which inserts the coordination that a program needs.
-- `load.py`: loads a target with its coordination, or with the plan of a store.
-- `compiled_services.py`: compiles the services of a target.
-- `shipped_plan.py`: the plan of the shared state, which comes with the package.
+- `load_with_coordination.py`: loads a target with its coordination, or with the plan of a store.
+- `compile_target_services.py`: compiles the services of a target.
+- `precomputed_plan.py`: the plan of the shared state, which comes with the package.
 - `cache_folder.py`, `result_cache.py`: cache plans and compiled services on disk.
 - `function_fingerprints.py`: decides whether a result that ran the user's functions may be cached.
 
@@ -51,8 +51,8 @@ from typing import TYPE_CHECKING, Any
 from bloomish.deprecated import moved
 
 if TYPE_CHECKING:
-    from bloomish.analysis.checking import check
-    from bloomish.analysis.result import Fix, Flag, Hop, Point, Report, Verdict
+    from bloomish.analysis.check_pipeline import check
+    from bloomish.analysis.check_result import Fix, Flag, Hop, Point, Report, Verdict
 
 __all__ = ["Flag", "Hop", "Fix", "Point", "Report", "Verdict", "check"]
 
@@ -62,9 +62,9 @@ def __getattr__(name: str) -> Any:
     if name not in __all__:
         return moved(__name__, name)
     if name == "check":
-        from bloomish.analysis.checking import check
+        from bloomish.analysis.check_pipeline import check
 
         return check
-    from bloomish.analysis import result
+    from bloomish.analysis import check_result
 
-    return getattr(result, name)
+    return getattr(check_result, name)

@@ -21,10 +21,11 @@ from dataclasses import dataclass, replace
 
 from bloomish import ir
 from bloomish.analysis.audit.mechanisms import Claim, PlanData
-from bloomish.analysis.audit.needs import Need
 from bloomish.analysis.audit.plan_audit import audit
-from bloomish.analysis.checking import Checkable, as_deployment
-from bloomish.analysis.compiled_services import target_for_cluster, with_compiled_services
+from bloomish.analysis.audit.required_guarantees import Need
+from bloomish.analysis.check_pipeline import Checkable, as_deployment
+from bloomish.analysis.check_result import Report, Verdict
+from bloomish.analysis.compile_target_services import target_for_cluster, with_compiled_services
 from bloomish.analysis.coordination.intent_guesses import (
     rivals_by_role,
 )
@@ -35,7 +36,7 @@ from bloomish.analysis.coordination.plan import (
     LogKind,
     Unproved,
 )
-from bloomish.analysis.coordination.plan_attempt import (
+from bloomish.analysis.coordination.plan_in_progress import (
     AnalysedDeployment,
     PlanAttempt,
     PlanRequest,
@@ -46,13 +47,12 @@ from bloomish.analysis.coordination.program_editing import with_inserted_by
 from bloomish.analysis.coordination.replica_group_advice import with_groups
 from bloomish.analysis.coordination.rule_locations import RuleLocations
 from bloomish.analysis.logic.solver import solver_version
-from bloomish.analysis.result import Report, Verdict
-from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
+from bloomish.analysis.verdicts.verdict_selection import FLAGGED
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.notebook_display import Displayed
-from bloomish.ir.service import is_uncompiled_service
+from bloomish.ir.service_structure import is_uncompiled_service
 from bloomish.notation.cluster import CompiledCluster
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 
 
 @dataclass(frozen=True, slots=True, repr=False)

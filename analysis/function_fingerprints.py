@@ -23,7 +23,7 @@ from typing import Any
 from uuid import UUID
 
 from bloomish import ir
-from bloomish.ir.externals import Externals
+from bloomish.ir.python_references import Externals
 from bloomish.ir.walk import walk_expressions
 
 PURE_MODULES = frozenset(

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, MutableMapping
 
-from bloomish.analysis.modes import Mode
+from bloomish.analysis.monotonicity_modes import Mode
 
 ModesRead = Mapping[str, Mode | None]
 """Maps each collection whose mode was read to that mode, or to None if it had none."""

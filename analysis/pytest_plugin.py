@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from bloomish.analysis.result import Report, Verdict, Word
+from bloomish.analysis.check_result import Report, Verdict, Word
 
 Assertion = Callable[..., None]
 
@@ -24,7 +24,7 @@ Assertion = Callable[..., None]
 def assert_verdict(target: Any, collection: str, *words: Word, replicas: int = 1) -> None:
     """Fail with the report on a collection unless it has one of these verdicts."""
     # Imported here because pytest loads plugins even if no test uses them.
-    from bloomish.analysis.report.text import render_verdict
+    from bloomish.analysis.report.text_report import render_verdict
 
     __tracebackhide__ = True
     verdict = _find_verdict(_check_report(target, replicas), collection)
@@ -45,7 +45,7 @@ def assert_coordination_free(target: Any, collection: str | None = None) -> None
 
     An operation of a service needs coordination if it is ordered, or a commit.
     """
-    from bloomish.analysis.report.text import render_verdict
+    from bloomish.analysis.report.text_report import render_verdict
 
     __tracebackhide__ = True
     report = _check_report(target, 1)
@@ -62,10 +62,10 @@ def assert_coordination_free(target: Any, collection: str | None = None) -> None
 
 def _check_report(target: Any, replicas: int) -> Report:
     """Return the report, in which a service has the classes of its operations as verdicts."""
-    from bloomish.analysis.checking import check, load_for_analysis
-    from bloomish.analysis.services.plan import plan_service
-    from bloomish.ir.externals import Externals
-    from bloomish.ir.service import is_uncompiled_service
+    from bloomish.analysis.check_pipeline import check, load_for_analysis
+    from bloomish.analysis.services.operation_classes import plan_service
+    from bloomish.ir.python_references import Externals
+    from bloomish.ir.service_structure import is_uncompiled_service
     from bloomish.notation.elaborate import Compiled
 
     report = check(target, replicas)

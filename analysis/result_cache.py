@@ -23,12 +23,12 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from bloomish import ir
 from bloomish.analysis.cache_folder import cache_folder
-from bloomish.ir.externals import Externals
 from bloomish.ir.json import from_json, to_json
+from bloomish.ir.python_references import Externals
 from bloomish.notation.cluster import CompiledCluster
-from bloomish.targets.external_lookup import find_externals
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.python_reference_lookup import find_externals
+from bloomish.targets.target_spec import TargetSpec
 
 if TYPE_CHECKING:
     from bloomish.analysis.coordination.plan import LogKind

@@ -10,11 +10,11 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.diagnostics import Diagnostic, is_ignored
-from bloomish.ir.externals import Externals
+from bloomish.ir.python_references import Externals
 from bloomish.notation.cluster import Cluster, CompiledCluster
 from bloomish.notation.lint import warnings_by_program
 from bloomish.notation.program import compile as compile_program
-from bloomish.targets.load import Target, load
+from bloomish.targets.program_loading import Target, load
 
 Checkable = Any
 """A Program class, a Cluster, an `ir.Program`, an `ir.Deployment`, a TARGET as text or loaded."""

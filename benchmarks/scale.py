@@ -20,12 +20,12 @@ from typing import Any
 from benchmarks.programs.scale import WithStock, in_groups
 from benchmarks.row import Row
 from bloomish import Cluster
-from bloomish.ir.service import REPLY
+from bloomish.ir.service_structure import REPLY
 from bloomish.notation.elaborate import compiled
 from bloomish.programs.protocols.sharding import shard_of
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
-from bloomish.runtime.client.service.tokens import NEW
+from bloomish.runtime.client.service.session_tokens import NEW
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
@@ -36,8 +36,8 @@ from bloomish.runtime.simulation.world.virtual_network import (
     VirtualNetwork,
 )
 from bloomish.runtime.simulation.world.world import World
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 
 log = logging.getLogger(__name__)
 

@@ -61,8 +61,8 @@ def _states(quick: bool) -> Iterator[Row]:
 
 def _ldfi() -> Iterator[Row]:
     from bloomish.readers.dedalus import read_dedalus
-    from bloomish.runtime.simulation.ldfi.faults import FaultBounds
-    from bloomish.runtime.simulation.ldfi.search import FaultSearch
+    from bloomish.runtime.simulation.ldfi.fault_model import FaultBounds
+    from bloomish.runtime.simulation.ldfi.fault_search import FaultSearch
 
     program = read_dedalus([DEDALUS / "bully_election.ded"]).program
     bounds = FaultBounds(("a", "b", "c"), 10, 9, 1)

@@ -146,6 +146,7 @@ __all__ = [
 if TYPE_CHECKING:
     from bloomish.ir.diagnostics import ProgramWarning
     from bloomish.ir.errors import BloomishError, ProgramError
+    from bloomish.notation.aggregate_defaults import or_zero
     from bloomish.notation.aggregates import (
         argmax,
         argmin,
@@ -177,7 +178,7 @@ if TYPE_CHECKING:
     )
     from bloomish.notation.claims import Claims, across, assumption
     from bloomish.notation.cluster import Cluster, replicated
-    from bloomish.notation.columns import Address, Default, Key, Renamed
+    from bloomish.notation.column_types import Address, Default, Key, Renamed
     from bloomish.notation.declarations import (
         channel,
         const,
@@ -192,7 +193,6 @@ if TYPE_CHECKING:
     )
     from bloomish.notation.embedding import use
     from bloomish.notation.foreign_keys import reference
-    from bloomish.notation.functions import function
     from bloomish.notation.helper_functions import formatted, greatest, joined, least, one_of
     from bloomish.notation.json_type import Json as Json
     from bloomish.notation.lattices import (
@@ -214,7 +214,6 @@ if TYPE_CHECKING:
         monotone,
         morphism,
     )
-    from bloomish.notation.or_zero import or_zero
     from bloomish.notation.program import Program, Service, compile
     from bloomish.notation.prover_hints import arbitrary, calls, contract, lemma, opaque
     from bloomish.notation.service import (
@@ -233,6 +232,7 @@ if TYPE_CHECKING:
     )
     from bloomish.notation.terms import either, not_, when
     from bloomish.notation.unique_columns import unique as unique
+    from bloomish.notation.user_functions import function
     from bloomish.readers.sql.embedded_views import sql
 
 if TYPE_CHECKING:
@@ -249,7 +249,7 @@ if TYPE_CHECKING:
     )
     from bloomish.runtime.client.errors import ChangesMissed, TimedOut
     from bloomish.runtime.client.service.acting_as_user import Acting
-    from bloomish.runtime.client.service.answers import (
+    from bloomish.runtime.client.service.call_results import (
         CursorExpired,
         Failed,
         FeedSnapshot,
@@ -258,8 +258,8 @@ if TYPE_CHECKING:
         RowChange,
         SessionLost,
     )
-    from bloomish.runtime.client.service.tokens import Token
-    from bloomish.runtime.node.join import join
+    from bloomish.runtime.client.service.session_tokens import Token
+    from bloomish.runtime.node.embedded_startup import join
     from bloomish.runtime.operate.cluster.errors import StartFailed
     from bloomish.runtime.operate.cluster.launch_entry import launch
     from bloomish.runtime.web.api.asgi_entry import asgi
@@ -269,14 +269,14 @@ _TOOLS = {
     **dict.fromkeys(["ChangesMissed", "TimedOut"], "bloomish.runtime.client.errors"),
     **dict.fromkeys(["check", "coordinate", "simulate"], "bloomish.entry_points"),
     "connect": "bloomish.runtime.client.client",
-    "join": "bloomish.runtime.node.join",
+    "join": "bloomish.runtime.node.embedded_startup",
     "launch": "bloomish.runtime.operate.cluster.launch_entry",
     "StartFailed": "bloomish.runtime.operate.cluster.errors",
-    "Token": "bloomish.runtime.client.service.tokens",
+    "Token": "bloomish.runtime.client.service.session_tokens",
     "Acting": "bloomish.runtime.client.service.acting_as_user",
     **dict.fromkeys(
         ["CursorExpired", "Failed", "Ok", "Refused", "RowChange", "SessionLost", "FeedSnapshot"],
-        "bloomish.runtime.client.service.answers",
+        "bloomish.runtime.client.service.call_results",
     ),
     **dict.fromkeys(
         [
@@ -307,13 +307,13 @@ _WORDS = {
     "bloomish.notation.claims": "Claims across assumption",
     "bloomish.notation.prover_hints": "arbitrary calls contract lemma opaque",
     "bloomish.notation.cluster": "Cluster replicated",
-    "bloomish.notation.columns": "Address Default Key Renamed",
+    "bloomish.notation.column_types": "Address Default Key Renamed",
     "bloomish.notation.declarations": (
         "channel const eventually input invariant output periodic roster scratch table"
     ),
     "bloomish.notation.embedding": "use",
     "bloomish.notation.helper_functions": "formatted greatest joined least one_of",
-    "bloomish.notation.functions": "function",
+    "bloomish.notation.user_functions": "function",
     "bloomish.notation.lattices": (
         "Antichain Bool GCounter Lattice Lex LWWRegister MapUnion Max Min MVRegister ORSet "
         "Pair PNCounter SetUnion VectorClock monotone morphism"
@@ -326,7 +326,7 @@ _WORDS = {
     "bloomish.notation.analysis_annotations": "assume converged ghost protocol",
     "bloomish.notation.foreign_keys": "reference",
     "bloomish.notation.terms": "either not_ when",
-    "bloomish.notation.or_zero": "or_zero",
+    "bloomish.notation.aggregate_defaults": "or_zero",
     # Not in `__all__`: a star import would replace what a released program has imported before.
     "bloomish.notation.json_type": "Json",
     "bloomish.notation.unique_columns": "unique",

@@ -12,13 +12,13 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from bloomish.deprecated.running import former_simulate
+from bloomish.deprecated.launch_arguments import former_simulate
 
 if TYPE_CHECKING:
-    from bloomish.analysis.checking import Checkable
+    from bloomish.analysis.check_pipeline import Checkable
+    from bloomish.analysis.check_result import Report
     from bloomish.analysis.coordinate import Coordinated
     from bloomish.analysis.coordination.plan import LogKind
-    from bloomish.analysis.result import Report
 
 
 def check(
@@ -34,9 +34,9 @@ def check(
     flagged verdict, and a verdict that they refute becomes `needs coordination`. A program
     that cannot be stratified, or whose lattice breaks a law, raises ProgramError.
     """
-    from bloomish.runtime.simulation.explore import verdict_testing
+    from bloomish.runtime.simulation.explore import check_with_counterexamples
 
-    return verdict_testing.check(target, replicas, explain, explore)
+    return check_with_counterexamples.check(target, replicas, explain, explore)
 
 
 def coordinate(
@@ -95,7 +95,10 @@ def simulate(
         @functools.wraps(test)
         def run_all_seeds(*args: Any, **kwargs: Any) -> None:
             __tracebackhide__ = True
-            from bloomish.runtime.simulation.random.testing import cluster_for_test, run_seeds
+            from bloomish.runtime.simulation.random.simulate_decorator import (
+                cluster_for_test,
+                run_seeds,
+            )
 
             run_seeds(
                 lambda run: test(*args[:before], run, *args[before:], **kwargs),

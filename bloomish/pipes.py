@@ -1,6 +1,6 @@
 """The Python interface of sources and sinks, for `bloomish source` and `bloomish sink`."""
 
-from bloomish.runtime.operate.pipes.interface import (
+from bloomish.runtime.operate.pipes.source_sink_interface import (
     Chunk,
     Cursor,
     Record,

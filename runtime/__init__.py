@@ -2,13 +2,13 @@
 
 The way of a row from one node to another:
 
-1. `network/inbound.py` receives a frame of rows and checks who has sent it.
+1. `network/inbound_connections.py` receives a frame of rows and checks who has sent it.
 2. `TickLoop.on_rows_arrived` in `node/step/tick_loop.py` lets the evaluator check each row against
    its channel, and keeps the valid rows for the next tick.
 3. `Core.tick` in `node/step/core.py` runs the rules, and says what must be on disk.
    `TickLoop.step` lets `node/step/commit_pipeline.py` commit that to `store/store.py`.
-4. After that, `network/outbound.py` sends rows to other nodes, and `node/clients/requests.py`
-   answers clients and sends them new outputs.
+4. After that, `network/outbound_connection.py` sends rows to other nodes, and
+   `node/clients/request_handlers.py` answers clients and sends them new outputs.
 
 If it can, `node/step/native_loop.py` lets the engine take these steps without Python.
 `node/node.py` puts these parts together, and names the others.
@@ -17,7 +17,7 @@ If it can, `node/step/native_loop.py` lets the engine take these steps without P
 import sys
 
 from bloomish.deprecated import runtime as _moved
-from bloomish.deprecated.rooms import MovedModules
+from bloomish.deprecated.moved_module_finder import MovedModules
 
 __path__ += _moved.__path__
 sys.meta_path.insert(0, MovedModules(__path__))

@@ -31,10 +31,10 @@ the objects that these return. A `target` is as on [the command line](command-li
 [Use a cluster from Python](../how-to/embed.md) and [the language](language.md) have examples.
 """
 RETURNED = [
-    "bloomish.analysis.result:Report",
-    "bloomish.analysis.result:Verdict",
+    "bloomish.analysis.check_result:Report",
+    "bloomish.analysis.check_result:Verdict",
     "bloomish.runtime.operate.cluster.cluster:RunningCluster",
-    "bloomish.runtime.simulation.random.testing:SimulatedRun",
+    "bloomish.runtime.simulation.random.simulate_decorator:SimulatedRun",
     *(
         f"bloomish.runtime.client.state.{name}"
         for name in [

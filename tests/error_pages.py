@@ -28,7 +28,7 @@ from pathlib import Path
 
 from bloomish.checks.lattice_laws import law_violations
 from bloomish.ir.errors import ProgramError
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.pages import ROOT, Block, blocks
 
 PAGES = sorted((ROOT / "docs" / "reference" / "errors").glob("*.md"))

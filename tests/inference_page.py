@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from bloomish.analysis.inference_rules import REFINEMENTS, TRANSFER
-from bloomish.analysis.modes import MEANING, mode_label
+from bloomish.analysis.monotonicity_modes import MEANING, mode_label
 
 PAGE = Path(__file__).parent.parent / "docs" / "reference" / "inference.md"
 PROPOSED = {

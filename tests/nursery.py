@@ -31,7 +31,7 @@ LOADED = (
     *(f"bloomish.cli.{name}" for name in COMMANDS),
     "bloomish.analysis.services.compiler.service_compiler",
     "bloomish.programs.state.replication",
-    "bloomish.runtime.node.joined_node",
+    "bloomish.runtime.node.embedded_node",
     "z3",
 )
 STARTING_NODES = ("run", "demo", "torture")

@@ -11,8 +11,8 @@ import pytest
 from bloomish.cli.main import run
 from bloomish.cli.terminal_escaping import filter_streams, unfiltered_stream
 from bloomish.runtime.operate import file_input
-from bloomish.targets.load import load
-from bloomish.targets.roles import target_roles
+from bloomish.targets.program_loading import load
+from bloomish.targets.roles_and_nodes import target_roles
 
 SHOP = """from bloomish import Cluster, Key, Program, input, output, table, variables
 n, item = variables("n item")

@@ -12,7 +12,7 @@ import pytest
 
 from bloomish import ProgramError, compile, ir
 from bloomish.ir.scalars import BY_NAME
-from bloomish.lattices.composed_types import ARITY
+from bloomish.lattices.builtin_lattice_types import ARITY
 from tests.analysis.proofs.generator import near_miss
 from tests.runtime.evaluate.randomprograms import case
 from tests.services.composed_services import generated

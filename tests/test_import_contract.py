@@ -22,7 +22,7 @@ ROOMS = (
     "version",
     "deprecated",
     "_engine",
-    "files",
+    "output_files",
     "ir",
     "lattices",
     "checks",
@@ -189,9 +189,9 @@ def test_no_files_import_each_other_in_a_circle() -> None:
 
 
 def test_the_nodes_of_a_program_import_nothing_of_ours() -> None:
-    files = [ROOT / "bloomish/ir" / name for name in ("nodes.py", "frozen.py")]
+    files = [ROOT / "bloomish/ir" / name for name in ("nodes.py", "frozen_dataclasses.py")]
     ours = [m for file in files for _, _, m in imports(file) if "bloomish" in m]
-    assert ours == ["bloomish.ir.frozen"]
+    assert ours == ["bloomish.ir.frozen_dataclasses"]
 
 
 def test_a_program_needs_one_import() -> None:

@@ -21,7 +21,7 @@ from urllib.request import urlopen
 import psutil
 import pytest
 
-from bloomish.cli.book.systems import list_systems
+from bloomish.cli.book.system_discovery import list_systems
 from tests.pages import ROOT
 
 # Any test may be the one that builds the site.

@@ -18,7 +18,7 @@ from mkdocs.structure.files import File, Files
 from mkdocs.structure.pages import Page
 from mkdocs.utils import get_relative_url
 
-from bloomish.cli.book.systems import CHAPTERS, list_systems
+from bloomish.cli.book.system_discovery import CHAPTERS, list_systems
 from bloomish.cli.new import SUMMARY
 from website import playground, scenes
 from website.titles import title

@@ -18,8 +18,8 @@ from unittest.mock import patch
 
 from mkdocs.exceptions import PluginError
 
-from bloomish.analysis.checking import analyse
-from bloomish.cli.book.systems import list_systems
+from bloomish.analysis.check_pipeline import analyse
+from bloomish.cli.book.system_discovery import list_systems
 from website.scenes import SERVICE
 
 PYODIDE = "314.0.8"

@@ -19,7 +19,13 @@ from mkdocs.exceptions import PluginError
 
 import bloomish
 from bloomish import BloomishError
-from bloomish.cli.book.systems import CHAPTERS, BookSystem, cluster_of, find_system, list_systems
+from bloomish.cli.book.system_discovery import (
+    CHAPTERS,
+    BookSystem,
+    cluster_of,
+    find_system,
+    list_systems,
+)
 from bloomish.programs.book.lib.changed import changed_text
 from website.playing.calls import played_service
 from website.playing.scene import Scene, picture, play_text, scene

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bloomish.cli.book.systems import BookSystem
+from bloomish.cli.book.system_discovery import BookSystem
 
 ABBREVIATIONS = {"calm", "cap", "fifo", "flp", "lww", "or", "pn", "zab"}
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence, Set
 from dataclasses import replace
 
-from bloomish.analysis.audit.effects import Effect, Rules
+from bloomish.analysis.audit.exactly_once import changed_by_a_copy
 from bloomish.analysis.audit.mechanisms import COMMIT, LOG, Mechanisms
-from bloomish.analysis.audit.messages import Message, writers_of
-from bloomish.analysis.audit.needs import Need
-from bloomish.analysis.audit.once import changed_by_a_copy
-from bloomish.analysis.audit.terms import SEVERAL, WILDCARD, Term, Test
-from bloomish.analysis.audit.writes import adds_a_value, increments, is_idempotent
+from bloomish.analysis.audit.message_trees import Message, writers_of
+from bloomish.analysis.audit.required_guarantees import Need
+from bloomish.analysis.audit.row_effects import Effect, Rules
+from bloomish.analysis.audit.symbolic_terms import SEVERAL, WILDCARD, Term, Test
+from bloomish.analysis.audit.write_commutativity import adds_a_value, increments, is_idempotent
 
 
 def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bloomish import ir
-from bloomish.analysis.audit.effects import VIEWS, Arrival, Effect, Rules, reachable
 from bloomish.analysis.audit.mechanisms import COMMIT, LOG, QUEUE, TIME_ORDER, Mechanisms
-from bloomish.analysis.audit.messages import Message
-from bloomish.analysis.audit.needs import Need
-from bloomish.analysis.audit.terms import Term
+from bloomish.analysis.audit.message_trees import Message
+from bloomish.analysis.audit.required_guarantees import Need
+from bloomish.analysis.audit.row_effects import VIEWS, Arrival, Effect, Rules, reachable
+from bloomish.analysis.audit.symbolic_terms import Term
 
 PROVED = ("monotone", "local", "protocol")
 

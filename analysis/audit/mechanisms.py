@@ -13,10 +13,10 @@ from enum import IntEnum
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.audit.effects import Arrival, Effect, Rules
-from bloomish.analysis.audit.messages import Message
-from bloomish.analysis.audit.needs import NotUnderstood
-from bloomish.ir.origins import DELIVERY
+from bloomish.analysis.audit.message_trees import Message
+from bloomish.analysis.audit.required_guarantees import NotUnderstood
+from bloomish.analysis.audit.row_effects import Arrival, Effect, Rules
+from bloomish.ir.rule_origins import DELIVERY
 from bloomish.ir.walk import atoms_of, walk_expressions
 from bloomish.notation.printer_layout import INSERTED
 

@@ -4,26 +4,26 @@ from __future__ import annotations
 
 from bloomish import ir
 from bloomish.analysis.audit import (
-    copies,
+    atomicity,
     deduplication,
+    exactly_once,
+    fifo_order,
     final_outputs,
-    once,
-    one_at_a_time,
-    order,
-    transactions,
+    replica_ordering,
+    serial_execution,
 )
-from bloomish.analysis.audit.effects import Rules
 from bloomish.analysis.audit.mechanisms import Mechanisms, PlanData
-from bloomish.analysis.audit.messages import trace_messages
-from bloomish.analysis.audit.needs import Need, NotUnderstood
+from bloomish.analysis.audit.message_trees import trace_messages
+from bloomish.analysis.audit.required_guarantees import Need, NotUnderstood
+from bloomish.analysis.audit.row_effects import Rules
 
 QUESTIONS = (
-    once.needs,
-    one_at_a_time.needs,
-    order.needs,
-    copies.needs,
+    exactly_once.needs,
+    serial_execution.needs,
+    fifo_order.needs,
+    replica_ordering.needs,
     deduplication.needs,
-    transactions.needs,
+    atomicity.needs,
     final_outputs.needs,
 )
 

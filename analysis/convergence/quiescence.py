@@ -9,7 +9,7 @@ from __future__ import annotations
 from functools import cached_property
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
 from bloomish.ir.variable_binding import possible_assignments
 from bloomish.ir.walk import conjuncts, mentions, variables_of
 

@@ -6,10 +6,11 @@ What a deployment needs:
 - `declared_intent.py`: what the author has said about copies and transactions.
 - `replicated_tables.py`: which tables are copies, and which arrivals must share a log.
 - `channel_guarantees.py`: what each channel must guarantee.
-- `replicated_sends.py`: which rows the replicas behind a log send, and which must arrive once.
+- `replica_output_analysis.py`: which rows the replicas behind a log send, and which must arrive
+  once.
 - `log_placement.py`: where a log goes, as a minimum cut.
 - `same_tick_joins.py`, `single_message_ticks.py`: the rules that a log would keep from ever firing.
-- `competing_timers.py`: tables that each node decides by its own timer.
+- `uncoordinated_timers.py`: tables that each node decides by its own timer.
 - `final_output_lookups.py`: the lookups on which a final output depends.
 - `stored_plan.py`: the coordination that a node has in its store.
 
@@ -18,9 +19,9 @@ The planner:
 - `planner.py`: the list of passes, and the loop that runs each one that is wanted.
 - `mechanisms/`: the type of each mechanism, which prices, explains and checks itself.
 - `mechanism_selection.py`: which points of order want which mechanism.
-- `plan_attempt.py`: a plan while it is made.
+- `plan_in_progress.py`: a plan while it is made.
 - `plan.py`: the finished plan, as data.
-- `row_counts.py`: how many rows one operation sends on a channel, for its price.
+- `message_cost_estimates.py`: how many rows one operation sends on a channel, for its price.
 - `rule_locations.py`: names rules by their source lines, in what is printed.
 - `intent_guesses.py`: what a plan has guessed about the author's intent.
 - `replica_group_advice.py`: which nodes an insertion waits for, and which should be `replicated`.
@@ -29,9 +30,9 @@ What inserts the mechanisms:
 
 - `channel_rewrites.py`: a better type for a channel, which costs nothing.
 - `reliable_delivery.py`: durable and FIFO channels.
-- `repeated_sends.py`: keeps retries from piling up on such a channel.
+- `retry_suppression.py`: keeps retries from piling up on such a channel.
 - `message_bundling.py`: deduplicated output of replicas, and atomic messages.
-- `stream_mechanisms.py`: waits for windows, rounds and quiescence.
+- `stream_wait_selection.py`: waits for windows, rounds and quiescence.
 - `seal/`, `log/`, `commit/`: seals, logs and atomic commit.
 
 How they change a program:

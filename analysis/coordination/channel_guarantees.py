@@ -20,9 +20,9 @@ from functools import cached_property
 from itertools import chain, combinations, product
 from typing import Literal as OneOf
 
-from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode, reachable_from
+from bloomish.analysis.check_result import Point
 from bloomish.analysis.coordination.declared_intent import DeclaredIntent
-from bloomish.analysis.coordination.message_paths.node_visits import Visit
+from bloomish.analysis.coordination.message_paths.effects_at_node import Visit
 from bloomish.analysis.coordination.message_paths.path_tracing import Logs, MessagePaths
 from bloomish.analysis.coordination.message_paths.symbolic_terms import (
     SEVERAL,
@@ -30,7 +30,7 @@ from bloomish.analysis.coordination.message_paths.symbolic_terms import (
 )
 from bloomish.analysis.coordination.plan import Insertion
 from bloomish.analysis.coordination.program_editing import row_label
-from bloomish.analysis.coordination.replicated_sends import (
+from bloomish.analysis.coordination.replica_output_analysis import (
     ReplicatedSend,
     dedup_reasons_by_channel,
     dedup_reasons_by_rule,
@@ -46,7 +46,7 @@ from bloomish.analysis.coordination.replicated_sends import (
 )
 from bloomish.analysis.coordination.replicated_tables import ReplicationAnalysis
 from bloomish.analysis.coordination.stored_plan import StoredPlan
-from bloomish.analysis.result import Point
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode, reachable_from
 
 Guarantee = OneOf["once", "fifo"]
 

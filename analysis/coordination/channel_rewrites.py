@@ -11,14 +11,14 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.coordination.mechanisms.rewrite import Rewrite
+from bloomish.analysis.check_result import Fix, Report
+from bloomish.analysis.coordination.mechanisms.channel_rewrite import Rewrite
 from bloomish.analysis.coordination.plan import Insertion
-from bloomish.analysis.coordination.plan_attempt import PlanAttempt, analyse_deployment
+from bloomish.analysis.coordination.plan_in_progress import PlanAttempt, analyse_deployment
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.fixes.candidate_edits import candidate_fixes
 from bloomish.analysis.fixes.edit_application import apply_edits
 from bloomish.analysis.fixes.fix_verification import settles_point
-from bloomish.analysis.result import Fix, Report
 from bloomish.notation.cluster import CompiledCluster
 
 

@@ -8,7 +8,7 @@ reads the lines that say what decides a vote.
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.ir.errors import ProgramError
 
 

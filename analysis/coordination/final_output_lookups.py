@@ -12,10 +12,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
-from bloomish.analysis.coordination.plan_attempt import PlanAttempt
+from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
 from bloomish.analysis.dependency_graph import RuleNode
 from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
-from bloomish.analysis.streams.watermarks import watermarked_columns, with_watermarks
+from bloomish.analysis.streams.watermark_insertion import watermarked_columns, with_watermarks
 from bloomish.ir.walk import atoms_of
 
 

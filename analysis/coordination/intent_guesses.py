@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence, Set
 
-from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.check_result import Point
 from bloomish.analysis.coordination.channel_guarantees import (
     ChannelGuarantees,
     logged_arrivals_by_role,
@@ -17,7 +17,7 @@ from bloomish.analysis.coordination.declared_intent import assume_line_text, sou
 from bloomish.analysis.coordination.plan import Answer, Guess, Insertion, InsertionRefusal
 from bloomish.analysis.coordination.replica_group_advice import replicated_role_text
 from bloomish.analysis.coordination.replicated_tables import TableReplication
-from bloomish.analysis.result import Point
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 
 TOGETHER = "two-phase commit: they take effect at all nodes or at none, and wait for these nodes"
 APART = "no commit: one may take effect although another is refused"

@@ -21,13 +21,13 @@ from dataclasses import dataclass
 import networkx as nx
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
+from bloomish.analysis.check_result import Point
 from bloomish.analysis.coordination.same_tick_joins import messages_separated_by_log
-from bloomish.analysis.mode_inference import Inference
-from bloomish.analysis.modes import NONDET, PART, SEQ
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
+from bloomish.analysis.monotonicity_inference import Inference
+from bloomish.analysis.monotonicity_modes import NONDET, PART, SEQ
 from bloomish.analysis.proofs.protocol_promises import covers_rule
 from bloomish.analysis.properties.seal_contracts import is_in_module
-from bloomish.analysis.result import Point
 
 SOURCE = "source"
 SINK = "sink"

@@ -22,27 +22,32 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence, Set
 from dataclasses import replace
 
+from bloomish.analysis.check_result import Point
 from bloomish.analysis.coordination.channel_guarantees import logged_arrivals_by_role
 from bloomish.analysis.coordination.commit.commit_insertion import insert_transactions
 from bloomish.analysis.coordination.commit.replicated_submitters import with_one_submitter
 from bloomish.analysis.coordination.commit.torn_transactions import find_uncommitted_transactions
 from bloomish.analysis.coordination.log.agreed_time_and_random import rules_needing_agreed_values
-from bloomish.analysis.coordination.log.draft_editing import (
+from bloomish.analysis.coordination.log.insertion_draft import (
+    LogOptions,
+    OrderDraft,
+    OrderedDeployment,
+)
+from bloomish.analysis.coordination.log.insertion_draft_editing import (
     add_log,
     add_order,
     add_send_deduplication,
 )
 from bloomish.analysis.coordination.log.log_insertion import group_points_by_role
-from bloomish.analysis.coordination.log.order_draft import LogOptions, OrderDraft, OrderedDeployment
 from bloomish.analysis.coordination.log_placement import is_protocol_owned, minimum_cut
 from bloomish.analysis.coordination.mechanisms.atomic_commit import AtomicCommit
-from bloomish.analysis.coordination.mechanisms.order import Consensus, Queue
+from bloomish.analysis.coordination.mechanisms.queues_and_logs import Consensus, Queue
 from bloomish.analysis.coordination.mechanisms.seal import Seal
 from bloomish.analysis.coordination.message_paths.path_tracing import Logs
 from bloomish.analysis.coordination.plan import InsertionResult
-from bloomish.analysis.coordination.plan_attempt import LOSSES, PlanAttempt, role_and_rule_of
+from bloomish.analysis.coordination.plan_in_progress import LOSSES, PlanAttempt, role_and_rule_of
 from bloomish.analysis.coordination.reliable_delivery import insert_deliveries
-from bloomish.analysis.coordination.replicated_sends import ReplicatedSend
+from bloomish.analysis.coordination.replica_output_analysis import ReplicatedSend
 from bloomish.analysis.coordination.same_tick_joins import (
     chance_join_message,
     messages_separated_by_log,
@@ -53,9 +58,8 @@ from bloomish.analysis.coordination.seal.seal_insertion import (
     too_fine_columns,
     why_not_sealable,
 )
-from bloomish.analysis.mode_inference import Inference
-from bloomish.analysis.order_findings import PointKind
-from bloomish.analysis.result import Point
+from bloomish.analysis.monotonicity_inference import Inference
+from bloomish.analysis.points_of_order import PointKind
 
 QUESTIONS = (PointKind.LATCH.value, PointKind.EXPORT.value, PointKind.FINAL_OUTPUT.value)
 """Kinds of points that ask whether all rows have come."""

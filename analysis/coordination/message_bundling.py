@@ -9,7 +9,6 @@ from collections.abc import Collection, Mapping, Set
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.coordination.log.command_effects import REPLY, REPLY_SENDER
 from bloomish.analysis.coordination.log.command_submission import LogEntrySource, send_as_view_rule
 from bloomish.analysis.coordination.log_placement import PACKER
@@ -29,7 +28,7 @@ from bloomish.analysis.coordination.program_editing import (
     with_renamed_reads,
     without_unused_channels,
 )
-from bloomish.analysis.coordination.replicated_sends import ReplicatedSend
+from bloomish.analysis.coordination.replica_output_analysis import ReplicatedSend
 from bloomish.analysis.coordination.template_instantiation import (
     insert_rules,
     instantiate_template,
@@ -37,8 +36,9 @@ from bloomish.analysis.coordination.template_instantiation import (
 )
 from bloomish.analysis.coordination.templates import bundles as templates
 from bloomish.analysis.coordination.templates import log as log_templates
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
 from bloomish.checks.ephemeral_collections import is_ephemeral
-from bloomish.ir.origins import OUTPUT_DEDUPLICATION
+from bloomish.ir.rule_origins import OUTPUT_DEDUPLICATION
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program

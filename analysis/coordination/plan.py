@@ -13,8 +13,8 @@ from bloomish.ir.errors import location_text
 from bloomish.notation.cluster import CompiledCluster
 
 if TYPE_CHECKING:
-    from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
-    from bloomish.analysis.result import Point
+    from bloomish.analysis.check_result import Point
+    from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
 
 LogKind = OneOf["paxos", "sequencer", "contract"]
 """How several nodes keep a log.

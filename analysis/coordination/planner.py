@@ -10,21 +10,33 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from bloomish.analysis.coordination import mechanism_selection as selection
-from bloomish.analysis.coordination import stream_mechanisms
+from bloomish.analysis.coordination import stream_wait_selection
 from bloomish.analysis.coordination.channel_rewrites import wants_rewrites, with_rewrites
-from bloomish.analysis.coordination.log.one_queue import arrivals_for_one_queue, is_better_queued
+from bloomish.analysis.coordination.log.per_node_queue import (
+    arrivals_for_one_queue,
+    is_better_queued,
+)
 from bloomish.analysis.coordination.mechanisms.atomic_commit import AtomicCommit
 from bloomish.analysis.coordination.mechanisms.base import Mechanism, PlanFindings
-from bloomish.analysis.coordination.mechanisms.delivery import Delivery
-from bloomish.analysis.coordination.mechanisms.order import Consensus, Queue
+from bloomish.analysis.coordination.mechanisms.channel_rewrite import Rewrite
+from bloomish.analysis.coordination.mechanisms.durable_channel import Delivery
 from bloomish.analysis.coordination.mechanisms.output_deduplication import OutputDeduplication
-from bloomish.analysis.coordination.mechanisms.rewrite import Rewrite
+from bloomish.analysis.coordination.mechanisms.queues_and_logs import Consensus, Queue
 from bloomish.analysis.coordination.mechanisms.seal import Seal
-from bloomish.analysis.coordination.mechanisms.waits import Quiescence, Rounds, TimeOrder, Watermark
-from bloomish.analysis.coordination.plan_attempt import AnalysedDeployment, PlanAttempt, PlanRequest
+from bloomish.analysis.coordination.mechanisms.stream_waits import (
+    Quiescence,
+    Rounds,
+    TimeOrder,
+    Watermark,
+)
+from bloomish.analysis.coordination.plan_in_progress import (
+    AnalysedDeployment,
+    PlanAttempt,
+    PlanRequest,
+)
 from bloomish.analysis.coordination.reliable_delivery import missing_guarantees, with_guarantees
-from bloomish.analysis.coordination.repeated_sends import find_retries, with_bounded_retries
-from bloomish.analysis.order_findings import PointKind
+from bloomish.analysis.coordination.retry_suppression import find_retries, with_bounded_retries
+from bloomish.analysis.points_of_order import PointKind
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,21 +123,21 @@ def _plan_after_waits(start: AnalysedDeployment, request: PlanRequest) -> PlanAt
 
 
 def _with_windows(attempt: PlanAttempt) -> PlanAttempt:
-    return stream_mechanisms.with_windows(attempt, _plan_after_waits).as_successor_of(attempt)
+    return stream_wait_selection.with_windows(attempt, _plan_after_waits).as_successor_of(attempt)
 
 
 def _with_rounds(attempt: PlanAttempt) -> PlanAttempt:
-    best = stream_mechanisms.with_rounds_if_better(attempt, _plan_after_waits)
+    best = stream_wait_selection.with_rounds_if_better(attempt, _plan_after_waits)
     return best.as_successor_of(attempt)
 
 
 def _with_quiescence(attempt: PlanAttempt) -> PlanAttempt:
-    best = stream_mechanisms.with_quiescence_if_better(attempt, _plan_after_waits)
+    best = stream_wait_selection.with_quiescence_if_better(attempt, _plan_after_waits)
     return best.as_successor_of(attempt)
 
 
 WINDOWS = PlannerPass(
-    (Watermark, TimeOrder), stream_mechanisms.wants_windows, _with_windows, is_once=True
+    (Watermark, TimeOrder), stream_wait_selection.wants_windows, _with_windows, is_once=True
 )
 PASSES: tuple[PlannerPass, ...] = (
     # A stream's waits come first, because the other mechanisms must not order its rows.
@@ -155,8 +167,10 @@ PASSES: tuple[PlannerPass, ...] = (
     # Channels become FIFO once all orders are known.
     PlannerPass((Delivery,), missing_guarantees, with_guarantees, is_once=True),
     PlannerPass((Queue,), arrivals_for_one_queue, _with_one_queue, is_once=True),
-    PlannerPass((Rounds,), stream_mechanisms.wants_rounds, _with_rounds, is_once=True),
-    PlannerPass((Quiescence,), stream_mechanisms.wants_quiescence, _with_quiescence, is_once=True),
+    PlannerPass((Rounds,), stream_wait_selection.wants_rounds, _with_rounds, is_once=True),
+    PlannerPass(
+        (Quiescence,), stream_wait_selection.wants_quiescence, _with_quiescence, is_once=True
+    ),
     PlannerPass((Delivery,), find_retries, with_bounded_retries, is_once=True),
 )
 """From the cheapest mechanism to the dearest, unless a comment says otherwise."""

@@ -9,11 +9,11 @@ from itertools import chain, count
 
 from bloomish import ir
 from bloomish.ir.embedding import Columns, embedded_program, merge_programs, union_by_name
-from bloomish.ir.externals import Externals
+from bloomish.ir.python_references import Externals
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.elaborate import Compiled
 from bloomish.notation.printer_layout import INSERTED
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 
 
 def load_protocol_module(name: str) -> Compiled:

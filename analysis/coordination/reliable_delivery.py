@@ -10,13 +10,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.check_result import Point
 from bloomish.analysis.coordination.channel_guarantees import RequiredGuarantee
-from bloomish.analysis.coordination.mechanisms.delivery import Delivery
+from bloomish.analysis.coordination.mechanisms.durable_channel import Delivery
 from bloomish.analysis.coordination.plan import InsertionResult
-from bloomish.analysis.coordination.plan_attempt import PlanAttempt, analyse_deployment
+from bloomish.analysis.coordination.plan_in_progress import PlanAttempt, analyse_deployment
 from bloomish.analysis.coordination.program_editing import row_label, with_channels, with_fifo
-from bloomish.analysis.result import Point
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.notation.cluster import CompiledCluster
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.plan import Insertion
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.ir.text import role_text
 
 

@@ -10,7 +10,8 @@ agree is the author's intent.  Without a line, the guess is yes, except in these
 - The author reconciles the nodes: each stores its own rows first, and peers merge them, or keep the
   greater one.
 
-A table may also have copies if each node decides it by its own timer: see `competing_timers.py`.
+A table may also have copies if each node decides it by its own timer: see
+`uncoordinated_timers.py`.
 """
 
 from __future__ import annotations
@@ -22,12 +23,12 @@ from itertools import combinations, combinations_with_replacement
 from typing import Literal as OneOf
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import RuleNode
-from bloomish.analysis.coordination.competing_timers import Rivalry, find_table_rivalry
 from bloomish.analysis.coordination.declared_intent import DeclaredIntent
-from bloomish.analysis.coordination.message_paths.node_visits import TableAccess, Visit
+from bloomish.analysis.coordination.message_paths.effects_at_node import TableAccess, Visit
 from bloomish.analysis.coordination.message_paths.path_tracing import MessagePaths
 from bloomish.analysis.coordination.message_paths.symbolic_terms import RowTerm
+from bloomish.analysis.coordination.uncoordinated_timers import Rivalry, find_table_rivalry
+from bloomish.analysis.dependency_graph_queries import RuleNode
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.ir.walk import conjuncts, variables_of
 

@@ -12,9 +12,9 @@ from collections.abc import Iterable, Sequence
 import networkx as nx
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import SOURCES, AnalysisGraph, RuleNode
 from bloomish.analysis.coordination.single_message_ticks import needs_two_messages
-from bloomish.analysis.mode_inference import Inference
+from bloomish.analysis.dependency_graph_queries import SOURCES, AnalysisGraph, RuleNode
+from bloomish.analysis.monotonicity_inference import Inference
 
 Triggers = frozenset[tuple[str, int]]
 """Messages and timers, each with the number of ticks until its arrival has an effect."""

@@ -9,8 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
-from bloomish.analysis.logic.integer_encoding import IntegerEncoder
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
 from bloomish.analysis.logic.rule_encoding import (
     EMPTY,
     PICKING,
@@ -18,6 +17,7 @@ from bloomish.analysis.logic.rule_encoding import (
     EvaluationContext,
     SymbolicRelation,
 )
+from bloomish.analysis.logic.service_rule_encoding import IntegerEncoder
 from bloomish.analysis.logic.smt_formulas import TRUE
 from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.logic.value_encoding import UnsupportedRule

@@ -27,9 +27,9 @@ from itertools import chain, count, islice
 
 from bloomish import ir
 from bloomish.analysis.coordination.program_editing import add_to_role, role_of
-from bloomish.ir import transform
+from bloomish.ir import expression_rewriting
+from bloomish.ir.collection_renaming import rename_rule as renamed_rule
 from bloomish.ir.embedding import Columns, rename_clashing_columns, specialise_columns
-from bloomish.ir.rename import rename_rule as renamed_rule
 from bloomish.ir.walk import variables_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
@@ -62,7 +62,7 @@ def instantiate_template(
     def text(part: ir.Expr) -> ir.Expr | None:
         if isinstance(part, ir.Const) and isinstance(part.value, str):
             new = expressions.get(part.value)
-            return None if new is None else transform.transform_expr(new, variable)
+            return None if new is None else expression_rewriting.transform_expr(new, variable)
         if isinstance(part, ir.Field) and part.place and skipped:
             return replace(part, place=part.place + skipped)
         return None
@@ -84,8 +84,8 @@ def instantiate_template(
     rules = []
     for rule in program.rules:
         rule = renamed_rule(rule, name)
-        args = tuple(transform.transform_head_arg(arg, text) for arg in rule.args)
-        body = tuple(transform.transform_literal(part, text) for part in rule.body)
+        args = tuple(expression_rewriting.transform_head_arg(arg, text) for arg in rule.args)
+        body = tuple(expression_rewriting.transform_literal(part, text) for part in rule.body)
         rules.append(replace(rule, args=args, body=body, span=ir.Span()))
     collections = [
         replace(
@@ -139,11 +139,13 @@ def substitute_variable(rule: ir.Rule, variable: str, value: ir.Expr) -> ir.Rule
     def change(part: ir.Expr) -> ir.Expr | None:
         return value if part == ir.Var(variable) else None
 
-    args = tuple(transform.transform_head_arg(arg, change) for arg in rule.args)
+    args = tuple(expression_rewriting.transform_head_arg(arg, change) for arg in rule.args)
     return replace(
         rule,
         args=args,
-        body=tuple(transform.transform_literal(literal, change) for literal in rule.body),
+        body=tuple(
+            expression_rewriting.transform_literal(literal, change) for literal in rule.body
+        ),
     )
 
 

@@ -10,9 +10,9 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
+from bloomish.analysis.check_result import Edit, Fix, assumption_text
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
 from bloomish.analysis.fixes.declaration_edits import with_key
-from bloomish.analysis.result import Edit, Fix, assumption_text
 from bloomish.ir.text import type_text
 from bloomish.ir.walk import mentions, variables_of
 

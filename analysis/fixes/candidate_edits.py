@@ -9,20 +9,20 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
+from bloomish.analysis.check_result import Edit, Fix, Point
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
+from bloomish.analysis.fixes.acknowledgement_fixes import full_row_ack_fixes
 from bloomish.analysis.fixes.assumption_fixes import (
     fixed_value_fixes,
     key_declaration_fixes,
     non_negative_fixes,
 )
 from bloomish.analysis.fixes.declaration_edits import with_key, with_lattices
-from bloomish.analysis.fixes.full_row_acks import full_row_ack_fixes
 from bloomish.analysis.fixes.monotone_rewrites import (
     lattice_merge_fixes,
     threshold_test_fixes,
     tombstone_fixes,
 )
-from bloomish.analysis.result import Edit, Fix, Point
 from bloomish.ir.text import type_text
 
 RISING = {"count": "Max", "max": "Max", "min": "Min"}

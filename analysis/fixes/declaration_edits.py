@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.result import Edit
+from bloomish.analysis.check_result import Edit
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 
 
 def with_lattices(

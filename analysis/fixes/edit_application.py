@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.result import Edit
+from bloomish.analysis.check_result import Edit
 
 
 def apply_edits(

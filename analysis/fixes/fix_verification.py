@@ -11,16 +11,16 @@ from dataclasses import replace
 from functools import cache, partial
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.check_result import Fix, Point, Report
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.fixes.candidate_edits import can_drop_key, candidate_fixes, drop_keys
 from bloomish.analysis.fixes.edit_application import apply_edits
-from bloomish.analysis.mode_inference import Inference, infer_modes
-from bloomish.analysis.order_findings import PointKind
-from bloomish.analysis.result import Fix, Point, Report
-from bloomish.analysis.verdicts.judge import VerdictJudge
+from bloomish.analysis.monotonicity_inference import Inference, infer_modes
+from bloomish.analysis.points_of_order import PointKind
 from bloomish.analysis.verdicts.message_loss import MessageLossAnalysis
-from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence
-from bloomish.checks.passes import check
+from bloomish.analysis.verdicts.verdict_assignment import VerdictJudge
+from bloomish.analysis.verdicts.verdict_selection import VerdictEvidence
+from bloomish.checks.check_passes import check
 from bloomish.ir.errors import ProgramError
 
 RULES = 1_000

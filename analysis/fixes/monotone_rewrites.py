@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
-from bloomish.analysis.result import Edit, Fix
+from bloomish.analysis.check_result import Edit, Fix
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
 from bloomish.ir.text import TextWriter
 from bloomish.ir.walk import variables_of
 

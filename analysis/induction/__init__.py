@@ -7,18 +7,20 @@ start, and if each step keeps them.  The method is that of Ivy (Padon et al., PL
 From the bottom up:
 
 - `sort_inference.py`: which columns hold the same kind of value, and how each is translated.
-- `step_theory.py`: the symbols and axioms of one step, and those that a question needs.
+- `step_axioms.py`: the symbols and axioms of one step, and those that a question needs.
 - `quantifiers.py`: quantified formulas, their triggers and their expansion.
-- `value_terms.py`, `opaque_values.py`, `cardinalities.py`, `expressions.py`: translate values.
+- `value_translation.py`, `opaque_values.py`, `cardinalities.py`, `expression_translation.py`:
+  translate values.
 - `function_inlining.py`, `function_contracts.py`: translate the user's functions.
 - `symbolic_relations.py`, `rule_translation.py`, `tick_translation.py`: translate one program in
   one tick.
-- `cluster_model.py`, `transitions.py`: translate the cluster and its claims.
+- `cluster_model.py`, `transition_relation.py`: translate the cluster and its claims.
 - `counterexamples.py`: looks for a small state in which a step breaks an invariant.
-- `partial_counterexamples.py`, `partial_models.py`: show a part of such a state, if none is small.
+- `partial_counterexamples.py`, `partial_model_rows.py`: show a part of such a state, if none is
+  small.
 - `prover.py`: asks the questions.
-- `lemmas.py`: asks them if the claims name their premises.
-- `result.py`, `report.py`, `html_report.py`: give the answers.
+- `lemma_proofs.py`: asks them if the claims name their premises.
+- `proof_result.py`, `report.py`, `html_report.py`: give the answers.
 
 Every axiom must be true of every real step.  A construct without a translation becomes a symbol
 without axioms, which may stand for any rows.  So a gap loses proofs, and never makes a wrong one.

@@ -13,7 +13,7 @@ from itertools import product
 
 from bloomish.analysis.induction.quantifiers import existential_formula, universal_formula
 from bloomish.analysis.induction.sort_inference import NODE
-from bloomish.analysis.induction.step_theory import StepTheory, positive_use
+from bloomish.analysis.induction.step_axioms import StepTheory, positive_use
 from bloomish.analysis.logic.smt_formulas import (
     FALSE,
     Function,

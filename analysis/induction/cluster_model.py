@@ -9,7 +9,7 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.induction.sort_inference import Form, InferredSorts, Layout
-from bloomish.analysis.untyped_sets import set_flattening_sends
+from bloomish.analysis.sets_in_any_columns import set_flattening_sends
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.claims import CompiledClaims, ObservedCollection
 from bloomish.notation.cluster import CompiledCluster

@@ -14,12 +14,12 @@ from typing import Any, NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.induction.cluster_model import ClusterModel
+from bloomish.analysis.induction.proof_result import CounterexampleCandidate, Row, Tables
 from bloomish.analysis.induction.quantifiers import QuantifierExpander, universal_formula
-from bloomish.analysis.induction.result import CounterexampleCandidate, Row, Tables
 from bloomish.analysis.induction.sort_inference import NODE, TEXT, ColumnEncoding, flatten_sorts
 from bloomish.analysis.induction.symbolic_relations import SymbolicRows
-from bloomish.analysis.induction.transitions import Transition
-from bloomish.analysis.induction.value_terms import SymbolicSet, Value, nest_terms
+from bloomish.analysis.induction.transition_relation import Transition
+from bloomish.analysis.induction.value_translation import SymbolicSet, Value, nest_terms
 from bloomish.analysis.logic.induction_solver import ModelSearch
 from bloomish.analysis.logic.smt_formulas import (
     TRUE,
@@ -33,7 +33,7 @@ from bloomish.analysis.logic.smt_formulas import (
     numeral,
     or_,
 )
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.lattices.values import Values as Lattices
 
 Keys = Sequence[Sequence[Term]]

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from bloomish import ir
 from bloomish.analysis.induction.sort_inference import ColumnEncoding, Untranslatable, flatten_sorts
 from bloomish.analysis.induction.symbolic_relations import RelationFactory, SymbolicRows
-from bloomish.analysis.induction.value_terms import Value, flatten_terms, nest_terms
+from bloomish.analysis.induction.value_translation import Value, flatten_terms, nest_terms
 from bloomish.analysis.logic.smt_formulas import Term
 from bloomish.notation.prover_hints import ContractedFunction
 

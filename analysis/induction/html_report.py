@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from html import escape
 
+from bloomish.analysis.induction.proof_result import SENT, CounterexampleScene, InductionResult
 from bloomish.analysis.induction.report import (
     ADVICE,
     SKETCH,
@@ -16,7 +17,6 @@ from bloomish.analysis.induction.report import (
     left_open_sentences,
     why_not_proved,
 )
-from bloomish.analysis.induction.result import SENT, CounterexampleScene, InductionResult
 from bloomish.notation.claims import CompiledClaims
 from bloomish.notation.cluster import CompiledCluster
 

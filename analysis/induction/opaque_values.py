@@ -14,7 +14,7 @@ from collections.abc import Hashable, Sequence
 
 from bloomish.analysis.induction.quantifiers import existential_formula, universal_formula
 from bloomish.analysis.induction.sort_inference import NODE, Shape, flatten_sorts
-from bloomish.analysis.induction.step_theory import StepTheory, positive_use
+from bloomish.analysis.induction.step_axioms import StepTheory, positive_use
 from bloomish.analysis.logic.smt_formulas import (
     Function,
     Sort,

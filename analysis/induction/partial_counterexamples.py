@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from bloomish.analysis.induction.partial_models import OPEN, PartialModelReader
+from bloomish.analysis.induction.partial_model_rows import OPEN, PartialModelReader
+from bloomish.analysis.induction.proof_result import REMEMBERED, SENT, CounterexampleScene
 from bloomish.analysis.induction.quantifiers import symbol_polarities, universal_formula
-from bloomish.analysis.induction.result import REMEMBERED, SENT, CounterexampleScene
 from bloomish.analysis.induction.sort_inference import NODE
 from bloomish.analysis.induction.symbolic_relations import RuleRows, SymbolicRows
-from bloomish.analysis.induction.transitions import Transition
+from bloomish.analysis.induction.transition_relation import Transition
 from bloomish.analysis.logic.induction_solver import PartialSearch
 from bloomish.analysis.logic.smt_formulas import (
     Term,

@@ -15,15 +15,15 @@ from typing import NamedTuple
 from bloomish.analysis.induction.cluster_model import ClusterModel
 from bloomish.analysis.induction.counterexamples import CounterexampleSearch, SearchBounds
 from bloomish.analysis.induction.partial_counterexamples import find_partial_counterexample
-from bloomish.analysis.induction.quantifiers import existential_formula
-from bloomish.analysis.induction.result import (
+from bloomish.analysis.induction.proof_result import (
     CounterexampleCandidate,
     InductionResult,
     InvariantResult,
     ReplayResult,
     StepKind,
 )
-from bloomish.analysis.induction.transitions import (
+from bloomish.analysis.induction.quantifiers import existential_formula
+from bloomish.analysis.induction.transition_relation import (
     InvariantGoal,
     Transition,
     infer_sorts,

@@ -10,7 +10,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.analysis.induction.cluster_model import ClusterModel
-from bloomish.analysis.induction.result import (
+from bloomish.analysis.induction.proof_result import (
     REMEMBERED,
     SENT,
     CounterexampleCandidate,
@@ -22,8 +22,8 @@ from bloomish.analysis.induction.result import (
     Tables,
 )
 from bloomish.ir.errors import location_text, pluralize
-from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
+from bloomish.ir.value_order import order_key
 from bloomish.notation.claims import CompiledClaims
 from bloomish.notation.cluster import CompiledCluster
 

@@ -11,14 +11,14 @@ from dataclasses import replace
 from functools import partial
 
 from bloomish import ir
-from bloomish.analysis.induction.expressions import ExpressionTranslator
+from bloomish.analysis.induction.expression_translation import ExpressionTranslator
 from bloomish.analysis.induction.function_contracts import ContractedFunctions
+from bloomish.analysis.induction.proof_result import TranslationGap
 from bloomish.analysis.induction.quantifiers import (
     existential_formula,
     symbol_polarities,
     universal_formula,
 )
-from bloomish.analysis.induction.result import TranslationGap
 from bloomish.analysis.induction.sort_inference import (
     ANY,
     ColumnEncoding,
@@ -27,14 +27,14 @@ from bloomish.analysis.induction.sort_inference import (
     Untranslatable,
     flatten_sorts,
 )
-from bloomish.analysis.induction.step_theory import TupleSet
+from bloomish.analysis.induction.step_axioms import TupleSet
 from bloomish.analysis.induction.symbolic_relations import (
     RelationFactory,
     RuleRows,
     SymbolicRows,
     hidden_column_value,
 )
-from bloomish.analysis.induction.value_terms import (
+from bloomish.analysis.induction.value_translation import (
     NUMERIC,
     MapLiteral,
     SetLiteral,

@@ -13,7 +13,7 @@ from typing import Literal, TypeAlias, cast
 from bloomish import ir
 from bloomish.analysis.logic.smt_formulas import Sort
 from bloomish.ir.text import type_text
-from bloomish.lattices.composed_types import has_any
+from bloomish.lattices.builtin_lattice_types import has_any
 from bloomish.notation.prover_hints import chain_carrier
 
 NODE = cast(Sort, "Node")

@@ -19,8 +19,8 @@ from bloomish.analysis.induction.sort_inference import (
     Shape,
     flatten_sorts,
 )
-from bloomish.analysis.induction.step_theory import StepTheory, TupleSet, positive_use
-from bloomish.analysis.induction.value_terms import (
+from bloomish.analysis.induction.step_axioms import StepTheory, TupleSet, positive_use
+from bloomish.analysis.induction.value_translation import (
     MapLiteral,
     SetLiteral,
     SymbolicSet,

@@ -8,14 +8,14 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.analysis.induction.cluster_model import ProgramModel
 from bloomish.analysis.induction.function_contracts import ContractedFunctions
-from bloomish.analysis.induction.result import TranslationGap
+from bloomish.analysis.induction.proof_result import TranslationGap
 from bloomish.analysis.induction.rule_translation import (
     RuleTranslator,
     arbitrary_relation,
     arbitrary_rows,
 )
 from bloomish.analysis.induction.sort_inference import Layout
-from bloomish.analysis.induction.step_theory import positive_use
+from bloomish.analysis.induction.step_axioms import positive_use
 from bloomish.analysis.induction.symbolic_relations import RelationFactory, RuleRows, SymbolicRows
 from bloomish.analysis.logic.smt_formulas import TRUE, Term, and_, not_
 

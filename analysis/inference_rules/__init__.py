@@ -6,7 +6,7 @@ then derive the mode of the rule: first from its body, then from what its head d
 
 from __future__ import annotations
 
-from bloomish.analysis.inference_rules.body import (
+from bloomish.analysis.inference_rules.body_transfer_rules import (
     t1_join,
     t2_negation,
     t3_aggregate,
@@ -16,11 +16,18 @@ from bloomish.analysis.inference_rules.body import (
     t12_choice,
     t13_clock,
 )
-from bloomish.analysis.inference_rules.completeness import (
+from bloomish.analysis.inference_rules.complete_data_refinements import (
     r13_assumed,
     r14_contract,
 )
-from bloomish.analysis.inference_rules.head import (
+from bloomish.analysis.inference_rules.false_positive_refinements import (
+    r1_constant,
+    r2_local,
+    r4_once_per_key,
+    r6_threshold,
+    r9_cell_export,
+)
+from bloomish.analysis.inference_rules.head_transfer_rules import (
     t5_irreversible,
     t6_accumulate,
     t7_deletion,
@@ -28,13 +35,6 @@ from bloomish.analysis.inference_rules.head import (
     t11_key_race,
     t14_ordered,
     t15_proved,
-)
-from bloomish.analysis.inference_rules.refinements import (
-    r1_constant,
-    r2_local,
-    r4_once_per_key,
-    r6_threshold,
-    r9_cell_export,
 )
 
 REFINEMENTS = (

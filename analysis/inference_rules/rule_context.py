@@ -10,7 +10,7 @@ from collections.abc import Hashable, Mapping
 from dataclasses import dataclass
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import (
+from bloomish.analysis.dependency_graph_queries import (
     MONITORS,
     AnalysisGraph,
     BodyAtom,
@@ -18,8 +18,8 @@ from bloomish.analysis.analysis_graph import (
     RuleNode,
 )
 from bloomish.analysis.mode_read_tracking import ReadTrackingModes
-from bloomish.analysis.modes import CONST, NONDET, Mode
-from bloomish.analysis.order_findings import (
+from bloomish.analysis.monotonicity_modes import CONST, NONDET, Mode
+from bloomish.analysis.points_of_order import (
     DerivationStep,
     OrderFinding,
     PointKind,

@@ -44,8 +44,8 @@ from bloomish.checks.type_relations import (
 )
 from bloomish.ir.scalars import ARITHMETIC
 from bloomish.ir.text import expr_text
-from bloomish.lattices.composed_types import has_any
-from bloomish.lattices.methods import method_of
+from bloomish.lattices.builtin_lattice_types import has_any
+from bloomish.lattices.lattice_methods import method_of
 
 OPERATORS = {"gt": ">", "gt_eq": ">=", "lt": "<", "lt_eq": "<=", "plus": "+", "minus": "-"}
 """Methods of `Max` and `Min` that mean an operator."""

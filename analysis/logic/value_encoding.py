@@ -42,7 +42,7 @@ from bloomish.analysis.logic.smt_formulas import (
 from bloomish.checks.type_relations import ADDRESS, ANY, BOOL, BYTES, FLOAT, INT, STR
 from bloomish.checks.type_relations import type_of_constant as type_of
 from bloomish.ir.scalars import BY_CLASS
-from bloomish.lattices.composed_types import expand_named_lattice, takes_none
+from bloomish.lattices.builtin_lattice_types import expand_named_lattice, takes_none
 
 INFINITY = 10**400
 """The number of the float `inf`: it is greater than every other float."""

@@ -5,14 +5,15 @@ A *place* is a collection as one role has it.  These files are trusted:
 - `kernel.py`: checks each step of a proof.
 - `normal_form.py`: the places of each role.  It defines the other terms.
 - `pattern_rewrites.py`: the patterns of rules that the normal form rewrites.
-- `command_sequences.py`: which places follow from one log or cursor.
+- `log_determined_collections.py`: which places follow from one log or cursor.
 - `protocol_promises.py`: what a `protocol(...)` promises.
 - `syntactic_monotonicity.py`: the rules that are monotone by their form (CALM).
-- `casts.py`, `snapshot_rules.py`: conversions of values, and the exact form of a snapshot's rules.
-- `row_origins.py`, `tick_encoding.py`: rows, nodes and ticks as formulas.
+- `column_casts.py`, `snapshot_rule_patterns.py`: conversions of values, and the exact form of a
+  snapshot's rules.
+- `proof_obligations.py`, `tick_encoding.py`: rows, nodes and ticks as formulas.
 - `verdict_steps.py`, `monotonicity_premises.py`: the steps that conclude a verdict.
 - `key_conflict_steps.py`, `log_steps.py`, `seal_steps.py`: the steps about keys, logs and seals.
-- `closed_groups.py`: the step for groups of rows that a node closes itself.
+- `closed_group_steps.py`: the step for groups of rows that a node closes itself.
 - `replica_agreement_steps.py`: the steps that compare the nodes of a role.
 - `single_node_steps.py`, `quiescence_steps.py`: ask the solver about one node, and about several.
 
@@ -20,8 +21,8 @@ These files search for proofs.  A mistake in them only loses a proof:
 
 - `prover.py`, `search_heuristics.py`: which steps to try, in which order, and for how long.
 - `verdict_search.py`: the search for the word of a verdict.
-- `refutations.py`: the search for counterexamples.
-- `proof.py`: the result of a search.
+- `counterexample_search.py`: the search for counterexamples.
+- `proof_result.py`: the result of a search.
 
 The docstring of each step gives its premises, and the reason why it is sound.  Several steps share
 these arguments:

@@ -9,8 +9,8 @@ from collections.abc import Iterable, Iterator, Set
 from typing import cast
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import reachable_from
-from bloomish.analysis.proofs.casts import is_identity_cast, is_injective_cast
+from bloomish.analysis.dependency_graph_queries import reachable_from
+from bloomish.analysis.proofs.column_casts import is_identity_cast, is_injective_cast
 from bloomish.analysis.proofs.kernel import Claim, Fact, Premises, proves, require
 from bloomish.analysis.proofs.monotonicity_premises import Reads, no_retraction_claims
 from bloomish.analysis.proofs.normal_form import NormalRole, Place, same_tick_dependencies

@@ -10,8 +10,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 
 from bloomish import ir
-from bloomish.analysis.proofs.command_sequences import follows_a_log, is_ordered
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
+from bloomish.analysis.proofs.log_determined_collections import follows_a_log, is_ordered
 from bloomish.analysis.proofs.normal_form import (
     REMOVING,
     NormalRole,

@@ -17,8 +17,8 @@ from functools import cache, cached_property
 from typing import Any
 
 from bloomish import ir
-from bloomish.analysis import untyped_sets
-from bloomish.analysis.analysis_graph import AnalysisGraph, reachable_from
+from bloomish.analysis import sets_in_any_columns
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, reachable_from
 from bloomish.analysis.logic.rule_encoding import lattice_column_indices, plain_column_indices
 from bloomish.analysis.proofs import protocol_promises
 from bloomish.analysis.proofs.protocol_promises import (
@@ -29,12 +29,12 @@ from bloomish.analysis.proofs.protocol_promises import (
     is_within,
 )
 from bloomish.analysis.shipped_programs import is_library_file
-from bloomish.checks.empty_ticks import rules_needing_empty_tick
+from bloomish.checks.empty_tick_detection import rules_needing_empty_tick
 from bloomish.checks.ephemeral_collections import SOURCES, ephemeral_collections, is_volatile
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of
-from bloomish.lattices.composed_types import has_any
+from bloomish.lattices.builtin_lattice_types import has_any
 from bloomish.notation.printer_layout import INSERTED
 
 REMOVING = ("<-", "<+-")
@@ -156,7 +156,7 @@ class Place:
         is_outside = self.kind in ("input", "channel") and not self.senders
         if is_outside and any(map(has_any, self.types)):
             return True
-        return untyped_sets.may_store_set_in_any(
+        return sets_in_any_columns.may_store_set_in_any(
             self.role.checker, self.types, self.producing_rules, self.facts
         )
 

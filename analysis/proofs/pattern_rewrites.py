@@ -11,13 +11,13 @@ from dataclasses import replace
 from typing import cast
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import frame_rule_negations
+from bloomish.analysis.dependency_graph_queries import frame_rule_negations
 from bloomish.analysis.logic.rule_encoding import PICKING
 from bloomish.analysis.logic.value_encoding import has_order_preserving_encoding
 from bloomish.analysis.proofs.normal_form import NormalForm, NormalRole, Place
 from bloomish.analysis.proofs.protocol_promises import covers_rule
 from bloomish.checks.type_relations import INT
-from bloomish.ir import transform
+from bloomish.ir import expression_rewriting
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions, variables_of, walk_expressions
 
@@ -87,11 +87,13 @@ def _less_than_pairs(rule: ir.Rule) -> list[tuple[ir.Expr, ir.Expr]]:
 
 def _substitute(rule: ir.Rule, values: Mapping[ir.HeadArg, ir.Expr]) -> ir.Rule:
     """Return a rule with values in place of some variables."""
-    args = tuple(transform.transform_head_arg(arg, values.get) for arg in rule.args)
+    args = tuple(expression_rewriting.transform_head_arg(arg, values.get) for arg in rule.args)
     return replace(
         rule,
         args=args,
-        body=tuple(transform.transform_literal(literal, values.get) for literal in rule.body),
+        body=tuple(
+            expression_rewriting.transform_literal(literal, values.get) for literal in rule.body
+        ),
     )
 
 

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from functools import cache
 
-from bloomish.analysis.analysis_graph import AnalysisGraph, reachable_from
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, reachable_from
 from bloomish.analysis.logic.value_encoding import UnsupportedRule
 from bloomish.analysis.proofs import (
-    closed_groups,
+    closed_group_steps,
     key_conflict_steps,
     log_steps,
     quiescence_steps,
@@ -21,7 +21,7 @@ from bloomish.analysis.proofs import (
     single_node_steps,
     verdict_steps,
 )
-from bloomish.analysis.proofs.command_sequences import follows_a_log, is_ordered
+from bloomish.analysis.proofs.counterexample_search import LATE_CONFLICT, can_stall_log, is_refuted
 from bloomish.analysis.proofs.kernel import (
     Claim,
     Fact,
@@ -31,16 +31,16 @@ from bloomish.analysis.proofs.kernel import (
     derive,
     refute,
 )
+from bloomish.analysis.proofs.log_determined_collections import follows_a_log, is_ordered
 from bloomish.analysis.proofs.normal_form import NormalRole, Place, slice_of
 from bloomish.analysis.proofs.pattern_rewrites import RewrittenNormalForm
-from bloomish.analysis.proofs.proof import (
+from bloomish.analysis.proofs.proof_result import (
     NO_PROOF,
     Proof,
     combine_proofs,
     first_proof,
     missing_proof,
 )
-from bloomish.analysis.proofs.refutations import LATE_CONFLICT, can_stall_log, is_refuted
 from bloomish.analysis.proofs.syntactic_monotonicity import (
     as_monotone_rule,
     broadcast_target_role,
@@ -392,7 +392,7 @@ class Prover:
         inner, outer = _split_feeding_places(place)
         if place in inner and not any(source.passing for source in (*inner, *outer)):
             yield self._try_step(claim, verdict_steps.grows, inner, _syntactically_monotone_reads)
-        if found := self._try_step(claim, closed_groups.closed):
+        if found := self._try_step(claim, closed_group_steps.closed):
             yield found
         if search_heuristics.shows_a_total(place):
             return

@@ -13,7 +13,7 @@ from dataclasses import replace
 from functools import partial
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import reachable_from
+from bloomish.analysis.dependency_graph_queries import reachable_from
 from bloomish.analysis.logic.rule_encoding import Clause, SymbolicRelation
 from bloomish.analysis.logic.smt_formulas import TRUE, Term, and_, equal, forall, implies, not_, or_
 from bloomish.analysis.logic.value_encoding import UnsupportedRule
@@ -28,7 +28,7 @@ from bloomish.analysis.proofs.normal_form import (
     upstream,
 )
 from bloomish.analysis.proofs.pattern_rewrites import without_self_negation
-from bloomish.analysis.proofs.row_origins import State
+from bloomish.analysis.proofs.proof_obligations import State
 from bloomish.analysis.proofs.syntactic_monotonicity import (
     as_monotone_rule,
     broadcast_target_role,

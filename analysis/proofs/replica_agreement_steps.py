@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import reachable_from
+from bloomish.analysis.dependency_graph_queries import reachable_from
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
 from bloomish.analysis.proofs.key_conflict_steps import no_conflict_claims
 from bloomish.analysis.proofs.log_steps import busy_place, keeps_awake
@@ -22,7 +22,7 @@ from bloomish.analysis.proofs.protocol_promises import (
     embedded_name,
     is_shipped,
 )
-from bloomish.analysis.proofs.snapshot_rules import is_restored_by_snapshot
+from bloomish.analysis.proofs.snapshot_rule_patterns import is_restored_by_snapshot
 from bloomish.analysis.proofs.syntactic_monotonicity import broadcast_target_role, is_ignored
 from bloomish.analysis.proofs.verdict_steps import Sources, ends_empty
 from bloomish.analysis.shipped_programs import is_library_file

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from functools import cached_property
 
 from bloomish import ir
-from bloomish.analysis.proofs.casts import is_injective_cast
+from bloomish.analysis.proofs.column_casts import is_injective_cast
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
 from bloomish.analysis.proofs.normal_form import NormalRole, Place
 from bloomish.analysis.proofs.pattern_rewrites import are_distinct_variables, head_as_atom

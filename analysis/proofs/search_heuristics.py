@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import reachable_from
+from bloomish.analysis.dependency_graph_queries import reachable_from
 from bloomish.analysis.logic.smt_formulas import FALSE
 from bloomish.analysis.logic.solver import Search, SolverAnswer
 from bloomish.analysis.proofs.kernel import SolverGoal

@@ -19,12 +19,12 @@ from bloomish.analysis.logic.smt_formulas import (
     or_,
 )
 from bloomish.analysis.logic.value_encoding import is_totally_ordered_lattice
-from bloomish.analysis.proofs.command_sequences import is_ordered, keeps_cursor_lanes_apart
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
 from bloomish.analysis.proofs.key_conflict_steps import (
     possible_key_conflicts,
     rejectability_premises,
 )
+from bloomish.analysis.proofs.log_determined_collections import is_ordered, keeps_cursor_lanes_apart
 from bloomish.analysis.proofs.log_steps import busy_place, ordered_rules
 from bloomish.analysis.proofs.monotonicity_premises import Reads, no_retraction_claims
 from bloomish.analysis.proofs.normal_form import (
@@ -34,7 +34,7 @@ from bloomish.analysis.proofs.normal_form import (
     slice_of,
     upstream,
 )
-from bloomish.analysis.proofs.row_origins import ObligationEncoder, State
+from bloomish.analysis.proofs.proof_obligations import ObligationEncoder, State
 from bloomish.analysis.proofs.tick_encoding import (
     Batch,
     SymbolicNode,

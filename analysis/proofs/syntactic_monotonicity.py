@@ -13,7 +13,7 @@ from contextlib import suppress
 from typing import NamedTuple, cast
 
 from bloomish import ir
-from bloomish.analysis.proofs.casts import is_order_preserving_cast
+from bloomish.analysis.proofs.column_casts import is_order_preserving_cast
 from bloomish.analysis.proofs.normal_form import REMOVING, NormalRole, Place
 from bloomish.analysis.proofs.protocol_promises import Promise
 from bloomish.checks.ephemeral_collections import is_volatile

@@ -6,14 +6,14 @@ from collections.abc import Callable, Container, Sequence
 from functools import cache
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import reachable_from
+from bloomish.analysis.dependency_graph_queries import reachable_from
 from bloomish.analysis.logic.rule_encoding import Clause, SymbolicRelation
 from bloomish.analysis.logic.smt_formulas import Term, and_, equal, not_
 from bloomish.analysis.proofs import search_heuristics
 from bloomish.analysis.proofs.kernel import require
 from bloomish.analysis.proofs.normal_form import NormalRole, Place, log_input_place
+from bloomish.analysis.proofs.proof_obligations import ObligationEncoder, State, is_addressed
 from bloomish.analysis.proofs.protocol_promises import TOUCHED
-from bloomish.analysis.proofs.row_origins import ObligationEncoder, State, is_addressed
 from bloomish.ir.walk import atoms_of, mentions
 
 Batch = Callable[[Place], Sequence[SymbolicRelation]]

@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from bloomish.analysis.check_result import Word
 from bloomish.analysis.proofs.kernel import Fact
 from bloomish.analysis.proofs.normal_form import Place
-from bloomish.analysis.proofs.proof import Proof, combine_proofs
+from bloomish.analysis.proofs.proof_result import Proof, combine_proofs
 from bloomish.analysis.proofs.prover import Prover
 from bloomish.analysis.proofs.verdict_steps import Sources, is_behind_a_log, is_empty_at_quiescence
-from bloomish.analysis.result import Word
 
 
 class Judgement(NamedTuple):

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import reachable_from
-from bloomish.analysis.proofs.command_sequences import is_ordered
+from bloomish.analysis.dependency_graph_queries import reachable_from
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
 from bloomish.analysis.proofs.key_conflict_steps import no_conflict_claims
+from bloomish.analysis.proofs.log_determined_collections import is_ordered
 from bloomish.analysis.proofs.monotonicity_premises import (
     Reads,
     monotonicity_claims,

@@ -12,7 +12,7 @@ from enum import Enum
 from itertools import combinations
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, BodyAtom, RuleNode
 from bloomish.ir.walk import conjuncts, mentions, variables_of
 
 MOST_RULES = 20

@@ -10,9 +10,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, BodyAtom, RuleNode
 from bloomish.checks.monotonicity import MonotonicityChecker, Position, Uncertainty
-from bloomish.lattices.composed_types import BOOL, INT
+from bloomish.lattices.builtin_lattice_types import BOOL, INT
 
 ACCEPTED = Uncertainty.CORNER
 """The highest `Uncertainty` at which the inference still treats a use of a lattice value as

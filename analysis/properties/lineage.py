@@ -11,11 +11,11 @@ from collections.abc import Callable, Mapping, Set
 from functools import cached_property
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import SOURCES, AnalysisGraph, BodyAtom, RuleNode
-from bloomish.analysis.modes import CONST, SEQ, Mode
+from bloomish.analysis.dependency_graph_queries import SOURCES, AnalysisGraph, BodyAtom, RuleNode
+from bloomish.analysis.monotonicity_modes import CONST, SEQ, Mode
 from bloomish.analysis.proofs.protocol_promises import ONE_SLOT
 from bloomish.ir.walk import variables_of, walk_expressions
-from bloomish.lattices.composed_types import is_chain
+from bloomish.lattices.builtin_lattice_types import is_chain
 
 Columns = Mapping[int, frozenset[int]]
 """Maps each column of a collection to its origins: the columns of another collection that it always

@@ -15,8 +15,8 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
-from bloomish.analysis.modes import CERTAIN, EVENT, GROW, NONDET, Mode
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
+from bloomish.analysis.monotonicity_modes import CERTAIN, EVENT, GROW, NONDET, Mode
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.checks.stratification import compute_strata, dependency_edges
 
 

@@ -16,8 +16,8 @@ from functools import cached_property
 import networkx as nx
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
-from bloomish.ir import transform
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, BodyAtom, RuleNode
+from bloomish.ir import expression_rewriting
 from bloomish.ir.walk import mentions, variables_of
 
 MOST = 12
@@ -120,10 +120,12 @@ class ViewUnfolder:
         return self.with_head_and_body(
             unit,
             tuple(
-                transform.transform_head_arg(arg, terms.substitute_part) for arg in unit.rule.args
+                expression_rewriting.transform_head_arg(arg, terms.substitute_part)
+                for arg in unit.rule.args
             ),
             tuple(
-                transform.transform_literal(literal, terms.substitute_part) for literal in literals
+                expression_rewriting.transform_literal(literal, terms.substitute_part)
+                for literal in literals
             ),
         )
 
@@ -162,8 +164,8 @@ class ViewUnfolder:
             return ir.Var(f"{part.name}~{number}") if isinstance(part, ir.Var) else None
 
         return (
-            tuple(transform.transform_head_arg(arg, change) for arg in unit.rule.args),
-            tuple(transform.transform_literal(literal, change) for literal in unit.body),
+            tuple(expression_rewriting.transform_head_arg(arg, change) for arg in unit.rule.args),
+            tuple(expression_rewriting.transform_literal(literal, change) for literal in unit.body),
         )
 
 
@@ -201,7 +203,7 @@ class Substitution:
 
     def apply(self, expr: ir.Expr) -> ir.Expr:
         """Return an expression with all known variables replaced."""
-        return transform.transform_expr(expr, self.substitute_part)
+        return expression_rewriting.transform_expr(expr, self.substitute_part)
 
     def unify_expressions(self, first: ir.Expr, second: ir.Expr) -> bool | None:
         """Make two expressions equal; None if only a test at run time can tell."""

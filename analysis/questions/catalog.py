@@ -11,10 +11,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
-from bloomish.analysis.mode_inference import Inference
+from bloomish.analysis.check_result import Report
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
+from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.analysis.properties.strata import non_monotone_temporal_cycles, stratum_numbers
-from bloomish.analysis.result import Report
 from bloomish.ir.text import type_text
 
 Row = tuple[str | int, ...]

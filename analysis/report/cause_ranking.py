@@ -7,9 +7,9 @@ from collections.abc import Container, Iterable
 from dataclasses import dataclass, replace
 
 from bloomish import ir
-from bloomish.analysis.order_findings import PointKind
-from bloomish.analysis.result import Counterexample, Harm, HarmKind, Point, Report, Verdict
-from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
+from bloomish.analysis.check_result import Counterexample, Harm, HarmKind, Point, Report, Verdict
+from bloomish.analysis.points_of_order import PointKind
+from bloomish.analysis.verdicts.verdict_selection import FLAGGED
 from bloomish.ir.errors import location_text, pluralize
 
 TITLES: dict[HarmKind, str] = {

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from bloomish.analysis.cost_note import CostNote
 from bloomish.analysis.report.text_formatting import (
     count_screen_lines,
     is_line_of,
     wrap_after_label,
 )
+from bloomish.analysis.rule_cost_note import CostNote
 from bloomish.ir.errors import location_text, pluralize
 
 COST = "cost"

@@ -9,12 +9,12 @@ from pathlib import PurePath
 import networkx as nx
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import MONITORS, AnalysisGraph, RuleNode
-from bloomish.analysis.checking import analyse
-from bloomish.analysis.mode_inference import Inference
-from bloomish.analysis.modes import NONDET, Mode
+from bloomish.analysis.check_pipeline import analyse
+from bloomish.analysis.check_result import Report
+from bloomish.analysis.dependency_graph_queries import MONITORS, AnalysisGraph, RuleNode
+from bloomish.analysis.monotonicity_inference import Inference
+from bloomish.analysis.monotonicity_modes import NONDET, Mode
 from bloomish.analysis.report.text_formatting import verdict_word_text
-from bloomish.analysis.result import Report
 from bloomish.ir.errors import pluralize
 from bloomish.ir.text import collection_text, rule_text
 from bloomish.notation.printer_layout import INSERTED

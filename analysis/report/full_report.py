@@ -11,8 +11,9 @@ import textwrap
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import groupby
 
-from bloomish.analysis.inference_rules.head import REJECTING
-from bloomish.analysis.modes import mode_label
+from bloomish.analysis.check_result import Derivation, Fix, Flag, Harm, Hop, Point, Report, Verdict
+from bloomish.analysis.inference_rules.head_transfer_rules import REJECTING
+from bloomish.analysis.monotonicity_modes import mode_label
 from bloomish.analysis.report import verdict_table
 from bloomish.analysis.report.cause_ranking import (
     ReportedCause,
@@ -36,8 +37,7 @@ from bloomish.analysis.report.text_formatting import (
     search_limit_lines,
     warning_lines,
 )
-from bloomish.analysis.result import Derivation, Fix, Flag, Harm, Hop, Point, Report, Verdict
-from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
+from bloomish.analysis.verdicts.verdict_selection import FLAGGED
 from bloomish.ir.errors import location_text
 
 HIDDEN = "no point of order is known to cause these runs; one point can hide another"

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 
+from bloomish.analysis.check_result import Point, Report
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.plan import Detail, Insertion
-from bloomish.analysis.coordination.plan_attempt import LOSSES
+from bloomish.analysis.coordination.plan_in_progress import LOSSES
 from bloomish.analysis.report.text_formatting import wrap_after_label
-from bloomish.analysis.result import Point, Report
 
 ONLY_UNPROVED = (
     "a short search has found no race, so this is inserted only because a proof is missing. A "

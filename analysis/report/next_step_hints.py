@@ -6,8 +6,8 @@ import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from bloomish.analysis.check_result import Report
 from bloomish.analysis.report.cause_ranking import ranked_causes
-from bloomish.analysis.result import Report
 
 
 @dataclass(frozen=True, slots=True)

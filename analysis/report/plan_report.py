@@ -7,11 +7,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
-from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.audit.needs import one_for_each_rule
-from bloomish.analysis.convergence.local_inputs import local_input_warnings
+from bloomish.analysis.audit.required_guarantees import one_for_each_rule
+from bloomish.analysis.convergence.unreplicated_inputs import local_input_warnings
 from bloomish.analysis.coordinate import Coordinated
-from bloomish.analysis.coordination.mechanisms.order import Consensus
+from bloomish.analysis.coordination.mechanisms.queues_and_logs import Consensus
 from bloomish.analysis.coordination.plan import (
     ATTRIBUTE_DEFAULTS,
     Answer,
@@ -21,6 +20,7 @@ from bloomish.analysis.coordination.plan import (
     Proposal,
 )
 from bloomish.analysis.coordination.rule_locations import RuleLocations, without_repeated_files
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.proofs.replica_agreement_steps import SKIPPED
 from bloomish.analysis.report.insertion_text import (
     detail_lines,
@@ -29,9 +29,9 @@ from bloomish.analysis.report.insertion_text import (
     located_reasons,
     summary_lines,
 )
-from bloomish.analysis.report.json import as_json
+from bloomish.analysis.report.json_report import as_json
 from bloomish.analysis.report.text_formatting import WIDTH, wrap_after_label
-from bloomish.analysis.verdicts.judge import QUEUED
+from bloomish.analysis.verdicts.verdict_assignment import QUEUED
 from bloomish.ir.errors import pluralize
 
 UNEQUAL = "replicas with equal logs are not proved to be equal in these"

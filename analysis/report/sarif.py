@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Any
 
 from bloomish import ir
-from bloomish.analysis.cost_note import CostNote
-from bloomish.analysis.order_findings import PointKind
+from bloomish.analysis.check_result import Harm, Point, Report, Verdict
+from bloomish.analysis.points_of_order import PointKind
 from bloomish.analysis.report.cause_ranking import harm_title
 from bloomish.analysis.report.full_report import render_verdict
 from bloomish.analysis.report.sarif_log import file_uri, make_sarif_log
@@ -26,7 +26,7 @@ from bloomish.analysis.report.text_formatting import (
     scope_text,
     verdict_word_text,
 )
-from bloomish.analysis.result import Harm, Point, Report, Verdict
+from bloomish.analysis.rule_cost_note import CostNote
 from bloomish.analysis.verdicts.blame import SHIPPED
 from bloomish.ir.diagnostics import Diagnostic
 

@@ -10,9 +10,9 @@ from itertools import chain
 from typing import Any
 
 from bloomish import ir
-from bloomish.analysis.cost_note import sort_notes_by_likelihood
+from bloomish.analysis.check_result import Evidence, Fix, Flag, Point, Report, Verdict
 from bloomish.analysis.report.dataflow_diagram import Box, Connector, Picture
-from bloomish.analysis.report.json import as_json
+from bloomish.analysis.report.json_report import as_json
 from bloomish.analysis.report.sarif import location
 from bloomish.analysis.report.text_formatting import (
     WIDTH,
@@ -22,11 +22,11 @@ from bloomish.analysis.report.text_formatting import (
     warning_lines,
     wrap_after_label,
 )
-from bloomish.analysis.result import Evidence, Fix, Flag, Point, Report, Verdict
-from bloomish.analysis.services.footprints import Footprints
+from bloomish.analysis.rule_cost_note import sort_notes_by_likelihood
+from bloomish.analysis.services.read_write_sets import Footprints
 from bloomish.analysis.services.report_data import Explained, OperationExplanation
 from bloomish.ir.errors import location_text, pluralize
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.ir.text import collection_text, rule_text
 from bloomish.ir.walk import atoms_of, mentions
 

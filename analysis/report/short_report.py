@@ -12,6 +12,7 @@ from dataclasses import replace
 from itertools import chain
 
 from bloomish import ir
+from bloomish.analysis.check_result import Counterexample, Edit, Fix, Point, Report
 from bloomish.analysis.report import verdict_table
 from bloomish.analysis.report.cause_ranking import (
     ReportedCause,
@@ -34,8 +35,7 @@ from bloomish.analysis.report.text_formatting import (
     source_line,
     warning_lines,
 )
-from bloomish.analysis.result import Counterexample, Edit, Fix, Point, Report
-from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
+from bloomish.analysis.verdicts.verdict_selection import FLAGGED
 
 SCREEN = 40
 """The most lines of a short report, on a screen of WIDTH columns."""

@@ -7,7 +7,15 @@ import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 
 from bloomish import ir
-from bloomish.analysis.result import Counterexample, Fix, Hop, Invariance, Point, Report, Verdict
+from bloomish.analysis.check_result import (
+    Counterexample,
+    Fix,
+    Hop,
+    Invariance,
+    Point,
+    Report,
+    Verdict,
+)
 from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.errors import location_text
 

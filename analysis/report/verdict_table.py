@@ -7,10 +7,10 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from pathlib import Path
 
-from bloomish.analysis.order_findings import PointKind
+from bloomish.analysis.check_result import ProofStep, Report, Verdict
+from bloomish.analysis.points_of_order import PointKind
 from bloomish.analysis.report.text_formatting import WIDTH, labelled_lines, verdict_word_text
-from bloomish.analysis.result import ProofStep, Report, Verdict
-from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
+from bloomish.analysis.verdicts.verdict_selection import FLAGGED
 from bloomish.ir.errors import location_text, pluralize
 
 IDS = 4

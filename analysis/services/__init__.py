@@ -2,35 +2,35 @@
 
 Which operations are free:
 
-- `prover.py`: the five conditions, and the questions that they ask.
-- `footprints.py`: what each operation reads and writes, and the proofs that need no solver.
+- `coordination_freedom_prover.py`: the five conditions, and the questions that they ask.
+- `read_write_sets.py`: what each operation reads and writes, and the proofs that need no solver.
 - `state_encoding.py`, `call_encoding.py`: states and calls as formulas.
-- `key_encoding.py`: a second translation of tables, with variables only for keys.
+- `keyed_table_encoding.py`: a second translation of tables, with variables only for keys.
 - `aggregate_axioms.py`: the laws of `count` and `sum_`.
 - `key_determinism.py`: whether the key of a rule's head determines its match.
 - `premise_selection.py`: the premises that a claim may need.
-- `timestamp_columns.py`, `stale_reads.py`: stored times, and tables that calls may read stale.
+- `timestamp_independence.py`, `stale_reads.py`: stored times, and tables that calls may read stale.
 - `escrow_bounds.py`: the lower bounds of counters.
-- `answer_cache.py`, `solver_budget.py`: cache the answers of the solver, and limit optional
+- `prover_cache.py`, `solver_budget.py`: cache the answers of the solver, and limit optional
   searches.
 
 The plan and its report:
 
-- `plan.py`, `partitioned_plan.py`: the class of each operation.
-- `lock_file.py`: the plan in a file, so that all replicas agree on it.
+- `operation_classes.py`, `partitioned_plan.py`: the class of each operation.
+- `plan_lock_file.py`: the plan in a file, so that all replicas agree on it.
 - `report_data.py`: the report as plain data.
 - `counterexamples.py`: a small state and two calls that conflict.
 - `conflict_causes.py`: the rules and invariants behind a conflict.
 - `operation_fixes.py`: the changes that would make an ordered operation free.
-- `task_keys.py`: warns of tasks whose keys would change after a restore.
+- `task_key_warnings.py`: warns of tasks whose keys would change after a restore.
 - `compiler/`: compiles a service to a program for its replicas.
 
-`prover.py` asks z3 about two calls, in this translation:
+`coordination_freedom_prover.py` asks z3 about two calls, in this translation:
 
 - A table is a predicate on the key, and a function for each other column.  The state after a call
   is a formula over the state before.  A scratch is unfolded into its rules.  If the solver gives
-  up, it gets the question again in the form of `key_encoding.py`, claim by claim, and with few
-  premises first: see `premise_selection.py`.  In that form, an aggregate keeps its value if its
+  up, it gets the question again in the form of `keyed_table_encoding.py`, claim by claim, and with
+  few premises first: see `premise_selection.py`.  In that form, an aggregate keeps its value if its
   matches are proved not to change.
 - For `min_`, `max_`, `argmin` and `argmax`, some match has the value, and no match beats it.
   `aggregate_axioms.py` has the laws of `count` and `sum_`.

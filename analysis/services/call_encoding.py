@@ -25,9 +25,9 @@ from bloomish.analysis.logic.smt_formulas import (
 )
 from bloomish.analysis.logic.value_encoding import UnsupportedRule
 from bloomish.analysis.services.aggregate_axioms import ZERO, Rows
-from bloomish.analysis.services.footprints import WriteRule
 from bloomish.analysis.services.key_determinism import has_one_match_per_key
-from bloomish.analysis.services.key_encoding import row_with_key
+from bloomish.analysis.services.keyed_table_encoding import row_with_key
+from bloomish.analysis.services.read_write_sets import WriteRule
 from bloomish.analysis.services.state_encoding import (
     ServiceEncoder,
     SymbolicInvocation,
@@ -35,7 +35,7 @@ from bloomish.analysis.services.state_encoding import (
     SymbolicTable,
 )
 from bloomish.ir.column_updates import set_column_indices
-from bloomish.ir.service import ANSWER, DUE, REFUSE, Write, part_name
+from bloomish.ir.service_structure import ANSWER, DUE, REFUSE, Write, part_name
 from bloomish.ir.walk import atoms_of
 
 

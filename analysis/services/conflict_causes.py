@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from bloomish import ir
-from bloomish.analysis.services.footprints import Footprints
-from bloomish.analysis.services.prover import PairQuestion
-from bloomish.ir.service import REFUSE, part_name
+from bloomish.analysis.services.coordination_freedom_prover import PairQuestion
+from bloomish.analysis.services.read_write_sets import Footprints
+from bloomish.ir.service_structure import REFUSE, part_name
 from bloomish.ir.walk import atoms_of, walk_expressions
 
 SHOWN = 2

@@ -23,7 +23,7 @@ from bloomish.analysis.logic.value_encoding import (
 from bloomish.analysis.services.state_encoding import ServiceEncoder
 from bloomish.checks.type_relations import BOOL, BYTES, FLOAT, INT
 from bloomish.ir.scalars import BY_NAME
-from bloomish.lattices.composed_types import is_optional
+from bloomish.lattices.builtin_lattice_types import is_optional
 
 ROWS = 2
 """The maximum number of rows in a table, and of elements in a set or map, in the solver's first

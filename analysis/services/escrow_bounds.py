@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from bloomish import ir
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 
 
 def lower_bounded_table(rule: ir.Rule) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.ir.variable_binding import (
     as_assignment,
     generated_variables,
@@ -11,7 +11,7 @@ from bloomish.ir.variable_binding import (
     ranges_over_rows,
 )
 from bloomish.ir.walk import variables_of
-from bloomish.lattices.plain_methods import ENUMERATED
+from bloomish.lattices.plain_value_methods import ENUMERATED
 
 
 def has_one_row_per_key(written: Written, rule: ir.Rule, size: int) -> bool:

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from bloomish import ir
+from bloomish.analysis.services.coordination_freedom_prover import Prover
 from bloomish.analysis.services.escrow_bounds import escrow_counters, lower_bound_invariants
-from bloomish.analysis.services.plan import classify_operation
-from bloomish.analysis.services.prover import Prover
+from bloomish.analysis.services.operation_classes import classify_operation
 from bloomish.analysis.services.report_data import OperationExplanation
 from bloomish.analysis.services.stale_reads import (
     stale_reads,
@@ -17,9 +17,9 @@ from bloomish.analysis.services.stale_reads import (
     unbounded_permissions,
     writes_table,
 )
-from bloomish.checks.service import missing_row_refusal
+from bloomish.checks.service_validation import missing_row_refusal
 from bloomish.ir.column_updates import updated_row_key
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.ir.text import expr_text
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import walk_expressions

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from bloomish import ir
-from bloomish.analysis.services.lock_file import Decision
+from bloomish.analysis.services.plan_lock_file import Decision
 from bloomish.analysis.services.report_data import Explained, OperationExplanation
 from bloomish.checks.call_footprints import ARGUMENTS, CALL, CallValue, table_accesses
 from bloomish.checks.partitioning import UNSPLIT, Partitioning
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.ir.text import expr_text
 
 

@@ -7,7 +7,7 @@ from itertools import groupby, islice
 from typing import Literal as OneOf
 
 from bloomish import ir
-from bloomish.analysis.cost_note import CostNote
+from bloomish.analysis.rule_cost_note import CostNote
 
 SHOWN_ROWS = 6
 """How many rows of each table the text of a witness has."""

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Set
 from bloomish import ir
 from bloomish.checks.caller_identity import CALLER
 from bloomish.ir.diagnostics import Diagnostic, is_ignored
-from bloomish.ir.service import ANSWER, REFUSE, Written, part_name
+from bloomish.ir.service_structure import ANSWER, REFUSE, Written, part_name
 from bloomish.ir.walk import atoms_of, conjuncts, variables_of
 
 

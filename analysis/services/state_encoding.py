@@ -19,7 +19,7 @@ from bloomish.analysis.logic.rule_encoding import (
     lattice_column_indices,
     plain_column_indices,
 )
-from bloomish.analysis.logic.rule_failures import failure_formula
+from bloomish.analysis.logic.rule_error_conditions import failure_formula
 from bloomish.analysis.logic.smt_formulas import (
     FALSE,
     TRUE,
@@ -40,12 +40,12 @@ from bloomish.analysis.logic.smt_formulas import (
 )
 from bloomish.analysis.logic.value_encoding import SymbolicValue, UnsupportedRule
 from bloomish.analysis.services.aggregate_axioms import ZERO, AggregateEncoder, Rows
-from bloomish.analysis.services.footprints import Footprints
 from bloomish.analysis.services.key_determinism import has_one_row_per_key
-from bloomish.analysis.services.key_encoding import KeyEncoder
+from bloomish.analysis.services.keyed_table_encoding import KeyEncoder
+from bloomish.analysis.services.read_write_sets import Footprints
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_relations import STR
-from bloomish.ir.service import ANSWER, HASHED, ID, part_name
+from bloomish.ir.service_structure import ANSWER, HASHED, ID, part_name
 from bloomish.ir.walk import atoms_of, mentions
 
 FACTS = 50
@@ -95,7 +95,7 @@ class ServiceEncoder:
 
     With `rows`, each table of the first state has at most that many rows: its `slots`.  `filled`
     may then name the only tables that have any.  With `by_key`, tables have the translation of
-    `key_encoding.py`.
+    `keyed_table_encoding.py`.
     """
 
     def __init__(
@@ -262,7 +262,7 @@ class ServiceEncoder:
         )
 
     def is_read_by_key(self, name: str) -> bool:
-        """Return whether a table has the translation of `key_encoding.py`."""
+        """Return whether a table has the translation of `keyed_table_encoding.py`."""
         is_plain = name not in self.written.counters and not self.written.has_lattice_columns(name)
         return self._by_key and is_plain and bool(self.footprints.values(name))
 

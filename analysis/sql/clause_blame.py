@@ -9,14 +9,14 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.inference_rules.rule_context import ProvedProperties, RuleContext
-from bloomish.analysis.mode_inference import apply_inference_rules, infer_modes
 from bloomish.analysis.mode_read_tracking import ReadTrackingModes
-from bloomish.analysis.modes import CONST, GROW, Mode
+from bloomish.analysis.monotonicity_inference import apply_inference_rules, infer_modes
+from bloomish.analysis.monotonicity_modes import CONST, GROW, Mode
 from bloomish.analysis.sql.combined_program import JudgedStatement, SqlProject
 from bloomish.analysis.sql.write_statements import WriteAnalysis
-from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence
+from bloomish.analysis.verdicts.verdict_selection import VerdictEvidence
 from bloomish.ir.walk import variables_of
 from bloomish.readers.sql.clause_effects import BlamedClause
 from bloomish.readers.sql.scalar_evaluation import sql_value

@@ -16,7 +16,7 @@ from sqlglot import exp
 
 from bloomish import ir
 from bloomish.analysis.sql.dbt_incremental import judge_incremental_model
-from bloomish.analysis.sql.schema import SqlSchema
+from bloomish.analysis.sql.schema_from_scripts import SqlSchema
 from bloomish.analysis.sql.write_statements import (
     CALLS,
     WriteAnalysis,

@@ -15,8 +15,8 @@ from bloomish.ir.errors import ProgramError
 from bloomish.readers.source_positions import sql_refusal as refusal
 from bloomish.readers.sql.clause_effects import BlamedClause
 from bloomish.readers.sql.dbt.render_subprocess import render_templates
-from bloomish.readers.sql.limits import deep_recursion
 from bloomish.readers.sql.script_statements import SqlScript, read_script, validate_dialect
+from bloomish.readers.sql.size_limits import deep_recursion
 from bloomish.readers.sql.table_definitions import Table
 
 SqlVerdictWord = OneOf["append-only", "retracting", "needs coordination", "not analysed"]

@@ -25,8 +25,13 @@ from functools import lru_cache
 from typing import Any
 
 from bloomish import ir
+from bloomish.analysis.streams.closing_window_filters import (
+    GuardedWaitInserter,
+    original_views,
+    without_guards,
+)
 from bloomish.analysis.streams.legacy_waits import LegacyWaitInserter
-from bloomish.analysis.streams.quiescence import with_quiescence_waits
+from bloomish.analysis.streams.quiescence_waits import with_quiescence_waits
 from bloomish.analysis.streams.round_barriers import with_rounds
 from bloomish.analysis.streams.stream_graph import StreamGraph
 from bloomish.analysis.streams.time_order_queue import without_queue
@@ -40,15 +45,9 @@ from bloomish.analysis.streams.wait_insertion import (
     wait_path,
     without_key,
 )
-from bloomish.analysis.streams.watermarks import with_watermarks
+from bloomish.analysis.streams.watermark_insertion import with_watermarks
 from bloomish.analysis.streams.window_analysis import CannotWait, TimeOrderQueue, WindowedRule
-from bloomish.analysis.streams.window_guards import (
-    GuardedWaitInserter,
-    original_views,
-    without_guards,
-)
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.externals import Externals
 from bloomish.ir.inserted_waits import (
     MODULES,
     ORDER,
@@ -57,6 +56,7 @@ from bloomish.ir.inserted_waits import (
     inserted_paths,
     outermost_path,
 )
+from bloomish.ir.python_references import Externals
 from bloomish.ir.variable_binding import UnboundVariables
 from bloomish.ir.walk import atoms_of, group_by_columns, mentions
 from bloomish.notation.cluster import CompiledCluster

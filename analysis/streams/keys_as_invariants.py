@@ -12,6 +12,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.coordination.program_editing import replace_rules, with_role
+from bloomish.analysis.streams.closing_window_filters import GuardedWaitInserter
 from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
 from bloomish.analysis.streams.wait_insertion import (
     INT,
@@ -23,7 +24,6 @@ from bloomish.analysis.streams.wait_insertion import (
     make_comparison,
     without_key,
 )
-from bloomish.analysis.streams.window_guards import GuardedWaitInserter
 from bloomish.ir.inserted_waits import flatten_name
 from bloomish.notation.cluster import CompiledCluster
 

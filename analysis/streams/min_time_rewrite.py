@@ -19,6 +19,7 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.analysis.coordination.program_editing import replace_rules
 from bloomish.analysis.dependency_graph import RuleNode
+from bloomish.analysis.streams.closing_window_filters import GuardedWaitInserter
 from bloomish.analysis.streams.stream_graph import StreamGraph
 from bloomish.analysis.streams.wait_insertion import (
     column_variables,
@@ -27,7 +28,6 @@ from bloomish.analysis.streams.wait_insertion import (
     make_comparison,
 )
 from bloomish.analysis.streams.window_analysis import WindowAnalysis
-from bloomish.analysis.streams.window_guards import GuardedWaitInserter
 from bloomish.ir.inserted_waits import flatten_name
 from bloomish.notation.cluster import CompiledCluster
 

@@ -15,8 +15,12 @@ from decimal import Decimal
 from itertools import count
 
 from bloomish import ir
-from bloomish.analysis.streams.time_intervals import Interval, Pair, time_difference_bounds
-from bloomish.ir import transform
+from bloomish.analysis.streams.bounded_time_differences import (
+    Interval,
+    Pair,
+    time_difference_bounds,
+)
+from bloomish.ir import expression_rewriting
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import conjuncts, mentions, variables_of, walk_expressions
 
@@ -51,9 +55,11 @@ class MonotoneFunction:
         }
         new: dict[ir.Expr, ir.Expr] = {ir.Var(name): ir.Var(next(names)) for name in sorted(own)}
         new[TIME] = time
-        choices = tuple(transform.transform_literal(literal, new.get) for literal in self.choices)
+        choices = tuple(
+            expression_rewriting.transform_literal(literal, new.get) for literal in self.choices
+        )
         return MonotoneFunction(
-            transform.transform_expr(self.value, new.get), choices, self.is_endless
+            expression_rewriting.transform_expr(self.value, new.get), choices, self.is_endless
         )
 
     def compose_after(self, inner: MonotoneFunction) -> MonotoneFunction:
@@ -156,7 +162,11 @@ def _function_from_equalities(
             case ir.Binary("+" | "-" as op, ir.Var() as moved, ir.Const(int() | timedelta()) as by):
                 known.setdefault(moved, ir.Binary("-" if op == "+" else "+", TIME, by))
     for form in _equivalent_expressions(value, equal):
-        function = transform.transform_expr(form, known.get) if form not in known else known[form]
+        function = (
+            expression_rewriting.transform_expr(form, known.get)
+            if form not in known
+            else known[form]
+        )
         if _has_time(function) and _is_non_decreasing(function):
             free = variables_of(function) - {TIME.name}
             if (choices := _constant_choice_literals(rule, free, is_constant)) is not None:
@@ -178,7 +188,7 @@ def _equivalent_expressions(
     forms = [value]
     for form in forms:
         others = (
-            transform.transform_expr(form, {expr: other}.get)
+            expression_rewriting.transform_expr(form, {expr: other}.get)
             for expr, other in equal
             if variables_of(expr)
         )

@@ -21,6 +21,7 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.dependency_graph import RuleNode
+from bloomish.analysis.streams.closing_window_filters import GuardedWaitInserter
 from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
 from bloomish.analysis.streams.wait_insertion import (
     INT,
@@ -42,7 +43,6 @@ from bloomish.analysis.streams.window_analysis import (
     WindowAnalysis,
     WindowedRule,
 )
-from bloomish.analysis.streams.window_guards import GuardedWaitInserter
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.ir.inserted_waits import PREFIX
 from bloomish.notation.cluster import CompiledCluster

@@ -26,7 +26,7 @@ from bloomish.analysis.coordination.program_editing import (
     role_of,
     with_renamed_reads,
 )
-from bloomish.analysis.streams.change_order import with_sequence_columns
+from bloomish.analysis.streams.change_log_sequence_numbers import with_sequence_columns
 from bloomish.analysis.streams.monotone_time_functions import TIME, MonotoneFunction
 from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
 from bloomish.analysis.streams.wait_insertion import (

@@ -7,8 +7,8 @@ becomes
     stream_total_1.result(ad, w, count()) <= stream_total_1.due_2(w) & views(_, ad, w)
     total(ad, w, n) <= stream_total_1.result(ad, w, n)
 
-`result` has the rows of each window for one tick: see `window_guards.py`.  A final output reads a
-durable table with the results.
+`result` has the rows of each window for one tick: see `closing_window_filters.py`.  A final output
+reads a durable table with the results.
 """
 
 from __future__ import annotations

@@ -20,9 +20,9 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.dependency_graph import RuleNode
+from bloomish.analysis.streams.bounded_time_differences import ordered_columns
 from bloomish.analysis.streams.monotone_time_functions import MonotoneFunction, as_monotone_function
 from bloomish.analysis.streams.stream_graph import CollectionName, StreamGraph
-from bloomish.analysis.streams.time_intervals import ordered_columns
 from bloomish.analysis.streams.window_latency import TimeScale, estimated_delay, function_time_scale
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.checks.watermark_declarations import is_time_type

@@ -7,12 +7,12 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cache, cached_property
 from pathlib import Path
 
-from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
-from bloomish.analysis.mode_inference import Conclusion, Inference
-from bloomish.analysis.modes import FLUX, NONDET, mode_label
-from bloomish.analysis.order_findings import OrderFinding, PointKind, RetractionOrigin
-from bloomish.analysis.result import Hop
-from bloomish.analysis.verdicts.rejected_rows import key_race_rejections
+from bloomish.analysis.check_result import Hop
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
+from bloomish.analysis.monotonicity_inference import Conclusion, Inference
+from bloomish.analysis.monotonicity_modes import FLUX, NONDET, mode_label
+from bloomish.analysis.points_of_order import OrderFinding, PointKind, RetractionOrigin
+from bloomish.analysis.verdicts.key_conflict_losses import key_race_rejections
 
 SHIPPED = Path(__file__).resolve().parents[2] / "programs"
 """The folder of the modules that come with bloomish."""

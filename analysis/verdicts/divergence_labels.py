@@ -1,8 +1,8 @@
 """Labels for replicated roles: may replicas differ, and for how long?
 
-The labels are those of Blazes (see `blazes.py`), which looks at components and the paths through
-them. Here each role is a component. Its inputs are the channels and inputs that it reads. Its
-outputs are the channels that it sends on and the collections that get a verdict.
+The labels are those of Blazes (see `blazes_labels.py`), which looks at components and the paths
+through them. Here each role is a component. Its inputs are the channels and inputs that it reads.
+Its outputs are the channels that it sends on and the collections that get a verdict.
 
 A path is order-sensitive if one of its rules is a point of order, or may take rows back. It is a
 write if it passes a persisted collection. If only rules after the last write are order-sensitive,
@@ -23,9 +23,9 @@ from dataclasses import dataclass
 from functools import cache
 from typing import NamedTuple
 
-from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.mode_inference import Conclusion, Inference
-from bloomish.analysis.verdicts import blazes
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.analysis.monotonicity_inference import Conclusion, Inference
+from bloomish.analysis.verdicts import blazes_labels
 
 
 def divergence_labels(inference: Inference, replicas: dict[str, int]) -> dict[str, str]:
@@ -33,27 +33,29 @@ def divergence_labels(inference: Inference, replicas: dict[str, int]) -> dict[st
     if not any(count > 1 for count in replicas.values()):
         return {}
     judged = set(inference.system.judged_collections)
-    streams = blazes.label_streams(blazes_dataflow(inference, replicas))
+    streams = blazes_labels.label_streams(blazes_dataflow(inference, replicas))
     found = {name: str(label) for name, label in streams.items() if name in judged}
     return dict.fromkeys(inference.system.given, "Run") | found
 
 
-def blazes_dataflow(inference: Inference, replicas: dict[str, int]) -> blazes.Dataflow:
+def blazes_dataflow(inference: Inference, replicas: dict[str, int]) -> blazes_labels.Dataflow:
     """Return the roles as components, with the paths through their rules."""
     system = inference.system
     components = []
     for role in system.roles:
         paths = tuple(_component_paths(inference, role))
-        components.append(blazes.Component(role, paths, replicas.get(role, 1) > 1))
-    told = dict.fromkeys(system.given, blazes.RUN)
-    return blazes.Dataflow(
+        components.append(blazes_labels.Component(role, paths, replicas.get(role, 1) > 1))
+    told = dict.fromkeys(system.given, blazes_labels.RUN)
+    return blazes_labels.Dataflow(
         tuple(components), _declared_seals(system) | told, _injective_column_pairs(system)
     )
 
 
-def _declared_seals(system: AnalysisGraph) -> dict[str, blazes.StreamLabel]:
+def _declared_seals(system: AnalysisGraph) -> dict[str, blazes_labels.StreamLabel]:
     return {
-        system.collection_id(role.name, assumption.collection): blazes.seal_label(*assumption.key)
+        system.collection_id(role.name, assumption.collection): blazes_labels.seal_label(
+            *assumption.key
+        )
         for role in system.roles.values()
         for assumption in role.program.assumptions
         if assumption.kind == "sealed"
@@ -71,7 +73,7 @@ def _injective_column_pairs(system: AnalysisGraph) -> frozenset[tuple[str, str]]
     )
 
 
-def _component_paths(inference: Inference, role: str) -> list[blazes.ComponentPath]:
+def _component_paths(inference: Inference, role: str) -> list[blazes_labels.ComponentPath]:
     system = inference.system
     steps: dict[str, list[PathEdge]] = {}
     for conclusion in inference.conclusions:
@@ -90,7 +92,7 @@ def _component_paths(inference: Inference, role: str) -> list[blazes.ComponentPa
         id for id in steps if system.nodes[id].kind in ("channel", "input") or id in system.given
     ]
     sinks = set(system.judged_collections)
-    paths: dict[blazes.ComponentPath, None] = {}
+    paths: dict[blazes_labels.ComponentPath, None] = {}
 
     @cache  # most states are reached from many entries
     def moves(state: PathState) -> list[tuple[PathEdge, PathState]]:
@@ -101,7 +103,7 @@ def _component_paths(inference: Inference, role: str) -> list[blazes.ComponentPa
             kind = system.nodes[state.node].kind
             if kind == "channel" or (kind != "input" and state.node in sinks):
                 for annotation in _annotations(state, gate):
-                    paths[blazes.ComponentPath(entry, state.node, annotation)] = None
+                    paths[blazes_labels.ComponentPath(entry, state.node, annotation)] = None
     return list(paths)
 
 
@@ -133,18 +135,18 @@ class PathState(NamedTuple):
     """Whether a rule after the last write is order-sensitive."""
 
 
-def _annotations(state: PathState, gate: Gate) -> list[blazes.Annotation]:
+def _annotations(state: PathState, gate: Gate) -> list[blazes_labels.Annotation]:
     """Return the annotations of a path.
 
     An order-sensitive rule before a write affects the stored state. Such a rule after the last
     write only reads the state, which ends the same everywhere.
     """
     if state.before:
-        return [blazes.Annotation(False, True, gate)]
-    confluent = blazes.Annotation(True, state.written)
+        return [blazes_labels.Annotation(False, True, gate)]
+    confluent = blazes_labels.Annotation(True, state.written)
     if not state.after:
         return [confluent]
-    read = blazes.Annotation(False, False, gate)
+    read = blazes_labels.Annotation(False, False, gate)
     return [read, confluent] if state.written else [read]
 
 

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
+from bloomish.analysis.check_result import COSTS, Edit, Fix
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.fixes.declaration_edits import with_durability, with_lattices
 from bloomish.analysis.fixes.monotone_rewrites import deletion_enables_insert
-from bloomish.analysis.order_findings import CHOOSING, OrderFinding, PointKind, RetractionOrigin
-from bloomish.analysis.result import COSTS, Edit, Fix
+from bloomish.analysis.points_of_order import CHOOSING, OrderFinding, PointKind, RetractionOrigin
 from bloomish.analysis.streams.watermark_advice import CANNOT, watermark_advice
 from bloomish.checks.ephemeral_collections import is_ephemeral
 from bloomish.ir.text import type_text

@@ -13,10 +13,10 @@ from __future__ import annotations
 
 from collections import deque
 
-from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
-from bloomish.analysis.mode_inference import Inference
-from bloomish.analysis.modes import CONST
-from bloomish.analysis.result import Fix, Invariance
+from bloomish.analysis.check_result import Fix, Invariance
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
+from bloomish.analysis.monotonicity_inference import Inference
+from bloomish.analysis.monotonicity_modes import CONST
 
 FIXES = (
     Fix("rewrite", "escrow: give each replica a share in advance that it may use up on its own"),

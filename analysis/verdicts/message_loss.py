@@ -21,12 +21,17 @@ from functools import cached_property
 import networkx as nx
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, CollectionNode, RuleNode
-from bloomish.analysis.mode_inference import Inference
-from bloomish.analysis.order_findings import OrderFinding, PointKind
+from bloomish.analysis.dependency_graph_queries import (
+    AnalysisGraph,
+    BodyAtom,
+    CollectionNode,
+    RuleNode,
+)
+from bloomish.analysis.monotonicity_inference import Inference
+from bloomish.analysis.points_of_order import OrderFinding, PointKind
 from bloomish.analysis.proofs.protocol_promises import covers_rule
-from bloomish.analysis.verdicts.outboxes import OutboxAnalysis
-from bloomish.analysis.verdicts.retransmission import RetransmissionAnalysis, is_durable
+from bloomish.analysis.verdicts.outbox_detection import OutboxAnalysis
+from bloomish.analysis.verdicts.retransmission_analysis import RetransmissionAnalysis, is_durable
 from bloomish.checks.ephemeral_collections import multi_tick_command_collections
 from bloomish.ir.walk import variables_of
 

@@ -6,15 +6,15 @@ finds the points of order that may explain the gap.
 
 from __future__ import annotations
 
-from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
-from bloomish.analysis.order_findings import OrderFinding, PointKind
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
+from bloomish.analysis.points_of_order import OrderFinding, PointKind
 from bloomish.analysis.proofs import syntactic_monotonicity
-from bloomish.analysis.proofs.command_sequences import follows_a_log
+from bloomish.analysis.proofs.log_determined_collections import follows_a_log
 from bloomish.analysis.proofs.normal_form import REMOVING, Place, slice_of
-from bloomish.analysis.proofs.proof import ProofGap
+from bloomish.analysis.proofs.proof_result import ProofGap
 from bloomish.analysis.verdicts.blame import Blame
-from bloomish.analysis.verdicts.rejected_rows import RACES
-from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence, gap_text
+from bloomish.analysis.verdicts.key_conflict_losses import RACES
+from bloomish.analysis.verdicts.verdict_selection import VerdictEvidence, gap_text
 
 LATE = "the log may deliver the next command before the last one has taken full effect"
 MISSING = {

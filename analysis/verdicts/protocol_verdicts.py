@@ -11,17 +11,17 @@ from __future__ import annotations
 from itertools import chain
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import SOURCES, CollectionNode, RuleNode
-from bloomish.analysis.mode_inference import Inference
-from bloomish.analysis.modes import NONDET, PART
-from bloomish.analysis.order_findings import OrderFinding
-from bloomish.analysis.proofs.command_sequences import is_ordered
-from bloomish.analysis.proofs.proof import Proof, ProofGap, combine_proofs, proof_by
+from bloomish.analysis.check_result import Word
+from bloomish.analysis.dependency_graph_queries import SOURCES, CollectionNode, RuleNode
+from bloomish.analysis.monotonicity_inference import Inference
+from bloomish.analysis.monotonicity_modes import NONDET, PART
+from bloomish.analysis.points_of_order import OrderFinding
+from bloomish.analysis.proofs.log_determined_collections import is_ordered
+from bloomish.analysis.proofs.proof_result import Proof, ProofGap, combine_proofs, proof_by
 from bloomish.analysis.proofs.protocol_promises import covers_rule
 from bloomish.analysis.proofs.verdict_search import Judgement
 from bloomish.analysis.properties.seal_contracts import is_in_module
-from bloomish.analysis.result import Word
-from bloomish.analysis.verdicts.verdict_evidence import FLAGGED, VerdictEvidence
+from bloomish.analysis.verdicts.verdict_selection import FLAGGED, VerdictEvidence
 from bloomish.programs.log.interface import LOCAL_ORDER
 
 

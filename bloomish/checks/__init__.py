@@ -2,42 +2,42 @@
 
 Checks of every program:
 
-- `passes.py`: runs the checks in order.
+- `check_passes.py`: runs the checks in order.
 - `size_limits.py`: refuses rules and collections that are too large.
 - `range_restriction.py`: every variable is bound before it is used.
 - `rule_types.py`, `expression_types.py`, `type_relations.py`: the type checker.
 - `type_narrowing.py`: a value that may be None goes only where None may go.
 - `stratification.py`: no collection depends on its own negation within a tick.
 - `monotonicity.py`, `monotone_recursion.py`: recursion over lattices is monotone.
-- `lattice_laws.py`, `lattice_elements.py`: test that a user's lattice keeps its laws.
+- `lattice_laws.py`, `lattice_test_values.py`: test that a user's lattice keeps its laws.
 
 Warnings:
 
 - `infinite_recursion.py`: rules that derive rows without end.
 - `impure_functions.py`: functions that read the clock, random numbers or the order of a set.
-- `duplicate_list_items.py`, `lost_duplicates.py`: totals that lose equal values.
-- `mixed_outputs.py`: outputs that have both events and state.
-- `crossed_columns.py`: two columns that hold variables with each other's names.
+- `duplicate_list_items.py`, `sums_over_merged_rows.py`: totals that lose equal values.
+- `mixed_event_and_state_outputs.py`: outputs that have both events and state.
+- `swapped_columns.py`: two columns that hold variables with each other's names.
 - `faulty_updates.py`: an update that resets a column, or takes its value from every row.
 - `duplicate_rules.py`: a rule that stands twice in a class.
-- `missing_conditions.py`: a refusal or an invariant that holds for every row.
-- `unread_calls.py`: a rule that seems to use a parameter, but does not read its call.
+- `unconditional_refusals.py`: a refusal or an invariant that holds for every row.
+- `unbound_call_parameters.py`: a rule that seems to use a parameter, but does not read its call.
 - `unused_declarations.py`: declarations without rules, and parameters that no rule reads.
 
 Checks and rewrites of a service:
 
-- `service.py`: checks a service, and finds the rules of each operation.
+- `service_validation.py`: checks a service, and finds the rules of each operation.
 - `caller_identity.py`, `call_secrets.py`: `caller()`, and the secret of a call.
 - `cascading_deletes.py`, `blind_deletes.py`: deletions that follow references, or need only a key.
-- `migrations.py`: checks the migrations, and takes them out of the service.
+- `migration_validation.py`: checks the migrations, and takes them out of the service.
 - `call_footprints.py`: the rows that a call may touch.
 - `partitioning.py`: whether a service can be partitioned, and the keys of each call.
 
 Properties that the runtime and the analysis look up:
 
 - `ephemeral_collections.py`: the collections whose rows last for one tick.
-- `empty_ticks.py`: when a node must take another tick before it sleeps.
-- `runtime_type_errors.py`: the rules that check a value only when they run.
+- `empty_tick_detection.py`: when a node must take another tick before it sleeps.
+- `dynamically_typed_rules.py`: the rules that check a value only when they run.
 - `recoverable_tables.py`: the tables that a replica can get again from the others.
 - `snapshot_coverage.py`: the collections that another replica's snapshot cannot restore.
 - `watermark_declarations.py`: the watermarks that a program declares.

@@ -12,7 +12,7 @@ from bloomish.checks.range_restriction import binds_all_variables, order_body
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_narrowing import check_rule_narrowing
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import walk_expressions
 

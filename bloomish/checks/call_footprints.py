@@ -15,11 +15,11 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.scalars import BY_NAME, scalar_type_of
-from bloomish.ir.service import CALL_ID, ID, SECRET, Written, part_name
+from bloomish.ir.service_structure import CALL_ID, ID, SECRET, Written, part_name
 from bloomish.ir.variable_binding import is_positive, possible_assignments
 from bloomish.ir.walk import atoms_of, group_by_columns
-from bloomish.lattices.composed_types import expand_named_lattice
-from bloomish.lattices.plain_methods import ENUMERATED
+from bloomish.lattices.builtin_lattice_types import expand_named_lattice
+from bloomish.lattices.plain_value_methods import ENUMERATED
 
 ARGUMENTS = ir.Var("arguments")
 """The variable for the tuple of a call's arguments."""

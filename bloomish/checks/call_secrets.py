@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.ir.service import HASHED, ID, SECRET, part_name
+from bloomish.ir.service_structure import HASHED, ID, SECRET, part_name
 from bloomish.ir.walk import atoms_of
 
 

@@ -14,9 +14,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.checks.service import operations_by_call_collection
+from bloomish.checks.service_validation import operations_by_call_collection
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, part_name
+from bloomish.ir.service_structure import ANSWER, DUE, ID, REFUSE, part_name
 from bloomish.ir.walk import atoms_of, walk_expressions
 
 NO_CALLER = "no caller"

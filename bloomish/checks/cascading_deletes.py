@@ -18,8 +18,8 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.checks.blind_deletes import blind_delete_body
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.service import Written
-from bloomish.lattices.composed_types import is_optional
+from bloomish.ir.service_structure import Written
+from bloomish.lattices.builtin_lattice_types import is_optional
 
 ORIGIN = "cascade"
 Matches = tuple[tuple[ir.Expr, ...], tuple[ir.Literal, ...]]

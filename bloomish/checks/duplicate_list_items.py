@@ -9,11 +9,11 @@ from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_relations import plain_type
 from bloomish.ir.diagnostics import Diagnostic
 from bloomish.ir.errors import location_text
-from bloomish.ir.service import ADD, part_name
+from bloomish.ir.service_structure import ADD, part_name
 from bloomish.ir.text import expr_text, literal_text
 from bloomish.ir.variable_binding import is_positive
-from bloomish.lattices.composed_types import list_item_type
-from bloomish.lattices.plain_methods import ENUMERATED
+from bloomish.lattices.builtin_lattice_types import list_item_type
+from bloomish.lattices.plain_value_methods import ENUMERATED
 
 
 def merged_list_item_warnings(

@@ -7,8 +7,8 @@ tick that derives them.  Other rules fill views, or send their rows as long as t
 from __future__ import annotations
 
 from bloomish import ir
+from bloomish.ir.declaration_lookup import Schema, schema_of
 from bloomish.ir.memoization import once_per_program
-from bloomish.ir.schema import Schema, schema_of
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import mentions
 

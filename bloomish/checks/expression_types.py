@@ -29,20 +29,20 @@ from bloomish.checks.type_relations import (
     plain_type,
     type_of_constant,
 )
+from bloomish.ir.declaration_lookup import Schema, schema_of
 from bloomish.ir.errors import ProgramError, pluralize
 from bloomish.ir.json_documents import DOCUMENT, has_json, with_documents_as_bytes
 from bloomish.ir.scalars import AMOUNTS, ARITHMETIC
-from bloomish.ir.schema import Schema, schema_of
 from bloomish.ir.text import expr_text, type_text, value_text
-from bloomish.lattices.composed_types import (
+from bloomish.lattices.builtin_lattice_types import (
     ARITY,
     expand_named_lattice,
     is_optional,
     leaf_types,
     list_item_type,
 )
-from bloomish.lattices.methods import NoSuchMethod, method_of
-from bloomish.lattices.plain_methods import JSON_BUILDERS, OF_TEXT, plain_methods
+from bloomish.lattices.lattice_methods import NoSuchMethod, method_of
+from bloomish.lattices.plain_value_methods import JSON_BUILDERS, OF_TEXT, plain_methods
 from bloomish.lattices.values import Values, ValueTypeError
 
 COMPARISONS = ("==", "!=", "<", "<=", ">", ">=")

@@ -15,8 +15,8 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.diagnostics import Diagnostic, is_ignored
-from bloomish.ir.externals import Externals
-from bloomish.ir.source_code import package_of, parse_definition
+from bloomish.ir.python_references import Externals
+from bloomish.ir.python_source_lookup import package_of, parse_definition
 from bloomish.ir.walk import walk_expressions
 
 CLOCK = "the clock", "pass `now()` as an argument"

@@ -16,12 +16,12 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.lattice_elements import ElementGenerator
+from bloomish.checks.lattice_test_values import ElementGenerator
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.externals import Externals
-from bloomish.lattices.composed_types import ARITY
-from bloomish.lattices.methods import LatticeMethod, OutOfDomain, method_of, methods_of
-from bloomish.lattices.operations import LatticeOperations, are_identical
+from bloomish.ir.python_references import Externals
+from bloomish.lattices.builtin_lattice_types import ARITY
+from bloomish.lattices.lattice_methods import LatticeMethod, OutOfDomain, method_of, methods_of
+from bloomish.lattices.merge_and_bottom import LatticeOperations, are_identical
 from bloomish.lattices.values import Values
 
 RANDOM_TRIALS = 300

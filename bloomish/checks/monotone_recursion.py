@@ -17,9 +17,9 @@ from bloomish import ir
 from bloomish.checks.monotonicity import MonotonicityChecker, Uncertainty, lattice_positions
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.stratification import compute_strata
+from bloomish.ir.declaration_lookup import Schema
 from bloomish.ir.diagnostics import Diagnostic, is_ignored
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.schema import Schema
 from bloomish.ir.text import type_text
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import mentions

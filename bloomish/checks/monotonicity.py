@@ -21,8 +21,8 @@ from bloomish.checks.expression_types import TypeMismatch
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.stratification import is_monotone_aggregate
 from bloomish.checks.type_relations import ADDRESS, ANY, BOOL, NUMBERS, STR
+from bloomish.ir.declaration_lookup import Schema
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.schema import Schema
 from bloomish.ir.text import expr_text
 from bloomish.ir.variable_binding import (
     as_assignment,
@@ -31,8 +31,8 @@ from bloomish.ir.variable_binding import (
     is_positive,
 )
 from bloomish.ir.walk import conjuncts, variables_of, walk_expressions
-from bloomish.lattices.composed_types import expand_named_lattice, has_any, is_chain
-from bloomish.lattices.expression_trends import (
+from bloomish.lattices.builtin_lattice_types import expand_named_lattice, has_any, is_chain
+from bloomish.lattices.expression_monotonicity import (
     DOWN,
     FIXED,
     UNKNOWN,
@@ -41,7 +41,7 @@ from bloomish.lattices.expression_trends import (
     combine_directions,
     reverse_direction,
 )
-from bloomish.lattices.methods import TRUTH, NoSuchMethod, method_of
+from bloomish.lattices.lattice_methods import TRUTH, NoSuchMethod, method_of
 
 MIXING = ("intersect", "difference", "group_count")
 """Methods that treat 1, 1.0 and True as one value, and may keep any one of them."""

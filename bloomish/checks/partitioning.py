@@ -21,7 +21,7 @@ from bloomish.checks.call_footprints import (
 )
 from bloomish.ir.errors import Message, ProgramError
 from bloomish.ir.operation_signatures import Parameters
-from bloomish.ir.service import DUE, Written, is_timer_or_task, part_name, source_services
+from bloomish.ir.service_structure import DUE, Written, is_timer_or_task, part_name, source_services
 from bloomish.ir.text import type_text
 from bloomish.ir.type_compatibility import former_names
 from bloomish.ir.variable_binding import possible_assignments

@@ -20,10 +20,10 @@ from bloomish.checks.type_relations import (
     meet_types,
     plain_type,
 )
-from bloomish.ir.schema import Schema
+from bloomish.ir.declaration_lookup import Schema
 from bloomish.ir.text import expr_text, type_text, value_text
 from bloomish.ir.variable_binding import as_assignment, evaluation_order, is_positive
-from bloomish.lattices.composed_types import expand_named_lattice
+from bloomish.lattices.builtin_lattice_types import expand_named_lattice
 
 AssignType = Callable[[str, ir.Type, str], None]
 """Takes a variable, its type, and the place in the rule that gives it this type."""

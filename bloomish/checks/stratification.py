@@ -11,8 +11,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from bloomish import ir
+from bloomish.ir.declaration_lookup import Schema, schema_of
 from bloomish.ir.errors import ProgramError, location_text
-from bloomish.ir.schema import Schema, schema_of
 from bloomish.ir.text import rule_text
 
 _LATER = {"python": "`<+`", "dedalus": "`@next`"}

@@ -12,12 +12,12 @@ from bloomish import ir
 from bloomish.checks.expression_types import COMPARISONS, TypeMismatch
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_relations import BOOL, enum_choices, item_types, plain_type
-from bloomish.ir.schema import Schema
+from bloomish.ir.declaration_lookup import Schema
 from bloomish.ir.text import expr_text, type_text
 from bloomish.ir.variable_binding import is_positive, possible_assignments
 from bloomish.ir.walk import child_expressions, conjuncts
-from bloomish.lattices.composed_types import is_optional, list_item_type, takes_none
-from bloomish.lattices.plain_methods import plain_methods
+from bloomish.lattices.builtin_lattice_types import is_optional, list_item_type, takes_none
+from bloomish.lattices.plain_value_methods import plain_methods
 
 NonNullExpressions = frozenset[ir.Expr]
 """Expressions that are not None."""

@@ -7,7 +7,11 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.ir.json_documents import DOCUMENT, is_document
 from bloomish.ir.scalars import BY_CLASS
-from bloomish.lattices.composed_types import expand_named_lattice, is_optional, list_item_type
+from bloomish.lattices.builtin_lattice_types import (
+    expand_named_lattice,
+    is_optional,
+    list_item_type,
+)
 
 ANY = ir.Plain("Any")
 INT = ir.Plain("int")

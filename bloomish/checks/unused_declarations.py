@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from bloomish import ir
 from bloomish.ir.diagnostics import Diagnostic
-from bloomish.ir.service import ANSWER, DUE, REFUSE, Written, is_timer_or_task, part_name
+from bloomish.ir.service_structure import ANSWER, DUE, REFUSE, Written, is_timer_or_task, part_name
 from bloomish.ir.walk import atoms_of, walk_expressions
 
 

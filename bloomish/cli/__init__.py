@@ -18,20 +18,20 @@
 
 Parts of single commands:
 
-- `check_options.py`, `check_reports.py`: the options and the report of `check`.
+- `check_options.py`, `check_output.py`: the options and the report of `check`.
 - `upgrade_check.py`, `counterexample_output.py`: `check --against` and `check --witness`.
-- `service_plans.py`: what `coordinate` prints for services.
-- `run_output.py`, `dashboard.py`: what `run` prints.
+- `service_plan_output.py`: what `coordinate` prints for services.
+- `run_output.py`, `terminal_dashboard.py`: what `run` prints.
 - `interactive_input.py`, `hot_reload.py`: rows that a user types during `run`, and `run --reload`.
 - `attached_repl.py`: `repl` at a running node or a stopped store.
 
 Shared by several commands:
 
 - `options.py`, `time_options.py`, `web_options.py`: common options.
-- `read_target.py`: the options that name a node or a store to read.
+- `row_source_options.py`: the options that name a node or a store to read.
 - `printing.py`, `result_formatting.py`: common output, and rows as a table, CSV or JSON.
 - `progress.py`, `terminal_escaping.py`: the line of progress, and escapes for control characters.
-- `diagrams.py`, `notebook.py`: pictures of programs, and results in a notebook.
-- `operator_timeout.py`, `edit_errors.py`: report a change that has timed out, or an edit that has
-  failed.
+- `program_diagrams.py`, `notebook_display.py`: pictures of programs, and results in a notebook.
+- `operator_timeout.py`, `load_and_exec_errors.py`: report a change that has timed out, or an edit
+  that has failed.
 """

@@ -9,7 +9,7 @@ import click
 
 from bloomish.cli.operator_timeout import run_change_with_timeout
 from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
-from bloomish.ir.service import SERVING
+from bloomish.ir.service_structure import SERVING
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.operate.cluster.status_polling import as_operator, ready_replicas

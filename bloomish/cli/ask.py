@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import click
 
-from bloomish.analysis import checking
-from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.checking import analyse
-from bloomish.analysis.mode_inference import infer_modes
+from bloomish.analysis import check_pipeline
+from bloomish.analysis.check_pipeline import analyse
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.analysis.monotonicity_inference import infer_modes
 from bloomish.analysis.questions.ask import Answers
 from bloomish.analysis.questions.ask import ask as answers_to
 from bloomish.analysis.questions.catalog import RELATIONS, Catalog
@@ -15,8 +15,8 @@ from bloomish.analysis.report.service_report import with_verdicts
 from bloomish.cli.options import TARGET, SecondsType
 from bloomish.cli.printing import print_lines
 from bloomish.ir.text import aligned_table_lines
-from bloomish.runtime.simulation.explain.target_parts import split_target
-from bloomish.targets.load import load
+from bloomish.runtime.simulation.explain.service_role_split import split_target
+from bloomish.targets.program_loading import load
 
 
 @click.command()
@@ -59,7 +59,7 @@ def _load_catalog(target: str) -> Catalog:
     loaded = load(target)
     if (parts := split_target(loaded)) is None:
         return Catalog(*analyse(loaded))
-    inference = infer_modes(AnalysisGraph(checking.load_for_analysis(loaded).data))
+    inference = infer_modes(AnalysisGraph(check_pipeline.load_for_analysis(loaded).data))
     report = parts.empty_report if parts.others is None else analyse(parts.others)[1]
     return Catalog(inference, with_verdicts(report, parts.service_reports()))
 

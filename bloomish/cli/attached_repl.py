@@ -10,8 +10,8 @@ from contextlib import AsyncExitStack, contextmanager
 from bloomish.cli.call import call_and_print, match_arguments
 from bloomish.cli.printing import print_warning
 from bloomish.cli.query import list_collections
-from bloomish.cli.read_target import ReadTarget
 from bloomish.cli.result_formatting import ChangePrinter, print_answer
+from bloomish.cli.row_source_options import ReadTarget
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import rule_text
 from bloomish.lattices.values import Values

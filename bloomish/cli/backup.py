@@ -14,15 +14,15 @@ from typing import Any, TypeVar
 import click
 from rich.filesize import decimal
 
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.cli.options import CLUSTER_FILE
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
-from bloomish.files import is_pipe_or_device, resolve_links
 from bloomish.ir.errors import BloomishError
+from bloomish.output_files import is_pipe_or_device, resolve_links
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.safety_checks.disk_requirements import depends_on_own_disk
+from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import depends_on_own_disk
 from bloomish.runtime.operate.backup import BackupReplicas, BackupResult, has_one_log, take_backup
 from bloomish.runtime.operate.backup_files import is_backup
 from bloomish.runtime.operate.cluster_backup import ClusterBackupResult, Say, take_cluster_backup
@@ -30,7 +30,7 @@ from bloomish.runtime.operate.continuous.backup_folder import require_unreserved
 from bloomish.runtime.operate.continuous.follow_loop import run_continuous_backup
 from bloomish.runtime.operate.overwrite_guard import require_replaceable
 from bloomish.runtime.store.errors import StoreError
-from bloomish.targets.roles import Roles, target_roles
+from bloomish.targets.roles_and_nodes import Roles, target_roles
 
 EVERY = "1h"
 KEEP = "3d"

@@ -12,16 +12,16 @@ import click
 
 from bloomish import ir
 from bloomish.cli.options import SecondsType
-from bloomish.cli.read_target import CLUSTER, NODE, ReadTarget
 from bloomish.cli.result_formatting import FORMS, json_text, print_answer
+from bloomish.cli.row_source_options import CLUSTER, NODE, ReadTarget
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.service import REPLY
+from bloomish.ir.service_structure import REPLY
 from bloomish.ir.text import row_text, type_text, value_text
-from bloomish.lattices.composed_types import is_optional
+from bloomish.lattices.builtin_lattice_types import is_optional
 from bloomish.lattices.values import Values
 from bloomish.runtime.client.client import OutcomeUnknown, RemoteNode, RowsRejected
-from bloomish.runtime.client.service.answers import Failed, Refused
 from bloomish.runtime.client.service.call_encoding import OWN_COLUMNS, Signature, callable_inputs
+from bloomish.runtime.client.service.call_results import Failed, Refused
 from bloomish.runtime.input.cell_parsing import NumberParser, cell_parser
 from bloomish.runtime.input.json_values import json_value
 from bloomish.runtime.inspect.query.prepared_query import QueryResult

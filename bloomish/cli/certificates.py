@@ -60,8 +60,8 @@ def _node_names(cluster: str) -> Sequence[str]:
     file = ClusterFile.read(cluster, needs_nodes=False)
     if file.nodes:
         return [*file.nodes]
-    from bloomish.analysis.load import load_target  # takes long to import
-    from bloomish.targets.roles import target_roles
+    from bloomish.analysis.load_with_coordination import load_target  # takes long to import
+    from bloomish.targets.roles_and_nodes import target_roles
 
     return target_roles(load_target(file.spec)).process_names
 

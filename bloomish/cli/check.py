@@ -11,7 +11,7 @@ import click
 from bloomish.analysis.function_fingerprints import fingerprint_functions
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.result_cache import cached_json
-from bloomish.analysis.services.lock_file import lock_file_path
+from bloomish.analysis.services.plan_lock_file import lock_file_path
 from bloomish.analysis.target_loading import Checkable, load_for_analysis
 from bloomish.cli.check_options import CheckOptions
 from bloomish.cli.options import TARGET, IntegerType, coordination_options
@@ -21,10 +21,10 @@ from bloomish.ir.diagnostics import ProgramWarning, ignore_comments
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import to_json
 from bloomish.ir.limits import tick_values
-from bloomish.ir.service import is_uncompiled_service
-from bloomish.targets.load import Target, load
-from bloomish.targets.roles import unfilled_roster_warnings
-from bloomish.targets.spec import TargetSpec
+from bloomish.ir.service_structure import is_uncompiled_service
+from bloomish.targets.program_loading import Target, load
+from bloomish.targets.roles_and_nodes import unfilled_roster_warnings
+from bloomish.targets.target_spec import TargetSpec
 
 FORMATS = ("text", "json", "sarif")
 LARGE = 15
@@ -243,7 +243,7 @@ def report_and_status(program: Checkable, asked: CheckOptions) -> tuple[str, int
     """
 
     def find_out() -> tuple[str, int]:
-        from bloomish.cli.check_reports import (
+        from bloomish.cli.check_output import (
             render_check_report,  # late: a cached report needs no analysis
         )
 

@@ -9,8 +9,8 @@ from bloomish.cli.options import TARGET
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.python_codegen import generate_python_client
 from bloomish.runtime.client.typescript.codegen import generate_typescript
-from bloomish.targets.load import load
-from bloomish.targets.roles import target_roles
+from bloomish.targets.program_loading import load
+from bloomish.targets.roles_and_nodes import target_roles
 
 
 @click.command()

@@ -9,10 +9,10 @@ from pathlib import Path
 import click
 
 from bloomish import ir
-from bloomish.analysis.checking import as_deployment
-from bloomish.analysis.compiled_services import target_for_cluster, with_compiled_services
+from bloomish.analysis.check_pipeline import as_deployment
+from bloomish.analysis.compile_target_services import target_for_cluster, with_compiled_services
 from bloomish.analysis.coordinate import coordinate as insert
-from bloomish.analysis.load import missing_coordination_warning
+from bloomish.analysis.load_with_coordination import missing_coordination_warning
 from bloomish.analysis.report.plan_report import as_data, render
 from bloomish.cli.options import FORMAT, MECHANISM, SHARDS, TARGET, IntegerType
 from bloomish.cli.printing import print_json, write_file
@@ -20,10 +20,10 @@ from bloomish.cli.progress import showing_progress
 from bloomish.cli.show import as_source_text
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.ir.json import to_json
-from bloomish.runtime.simulation.explain.target_parts import TargetParts, split_target
+from bloomish.runtime.simulation.explain.service_role_split import TargetParts, split_target
+from bloomish.runtime.simulation.explore.check_with_counterexamples import add_races
 from bloomish.runtime.simulation.explore.plan_refutation import test_coordinated_plan
-from bloomish.runtime.simulation.explore.verdict_testing import add_races
-from bloomish.targets.load import Target, load
+from bloomish.targets.program_loading import Target, load
 
 ALONE = "nothing is inserted into a cluster that has a service; give it a cluster of its own"
 
@@ -129,7 +129,7 @@ def _coordinate_services(
     parts: TargetParts, target: Target, plan: bool, save_plan: bool, output: Path | None, form: str
 ) -> int:
     """Save or print the plan of a target with services, or print the program that it becomes."""
-    from bloomish.cli.service_plans import print_plan, save_plans
+    from bloomish.cli.service_plan_output import print_plan, save_plans
 
     if save_plan:
         save_plans(parts, to_errors=form == "json")

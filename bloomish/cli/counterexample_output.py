@@ -7,11 +7,12 @@ from pathlib import Path
 import click
 
 from bloomish.analysis.report.next_step_hints import CommandHints
-from bloomish.analysis.report.text import render
+from bloomish.analysis.report.text_report import render
 from bloomish.cli.check_options import CheckOptions
-from bloomish.cli.check_reports import exit_status
+from bloomish.cli.check_output import exit_status
 from bloomish.cli.printing import print_json, print_lines, write_page
 from bloomish.ir.text import row_text
+from bloomish.runtime.simulation.explore.check_with_counterexamples import check_with_races
 from bloomish.runtime.simulation.explore.counterexample_page import (
     render_counterexample_page,
     render_race_page,
@@ -22,8 +23,7 @@ from bloomish.runtime.simulation.explore.verdict_evidence import (
     PointEvidence,
     gather_evidence,
 )
-from bloomish.runtime.simulation.explore.verdict_testing import check_with_races
-from bloomish.targets.load import Target
+from bloomish.targets.program_loading import Target
 
 
 def check_with_witness(loaded: Target, asked: CheckOptions, states: int, page: Path | None) -> int:

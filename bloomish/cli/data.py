@@ -10,12 +10,12 @@ from tempfile import TemporaryDirectory
 
 import click
 
-from bloomish.analysis.load import CannotBeCoordinated
+from bloomish.analysis.load_with_coordination import CannotBeCoordinated
 from bloomish.cli.printing import print_warning
 from bloomish.cli.terminal_escaping import write_data
-from bloomish.files import resolve_links
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, pluralize
+from bloomish.output_files import resolve_links
 from bloomish.readers.text_decoding import input_lines
 from bloomish.runtime.input.record_splitting import json_records
 from bloomish.runtime.network.cluster_file import ClusterFile

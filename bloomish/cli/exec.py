@@ -9,13 +9,13 @@ from collections.abc import Sequence
 
 import click
 
-from bloomish.cli.edit_errors import PATIENCE, edit_failure_text
+from bloomish.cli.load_and_exec_errors import PATIENCE, edit_failure_text
 from bloomish.cli.printing import print_warning
-from bloomish.cli.read_target import CLUSTER, NODE, PROGRAM, ReadTarget
 from bloomish.cli.result_formatting import AlignedTable
+from bloomish.cli.row_source_options import CLUSTER, NODE, PROGRAM, ReadTarget
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.errors import OutcomeUnknown, RequestFailed
-from bloomish.runtime.client.service.answers import Refused
+from bloomish.runtime.client.service.call_results import Refused
 from bloomish.runtime.inspect.query.prepared_query import SECONDS, SQL, QueryResult
 from bloomish.runtime.operate.edits.edit_draft import EditDraft, Pair, change_summary
 from bloomish.runtime.operate.edits.edit_sender import Editor, audit_note
@@ -117,7 +117,7 @@ async def _draft_edit(editor: Editor, texts: Sequence[str]) -> EditDraft:
     elif any(in_sql):
         raise BloomishError("some statements are SQL, and others are not", cure="use one of them")
     else:
-        from bloomish.runtime.operate.edits.write_rules import run_rules
+        from bloomish.runtime.operate.edits.rule_statements import run_rules
 
         await run_rules(draft, texts)
     return draft

@@ -8,7 +8,7 @@ from typing import Any, Literal
 
 import click
 
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.cli.options import (
     CONVERGED,
     EVALUATOR,
@@ -29,10 +29,10 @@ from bloomish.runtime.simulation.coverage_report import (
     coverage_data,
     coverage_lines,
 )
+from bloomish.runtime.simulation.explore.exploration_report import summary_of_schedules
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
-from bloomish.runtime.simulation.explore.summary import summary_of_schedules
 from bloomish.runtime.simulation.services.call_permutations import summary_of_orders
-from bloomish.runtime.simulation.world.convergence import with_converged
+from bloomish.runtime.simulation.world.convergence_check import with_converged
 from bloomish.runtime.simulation.world.simulated_cluster import (
     SimulatedCluster,
     cluster_of_target,
@@ -44,8 +44,8 @@ from bloomish.runtime.simulation.world.workload import (
     overlapping_inserts,
     random_inserts,
 )
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 
 
 @click.command()
@@ -195,8 +195,8 @@ def explore(
 
 
 def _trusted_by_analysis(target: Target, cluster: SimulatedCluster) -> frozenset[tuple[str, str]]:
-    from bloomish.analysis.checking import analyse
-    from bloomish.runtime.simulation.explore.trusted_verdicts import trusted_collections
+    from bloomish.analysis.check_pipeline import analyse
+    from bloomish.runtime.simulation.explore.verdict_based_pruning import trusted_collections
 
     _, report = analyse(target)
     return trusted_collections(cluster, report.modes, len(report.roles) == 1)

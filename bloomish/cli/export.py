@@ -11,11 +11,17 @@ from pathlib import Path
 
 import click
 
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.cli.printing import print_warning
 from bloomish.cli.web_options import API_AUTHORIZE, API_CALLER, API_ORIGIN
-from bloomish.files import NewFile, is_pipe_or_device, make_folder, replace_file, replace_files
 from bloomish.ir.errors import BloomishError
+from bloomish.output_files import (
+    NewFile,
+    is_pipe_or_device,
+    make_folder,
+    replace_file,
+    replace_files,
+)
 from bloomish.readers.text_decoding import read_text
 from bloomish.runtime.network.cluster_file import BadClusterFile, ClusterFile
 from bloomish.runtime.network.node_directory import host_port_text
@@ -29,7 +35,7 @@ from bloomish.runtime.operate.export.kubernetes import (
 from bloomish.runtime.operate.export.machine_placement import assign_addresses, colocation_warnings
 from bloomish.runtime.operate.export.systemd import systemd_units
 from bloomish.runtime.operate.overwrite_guard import file_prefix_test, require_replaceable
-from bloomish.targets.roles import target_roles
+from bloomish.targets.roles_and_nodes import target_roles
 from bloomish.version import __version__
 
 

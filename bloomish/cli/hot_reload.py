@@ -26,7 +26,7 @@ from bloomish.analysis.result_cache import PACKAGE
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.node.reload_environment import FOLDER
 from bloomish.runtime.operate.cluster.cluster import require_generated_cluster_file
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 
 LOOK = 0.1
 """Seconds between two checks of the files."""

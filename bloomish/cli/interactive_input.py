@@ -17,7 +17,7 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
 from bloomish.runtime.inspect.why.value_parsing import parse_constant
 from bloomish.runtime.operate.file_input import parse_collection_target
-from bloomish.targets.roles import Roles, TargetRole
+from bloomish.targets.roles_and_nodes import Roles, TargetRole
 
 _LINE = re.compile(r"(?:(?P<who>[\w*-]+)(?:\s*:\s*|\s+))?(?P<name>[\w.]+)\s*(?P<values>\(.*)")
 NAMED = 8

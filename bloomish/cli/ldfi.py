@@ -27,10 +27,11 @@ from bloomish.cli.progress import ProgressLine
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.dedalus import read_dedalus
 from bloomish.runtime.simulation.ldfi import sweep_report
-from bloomish.runtime.simulation.ldfi.exhaustive import try_all_fault_sets
+from bloomish.runtime.simulation.ldfi.cluster_to_dedalus import LineageUnsupported, global_program
+from bloomish.runtime.simulation.ldfi.exhaustive_search import try_all_fault_sets
+from bloomish.runtime.simulation.ldfi.fault_model import CrashMode, FaultBounds
+from bloomish.runtime.simulation.ldfi.fault_search import FaultSearch, FaultSearchResult
 from bloomish.runtime.simulation.ldfi.fault_sweep import sweep_faults
-from bloomish.runtime.simulation.ldfi.faults import CrashMode, FaultBounds
-from bloomish.runtime.simulation.ldfi.global_program import LineageUnsupported, global_program
 from bloomish.runtime.simulation.ldfi.pre_post_conditions import specification_collections
 from bloomish.runtime.simulation.ldfi.report import (
     CERTIFIED,
@@ -40,7 +41,6 @@ from bloomish.runtime.simulation.ldfi.report import (
     report_lines,
     verdict_word,
 )
-from bloomish.runtime.simulation.ldfi.search import FaultSearch, FaultSearchResult
 from bloomish.runtime.simulation.ldfi.trace_records import trace_records
 from bloomish.runtime.simulation.world.dedalus_node import check_nodes, mentioned_nodes
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
@@ -50,7 +50,7 @@ from bloomish.runtime.simulation.world.workload import (
     overlapping_inserts,
 )
 from bloomish.runtime.trace.trace import to_line
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 
 STATUS = {CERTIFIED: 0, COUNTEREXAMPLE: 1}
 STOPPED = 3

@@ -12,12 +12,12 @@ from typing import Any
 
 import click
 
-from bloomish.cli.edit_errors import PATIENCE, edit_failure_text
+from bloomish.cli.load_and_exec_errors import PATIENCE, edit_failure_text
 from bloomish.cli.progress import ProgressLine
-from bloomish.cli.read_target import CLUSTER, NODE, PROGRAM, ReadTarget
+from bloomish.cli.row_source_options import CLUSTER, NODE, PROGRAM, ReadTarget
 from bloomish.cli.time_options import TIME_UNIT, TIME_ZONE
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.ir.service import GROUPS
+from bloomish.ir.service_structure import GROUPS
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.evaluate.garbage_collection import collector_paused
 from bloomish.runtime.input.time_parsing import TimeParser

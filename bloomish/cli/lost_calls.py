@@ -12,10 +12,10 @@ from pathlib import Path
 import click
 
 from bloomish.cli.options import FORMAT
-from bloomish.cli.read_target import CLUSTER
+from bloomish.cli.row_source_options import CLUSTER
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import pluralize
-from bloomish.ir.service import LOST_CALLS, LOST_STAMPS, OVERTAKEN_CALLS, PENDING_CALLS
+from bloomish.ir.service_structure import LOST_CALLS, LOST_STAMPS, OVERTAKEN_CALLS, PENDING_CALLS
 from bloomish.ir.text import value_text
 from bloomish.runtime.client.client import NodeUnavailable
 from bloomish.runtime.input.row_reader import row_json

@@ -21,7 +21,7 @@ from bloomish.cli.options import (
 from bloomish.cli.printing import print_json, print_lines
 from bloomish.runtime.simulation.maelstrom.program_loading import load_program
 from bloomish.runtime.simulation.maelstrom.stdio_process import serve_on_stdio
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 
 
 @click.command()
@@ -101,7 +101,7 @@ def maelstrom(
         return asyncio.run(serve_on_stdio(target, evaluator, seed))
     # Only this needs the simulator, and a node should start quickly.
     from bloomish.runtime.simulation.maelstrom.report import as_data
-    from bloomish.runtime.simulation.maelstrom.run import RunSettings, run_workload
+    from bloomish.runtime.simulation.maelstrom.workload_run import RunSettings, run_workload
     from bloomish.runtime.simulation.maelstrom.workloads import find_workload
 
     chosen = find_workload(workload)

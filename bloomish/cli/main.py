@@ -13,9 +13,9 @@ from typing import Any, NoReturn
 
 import click
 
-from bloomish.files import FULL_DISK, MAKE_ROOM, WriteFailed
 from bloomish.ir.diagnostics import ProgramWarning
 from bloomish.ir.errors import BloomishError, Message
+from bloomish.output_files import FULL_DISK, MAKE_ROOM, WriteFailed
 
 WARNING_COMMANDS = ("check", "coordinate", "explore", "prove", "repl", "run", "sim", "torture")
 """The commands that show the warnings about a program.  Nodes and clients do not repeat them."""

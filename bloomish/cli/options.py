@@ -10,7 +10,7 @@ from typing import Any
 
 import click
 
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 
 
 class IntegerType(click.ParamType[int]):

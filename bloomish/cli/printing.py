@@ -8,8 +8,8 @@ from pathlib import Path
 
 import click
 
-from bloomish.files import WriteFailed, replace_file, reporting_write_errors
 from bloomish.ir.errors import BloomishError
+from bloomish.output_files import WriteFailed, replace_file, reporting_write_errors
 from bloomish.runtime.operate.overwrite_guard import (
     PAGE,
     TRACE,

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import TracebackType
 
-from bloomish.analysis.progress import reporting_progress_to
+from bloomish.analysis.check_progress import reporting_progress_to
 from bloomish.cli.terminal_escaping import unfiltered_stream
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.runtime.evaluate.evaluators import choose_evaluator

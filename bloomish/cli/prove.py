@@ -13,7 +13,7 @@ from bloomish.cli.options import TARGET, IntegerType
 from bloomish.cli.printing import print_json
 from bloomish.cli.progress import ProgressLine
 from bloomish.runtime.simulation.claims.prover_replay import claims_prover
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 
 
 @click.command()

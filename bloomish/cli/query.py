@@ -10,8 +10,8 @@ import click
 from bloomish.cli.options import IntegerType, SecondsType
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
-from bloomish.cli.read_target import ReadTarget, read_target_options
 from bloomish.cli.result_formatting import FORMS, POSTGRESQL, ChangePrinter, print_answer
+from bloomish.cli.row_source_options import ReadTarget, read_target_options
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import type_text
 from bloomish.runtime.inspect.query.prepared_query import SECONDS, PreparedQuery, QueryResult

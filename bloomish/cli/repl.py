@@ -19,16 +19,16 @@ import click
 
 from bloomish import ir
 from bloomish.cli.options import EVALUATOR, SEED
-from bloomish.cli.read_target import ReadTarget, read_target_options
+from bloomish.cli.row_source_options import ReadTarget, read_target_options
 from bloomish.ir.errors import BloomishError, pluralize, with_article
 from bloomish.ir.text import TextWriter, row_text, type_text
-from bloomish.lattices.growth import retracted_rows
+from bloomish.lattices.row_growth_detection import retracted_rows
 from bloomish.lattices.values import Values
 from bloomish.readers.text_decoding import input_lines
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, RowRefused, Tick, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.targets.load import load
-from bloomish.targets.roles import target_roles
+from bloomish.targets.program_loading import load
+from bloomish.targets.roles_and_nodes import target_roles
 
 HELP = """\
 link("a", "b")        insert a row into an input, a channel, a periodic or a table at the next tick

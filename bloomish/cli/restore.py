@@ -13,14 +13,14 @@ from tempfile import TemporaryDirectory
 import click
 from rich.filesize import decimal
 
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.cli.options import IntegerType
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
 from bloomish.cli.time_options import TIME_UNIT, TIME_ZONE
-from bloomish.files import resolve_links
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import BloomishError, pluralize
+from bloomish.output_files import resolve_links
 from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.backup import BackupReplicas
@@ -41,7 +41,7 @@ from bloomish.runtime.operate.continuous.restore_points import (
     time_text,
 )
 from bloomish.runtime.store.errors import StoreError
-from bloomish.targets.roles import target_roles
+from bloomish.targets.roles_and_nodes import target_roles
 
 PATIENCE = 600.0
 """Seconds that replicas may take to start, and to load their stores."""

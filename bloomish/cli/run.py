@@ -39,7 +39,7 @@ from bloomish.cli.progress import ProgressLine
 from bloomish.cli.run_output import RunPrinter
 from bloomish.cli.time_options import TIME_UNIT, TIME_ZONE
 from bloomish.cli.web_options import API, api_options, web_server
-from bloomish.deprecated.running import directory_option
+from bloomish.deprecated.launch_arguments import directory_option
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import SWITCH
 from bloomish.runtime.client.client import Change, NodeUnavailable, RemoteNode, RequestFailed, Watch
@@ -47,7 +47,7 @@ from bloomish.runtime.input.end_of_input import EndOfInput, is_beyond_any_waterm
 from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing
-from bloomish.runtime.node.replica.log_lookup import membership_inputs
+from bloomish.runtime.node.replica.log_discovery import membership_inputs
 from bloomish.runtime.node.status.dropped_rows_text import drop_counts, drop_text
 from bloomish.runtime.operate.cluster.cluster import Restart, RunningCluster, roles_to_launch
 from bloomish.runtime.operate.cluster.errors import StartFailed
@@ -64,8 +64,8 @@ from bloomish.runtime.operate.file_input import (
 )
 from bloomish.runtime.operate.file_input_outliers import InputOutlierFilter
 from bloomish.runtime.operate.file_input_watermarks import InputWatermarks
-from bloomish.targets.roles import Roles, service_roles, unfilled_roster_warnings
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.roles_and_nodes import Roles, service_roles, unfilled_roster_warnings
+from bloomish.targets.target_spec import TargetSpec
 
 if TYPE_CHECKING:
     from bloomish.runtime.web.api.server import WebServer
@@ -536,7 +536,7 @@ class _ClusterRun:
 
     async def _take_typed_rows(self, cluster: RunningCluster, nodes: dict[str, RemoteNode]) -> None:
         """Insert each row that the user types.  After Ctrl-D, end the run once it is quiescent."""
-        from bloomish.cli.dashboard import print_counters
+        from bloomish.cli.terminal_dashboard import print_counters
 
         ends = self._end_of_input()
         roles = set[str]()
@@ -571,7 +571,7 @@ class _ClusterRun:
     async def _show_counters(self, cluster: RunningCluster, feeding: asyncio.Future[None]) -> None:
         """Show live counters on a terminal.  They would overwrite what the user types."""
         if sys.stderr.isatty() and (self.feeds or self.until_quiet or not self.is_typed):
-            from bloomish.cli.dashboard import show_live_counters
+            from bloomish.cli.terminal_dashboard import show_live_counters
 
             is_temporary = self.is_typed and not self.until_quiet
             await show_live_counters(cluster, self.output, lambda: is_temporary and feeding.done())

@@ -14,14 +14,14 @@ from bloomish.analysis.shipped_programs import is_protocol_internal
 from bloomish.ir.control_characters import escape_control_characters
 from bloomish.ir.errors import pluralize
 from bloomish.ir.text import row_text
-from bloomish.lattices.growth import retracted_rows
+from bloomish.lattices.row_growth_detection import retracted_rows
 from bloomish.lattices.values import Values
 from bloomish.runtime.client.client import Change
 from bloomish.runtime.input.row_reader import row_json
 from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.operate.file_input import CollectionTarget
-from bloomish.targets.roles import Roles
+from bloomish.targets.roles_and_nodes import Roles
 
 COUNTERS = {
     "ticks": "ticks",

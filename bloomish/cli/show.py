@@ -8,8 +8,8 @@ from bloomish import ir
 from bloomish.cli.options import TARGET
 from bloomish.ir.json import to_json
 from bloomish.notation.printer import deployment_text, program_text
-from bloomish.targets.load import load
-from bloomish.targets.roles import target_roles
+from bloomish.targets.program_loading import load
+from bloomish.targets.roles_and_nodes import target_roles
 
 
 @click.command()
@@ -41,7 +41,7 @@ def show(target: str, form: str, rule: str | None) -> None:
     if rule is not None and (form != "plan" or not rule):
         raise click.UsageError("--rule needs a line or a name, and `--format plan`.")
     if form in ("html", "dot"):
-        from bloomish.cli.diagrams import render_diagram
+        from bloomish.cli.program_diagrams import render_diagram
 
         click.echo(render_diagram(target, form)[0], nl=False)
         return

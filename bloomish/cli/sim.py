@@ -27,7 +27,7 @@ from bloomish.cli.printing import print_json, print_lines, write_trace
 from bloomish.cli.progress import showing_progress
 from bloomish.deprecated import json_keys
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.runtime.simulation.coordinated.load import load_with_original
+from bloomish.runtime.simulation.coordinated.load_with_original import load_with_original
 from bloomish.runtime.simulation.coverage import Coverage
 from bloomish.runtime.simulation.coverage_report import (
     busy_rule_lines,
@@ -35,17 +35,17 @@ from bloomish.runtime.simulation.coverage_report import (
     coverage_lines,
 )
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
+from bloomish.runtime.simulation.random.multi_seed_report import run_seeds
 from bloomish.runtime.simulation.random.seeded_run import FAULTY_TIME, SimulationSettings
-from bloomish.runtime.simulation.random.summary import run_seeds
 from bloomish.runtime.simulation.story.play import play, with_story
 from bloomish.runtime.simulation.story.story import Story, read_story, stories_in
 from bloomish.runtime.simulation.trace_loading import record_simulation
-from bloomish.runtime.simulation.world.convergence import with_converged
+from bloomish.runtime.simulation.world.convergence_check import with_converged
 from bloomish.runtime.simulation.world.fault_schedule import format_schedule, parse_schedule
 from bloomish.runtime.simulation.world.simulated_cluster import with_claims
 from bloomish.runtime.simulation.world.workload import inserts_from_feeds
 from bloomish.runtime.trace.trace import to_line
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 
 
 @click.command()

@@ -12,8 +12,8 @@ from bloomish.cli.source import counts_printed_on_exit, print_notice
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.pipes.endpoint_lookup import resolve_sink
-from bloomish.runtime.operate.pipes.interface import Incomplete
 from bloomish.runtime.operate.pipes.sink_runner import run_sink
+from bloomish.runtime.operate.pipes.source_sink_interface import Incomplete
 
 
 @click.command()

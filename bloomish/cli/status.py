@@ -21,7 +21,7 @@ from bloomish.ir.errors import pluralize
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import Statuses
-from bloomish.runtime.node.status.clocks import format_duration
+from bloomish.runtime.node.status.clock_status import format_duration
 from bloomish.runtime.node.status.group_status import hosted_nodes, member_reports, primary_by_node
 from bloomish.runtime.node.status.health import assess_health, newest_backup
 from bloomish.runtime.node.status.pipe_status import sink_text, source_text

@@ -12,7 +12,7 @@ from typing import Any
 
 import click
 
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.cli.options import (
     EVALUATOR,
     FORMAT,
@@ -24,8 +24,8 @@ from bloomish.cli.options import (
 )
 from bloomish.cli.printing import print_lines, worst_status
 from bloomish.cli.progress import ProgressLine
-from bloomish.files import make_folder
 from bloomish.ir.errors import BloomishError
+from bloomish.output_files import make_folder
 from bloomish.runtime.simulation.linearizability.report import (
     judgement_as_json,
     report_lines,
@@ -41,8 +41,8 @@ from bloomish.runtime.simulation.torture.run import (
     run_torture,
 )
 from bloomish.runtime.simulation.world.fault_schedule import format_schedule, parse_schedule
-from bloomish.targets.roles import Roles, target_roles
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.roles_and_nodes import Roles, target_roles
+from bloomish.targets.target_spec import TargetSpec
 
 KINDS = process_faults.KINDS
 

@@ -10,7 +10,7 @@ import click
 
 from bloomish.ir.errors import pluralize
 from bloomish.runtime.operate.upgrade_preview import UpgradePreview, preview_upgrade
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 
 
 def print_upgrade_check(

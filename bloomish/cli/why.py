@@ -12,9 +12,9 @@ import click
 
 from bloomish.cli.options import FORMAT, IntegerType
 from bloomish.cli.printing import print_json
-from bloomish.cli.read_target import ReadTarget, read_target_options
+from bloomish.cli.row_source_options import ReadTarget, read_target_options
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.inspect.why.explain import RowExplainer
+from bloomish.runtime.inspect.why.explanation_builder import RowExplainer
 from bloomish.runtime.inspect.why.explanation_tree import LINES, render_lines
 from bloomish.runtime.inspect.why.live_state import read_live_state
 from bloomish.runtime.inspect.why.node_state import DerivableState

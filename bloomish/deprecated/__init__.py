@@ -3,9 +3,11 @@
 All shims are in this package.  The present code calls each shim by a hook of one line:
 
 - `runtime/`: modules that have moved.  `bloomish.runtime` looks for its modules there, too.
-- `rooms.py`: the same for modules in another folder.  `renamed_modules.py` lists their new names.
+- `moved_module_finder.py`: the same for modules in another folder.  `renamed_modules.py` lists
+  their new names.
 - `log/`: the same for `bloomish.programs`.
-- `running.py`, `files.py`: arguments and files of `launch`, `connect` and `bloomish run`.
+- `launch_arguments.py`, `cluster_file_formats.py`: arguments and files of `launch`, `connect` and
+  `bloomish run`.
 - `json_keys.py`: keys that reports have beside their present ones.  These cannot warn.
 - `notation.py`, `programs.py`, `paxos.py`: programs that were written against the first log.
 

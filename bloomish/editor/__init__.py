@@ -6,6 +6,6 @@
 | `trusted_folders.py` | decides which files may run |
 | `check_subprocess.py` | starts a process for each saved file, and ends it |
 | `file_check.py` | runs in that process: loads the file, and then checks it |
-| `findings.py` | what that process sends back |
+| `diagnostics_and_hovers.py` | what that process sends back |
 | `completion.py` | finds the columns for the call at the cursor, in text that need not be valid |
 """

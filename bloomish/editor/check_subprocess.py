@@ -17,7 +17,7 @@ from contextlib import suppress
 from multiprocessing.connection import Connection
 from pathlib import Path
 
-from bloomish.editor.findings import Findings
+from bloomish.editor.diagnostics_and_hovers import Findings
 
 PRELOADED = ["bloomish.cli.main", "bloomish.editor.file_check"]
 _processes = multiprocessing.get_context("forkserver")

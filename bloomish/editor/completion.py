@@ -11,7 +11,7 @@ import re
 import warnings
 from dataclasses import dataclass, field
 
-from bloomish.editor.findings import Columns, Schema
+from bloomish.editor.diagnostics_and_hovers import Columns, Schema
 
 _TOKEN = re.compile(
     r"""(?P<comment>\#.*)

@@ -15,21 +15,21 @@ from pathlib import Path
 from types import ModuleType
 
 from bloomish import ir
+from bloomish.analysis.check_result import Report
 from bloomish.analysis.report import full_report, service_report
 from bloomish.analysis.report.cause_ranking import ranked_causes
-from bloomish.analysis.result import Report
 from bloomish.analysis.target_loading import load_for_analysis
-from bloomish.editor.findings import Columns, Explanation, Findings, Problem, Schema
+from bloomish.editor.diagnostics_and_hovers import Columns, Explanation, Findings, Problem, Schema
 from bloomish.editor.trusted_folders import is_trusted
 from bloomish.ir.diagnostics import Diagnostic, ProgramWarning
 from bloomish.ir.errors import BloomishError, Message, ProgramError, location_text
 from bloomish.ir.text import type_text
 from bloomish.notation.program import ProgramMeta
-from bloomish.runtime.simulation.explain.target_parts import split_target
-from bloomish.runtime.simulation.explore.verdict_testing import quick_check
-from bloomish.targets.load import Target, all_targets
+from bloomish.runtime.simulation.explain.service_role_split import split_target
+from bloomish.runtime.simulation.explore.check_with_counterexamples import quick_check
 from bloomish.targets.module_loading import run_file
-from bloomish.targets.roles import unfilled_roster_warnings
+from bloomish.targets.program_loading import Target, all_targets
+from bloomish.targets.roles_and_nodes import unfilled_roster_warnings
 
 
 def check_file(path: Path) -> Iterator[Findings]:

@@ -19,7 +19,7 @@ from pygls.workspace import TextDocument
 
 from bloomish.editor.check_subprocess import check_in_worker, start_fork_server
 from bloomish.editor.completion import missing_columns
-from bloomish.editor.findings import Explanation, Findings, Problem, Schema
+from bloomish.editor.diagnostics_and_hovers import Explanation, Findings, Problem, Schema
 from bloomish.editor.trusted_folders import imports_bloomish, is_trusted
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.readers.text_decoding import read_text

@@ -11,8 +11,8 @@ import re
 import warnings
 from pathlib import Path
 
-from bloomish.files import NewFile, make_folder, replace_files
 from bloomish.ir.errors import BloomishError
+from bloomish.output_files import NewFile, make_folder, replace_files
 
 _IMPORT_LINE = re.compile(r"^\s*(?:from|import)\s+bloomish\b", re.MULTILINE)
 

@@ -1,8 +1,10 @@
 """A program as data: `ir.Rule`, `ir.Atom` and all other nodes, and the tools that work on them.
 
 - `nodes.py`: the node types.  Every notation is read into them.
-- `externals.py`, `source_code.py`: the Python functions and classes that a program names.
-- `schema.py`, `service.py`: the declarations of a program and of a service, by name.
+- `python_references.py`, `python_source_lookup.py`: the Python functions and classes that a program
+  names.
+- `declaration_lookup.py`, `service_structure.py`: the declarations of a program and of a service,
+  by name.
 - `json.py`, `text.py`: the IR as JSON, and as a program writes it.
 - `errors.py`, `limits.py`: errors for wrong input, and how large input may be.
 - `diagnostics.py`: warnings about a program that loads, but is probably wrong.
@@ -10,17 +12,18 @@
 Values:
 
 - `scalars.py`: Decimal, the times and UUID.
-- `order.py`: the order of all values.
+- `value_order.py`: the order of all values.
 - `sets.py`: sets in which `1`, `1.0` and `True` differ.
 
 Reading and changing rules:
 
-- `walk.py`, `transform.py`: visit and replace the parts of a rule.
+- `walk.py`, `expression_rewriting.py`: visit and replace the parts of a rule.
 - `variable_binding.py`: what a literal needs and binds, and an order in which a body can run.
-- `embedding.py`, `rename.py`: embed one program in another.
+- `embedding.py`, `collection_renaming.py`: embed one program in another.
 - `column_updates.py`, `early_termination.py`: rules that set columns, and rules that stop early.
-- `inserted_waits.py`, `sink_collections.py`: the collections that are added for windows and sinks.
-- `origins.py`: the texts that mark the rules of an inserted log, commit or deduplication.
+- `inserted_waits.py`, `pipe_collection_names.py`: the collections that are added for windows and
+  sinks.
+- `rule_origins.py`: the texts that mark the rules of an inserted log, commit or deduplication.
 
 Two versions of a program:
 
@@ -33,7 +36,7 @@ Two versions of a program:
 
 Utilities:
 
-- `frozen.py`: frozen dataclasses that are quick to define and to unpickle.
+- `frozen_dataclasses.py`: frozen dataclasses that are quick to define and to unpickle.
 - `memoization.py`: caches by the identity of a program or a rule.
 - `notebook_display.py`: lets a result show itself at the prompt and in a notebook.
 - `control_characters.py`: escapes control characters in a user's text.

@@ -8,7 +8,7 @@ from itertools import product
 from bloomish import ir
 from bloomish.ir.errors import Message
 from bloomish.ir.operation_signatures import Parameters
-from bloomish.ir.service import ANSWER, DUE, Written, part_name, source_services
+from bloomish.ir.service_structure import ANSWER, DUE, Written, part_name, source_services
 from bloomish.ir.text import type_text, value_text
 from bloomish.ir.type_compatibility import (
     Columns,

@@ -15,10 +15,10 @@ from dataclasses import replace
 from typing import Protocol, TypeVar
 
 from bloomish import ir
-from bloomish.ir import transform
+from bloomish.ir import expression_rewriting
+from bloomish.ir.collection_renaming import prefix_names as renamed
+from bloomish.ir.collection_renaming import rename_rule as renamed_rule
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.rename import prefix_names as renamed
-from bloomish.ir.rename import rename_rule as renamed_rule
 
 
 class _HasName(Protocol):
@@ -103,7 +103,7 @@ class _RuleSpecialiser:
 
     def _specialise_literal(self, part: ir.Literal) -> ir.Literal:
         if not isinstance(part, ir.Atom):
-            return transform.transform_literal(part, self._specialise_expression)
+            return expression_rewriting.transform_literal(part, self._specialise_expression)
         args = self._specialise_arguments(part.collection, part.args)
         return replace(part, args=tuple(arg for arg in args if not isinstance(arg, ir.Aggregate)))
 
@@ -113,7 +113,7 @@ class _RuleSpecialiser:
         for arg, column in zip(args, self.shapes[collection], strict=True):
             new = self.new.get(column)
             if new is None:
-                yield transform.transform_head_arg(arg, self._specialise_expression)
+                yield expression_rewriting.transform_head_arg(arg, self._specialise_expression)
             elif isinstance(arg, ir.Var):
                 yield from (ir.Var(new_column.name) for new_column in new)
             elif isinstance(arg, ir.Field):
@@ -138,7 +138,7 @@ class _RuleSpecialiser:
         if isinstance(item, ir.Var) and item.name in self.variables:
             yield from (ir.Var(column.name) for column in self.variables[item.name])
         else:
-            yield transform.transform_expr(item, self._specialise_expression)
+            yield expression_rewriting.transform_expr(item, self._specialise_expression)
 
 
 def rename_clashing_columns(

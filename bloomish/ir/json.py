@@ -22,9 +22,9 @@ from bloomish.ir import json_documents
 from bloomish.ir.early_termination import stopping_atom_index
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.memoization import once_per_program
-from bloomish.ir.order import order_key
 from bloomish.ir.scalars import from_tagged, to_tagged
 from bloomish.ir.sets import set_of
+from bloomish.ir.value_order import order_key
 
 FORMAT = 1
 

@@ -7,7 +7,7 @@ from hashlib import blake2b
 
 from bloomish import ir
 from bloomish.ir.json import to_json
-from bloomish.ir.service import ADD, SERVING, part_name
+from bloomish.ir.service_structure import ADD, SERVING, part_name
 from bloomish.ir.walk import atoms_of
 
 FINISHED = f"{SERVING}.finished_migration"

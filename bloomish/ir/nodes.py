@@ -14,7 +14,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Literal as OneOf
 
-from bloomish.ir.frozen import frozen
+from bloomish.ir.frozen_dataclasses import frozen
 
 # --------------------------------------------------------------- source text
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import Any
 
-DISPLAY = "bloomish.cli.notebook"
+DISPLAY = "bloomish.cli.notebook_display"
 
 
 def display_module() -> Any:

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from bloomish import ir
 from bloomish.ir.errors import Message
 from bloomish.ir.json import from_json, to_json
-from bloomish.ir.service import SERVING, Written, source_services
+from bloomish.ir.service_structure import SERVING, Written, source_services
 from bloomish.ir.type_compatibility import (
     converts_ints_differently,
     former_names,

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.ir.json import from_json, to_json
-from bloomish.ir.service import SERVING
+from bloomish.ir.service_structure import SERVING
 
 HIDDEN_SHAPES = f"{SERVING}.hidden_shape"
 """The table with the text of each part."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from bloomish.ir.order import Key, order_key
+from bloomish.ir.value_order import Key, order_key
 
 
 class _Mixed(frozenset[Any]):

@@ -13,8 +13,8 @@ from typing import assert_never
 from bloomish import ir
 from bloomish.ir.column_updates import body_without_lookup, updated_row_key
 from bloomish.ir.json_documents import DOCUMENT, JSON, TO_JSON, TO_JSON_OBJECT, decode
-from bloomish.ir.order import order_key, to_plain_value
 from bloomish.ir.scalars import scalar_type_of
+from bloomish.ir.value_order import order_key, to_plain_value
 
 _AGGREGATES = {"sum": "sum_", "min": "min_", "max": "max_"}
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from bloomish import ir
 from bloomish.ir.call_compatibility import answer_columns
 from bloomish.ir.operation_signatures import Parameters
-from bloomish.ir.service import Written, source_services
+from bloomish.ir.service_structure import Written, source_services
 from bloomish.ir.text import type_text, value_text
 from bloomish.ir.type_compatibility import former_names, is_widening
 

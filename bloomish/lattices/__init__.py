@@ -1,16 +1,25 @@
 """Lattices: values that only grow, and that merge to the same result in any order.
 
-- `expand_fully`: what the built-in lattices are made of
-- `operations`: how they merge
-- `values`: which values a type has
-- `growth`: which removed rows have only grown
-- `methods`: what rules can ask of a value, and whether the answer only grows
+- `builtin_lattice_types.py`: what the built-in lattices are made of
+- `merge_and_bottom.py`: how they merge
+- `values.py`: which values a type has
+- `row_growth_detection.py`: which removed rows have only grown
+- `lattice_methods.py`: what rules can ask of a value, and whether the answer only grows
+- `plain_value_methods.py`, `json_methods.py`: the methods of texts, numbers, times and JSON
+- `expression_monotonicity.py`: how an expression changes while its lattice values grow
+- `records_and_enums.py`: values that have names
 """
 
 from __future__ import annotations
 
-from bloomish.lattices.composed_types import expand_fully
-from bloomish.lattices.methods import METHODS, LatticeMethod, NoSuchMethod, method_of, methods_of
+from bloomish.lattices.builtin_lattice_types import expand_fully
+from bloomish.lattices.lattice_methods import (
+    METHODS,
+    LatticeMethod,
+    NoSuchMethod,
+    method_of,
+    methods_of,
+)
 
 __all__ = [
     "METHODS",

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from bloomish.ir.json_documents import decode, encode
-from bloomish.ir.order import order_key
 from bloomish.ir.scalars import scalar_type_of
+from bloomish.ir.value_order import order_key
 from bloomish.lattices.values import INT_MAX, INT_MIN
 
 

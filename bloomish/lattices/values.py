@@ -15,13 +15,13 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.json_documents import DOCUMENT, encode
-from bloomish.ir.order import order_key, to_plain_value
 from bloomish.ir.scalars import TABLE, Scalar, scalar_type_of
 from bloomish.ir.sets import set_of
 from bloomish.ir.text import type_text, value_text
-from bloomish.lattices.composed_types import ARITY, expand_named_lattice
-from bloomish.lattices.operations import LatticeOperations, primitive_operations
-from bloomish.lattices.records import wrap_with_record_conversion
+from bloomish.ir.value_order import order_key, to_plain_value
+from bloomish.lattices.builtin_lattice_types import ARITY, expand_named_lattice
+from bloomish.lattices.merge_and_bottom import LatticeOperations, primitive_operations
+from bloomish.lattices.records_and_enums import wrap_with_record_conversion
 
 INT_MIN, INT_MAX = -(1 << 63), (1 << 63) - 1
 MANY = 32

@@ -3,11 +3,11 @@
 What a user writes:
 
 - `program.py`, `cluster.py`: `Program`, `Service` and `Cluster`.
-- `declarations.py`, `collections.py`, `columns.py`, `lattices.py`: collections and their column
-  types.
-- `literals.py`, `terms.py`, `aggregates.py`: rules, their expressions and their aggregates.
+- `declarations.py`, `collections.py`, `column_types.py`, `lattices.py`: collections and their
+  column types.
+- `body_literals.py`, `terms.py`, `aggregates.py`: rules, their expressions and their aggregates.
 - `builtins.py`, `helper_functions.py`: `notin`, `each`, `size`, `greatest`, `one_of` and others.
-- `functions.py`: `@function`, a Python function that rules call.
+- `user_functions.py`: `@function`, a Python function that rules call.
 - `embedding.py`: `use`, which embeds another program.
 - `service.py`: `operation`, `query`, `timer` and the other declarations of a service.
 - `analysis_annotations.py`: `protocol`, `assume`, `converged` and `ghost`.
@@ -20,17 +20,19 @@ Notation that is rewritten into the core:
 - `field_access.py`, `tuple_patterns.py`: fields by name, and patterns that bind the items of a
   tuple.
 - `foreign_keys.py`: `reference`.
-- `or_zero.py`: a count or a sum that is 0 without matches.
+- `aggregate_defaults.py`: a count or a sum that is 0 without matches.
 
 From a class body to an `ir.Program`:
 
-- `scope.py`, `class_body_records.py`: the class body that Python executes, and what it has said.
+- `class_body_scope.py`, `class_body_records.py`: the class body that Python executes, and what it
+  has said.
 - `elaborate.py`: resolves inheritance and `use`.
 - `source_locations.py`: finds the line and text of a statement.
 - `syntax_errors.py`, `is_none_warnings.py`: messages for slips that Python itself accepts.
 - `lint.py`: collects and issues the warnings about a class. `class_source.py` reads its text.
-- `idle_statements.py`: warns of statements that add nothing to the program.
-- `import_time_calls.py`: warns of a clock or a random generator that runs while a rule is built.
+- `no_effect_statements.py`: warns of statements that add nothing to the program.
+- `import_time_clock_warnings.py`: warns of a clock or a random generator that runs while a rule is
+  built.
 
 And back:
 

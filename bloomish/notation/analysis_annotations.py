@@ -13,10 +13,10 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Literal
 
 from bloomish import ir
-from bloomish.checks.change_logs import OPERATION, SEQUENCE
+from bloomish.checks.change_log_declarations import OPERATION, SEQUENCE
 from bloomish.checks.watermark_declarations import is_time_type
 from bloomish.deprecated.notation import sealed_as_third
-from bloomish.notation import scope
+from bloomish.notation import class_body_scope
 from bloomish.notation.class_body_records import StatedAnnotation
 from bloomish.notation.collections import Collection
 from bloomish.notation.source_locations import fail, span_of_frame, user_frame
@@ -43,7 +43,7 @@ def protocol(
     promise to the collections under a `use` name.  `extensible` names collections to which the
     rules of any program may add rows, without breaking the promise.
     """
-    inside = scope.require_scope("`protocol`")
+    inside = class_body_scope.require_scope("`protocol`")
     regained, sealed = sealed_as_third(regained, sealed)
     guards = (by,) if isinstance(by, str) else tuple(by)
     if not guards or not all(isinstance(guard, str) and guard.strip() for guard in guards):
@@ -136,7 +136,7 @@ def assume(
     - `assume("changes", customer, key="id")`: this input is a change log of rows with this key.
       It has the columns `op=str` and `sequence=int`.  Changes of one time apply in that sequence.
     """
-    inside = scope.require_scope("`assume`")
+    inside = class_body_scope.require_scope("`assume`")
     if kind in (*OF_TABLES, *OF_MESSAGES):
         named = [
             collection,
@@ -270,7 +270,7 @@ def ghost(*collections: Any) -> None:
 
 
 def _record_assumption(kind: Literal["converged", "ghost"], collections: tuple[Any, ...]) -> None:
-    inside = scope.require_scope(f"`{kind}`")
+    inside = class_body_scope.require_scope(f"`{kind}`")
     if not collections:
         fail("PRO02", f"`{kind}()` names no collection", f"write `{kind}(link)`")
     span = span_of_frame(user_frame())

@@ -8,11 +8,11 @@ from typing import Any
 from bloomish import ir
 from bloomish.checks.caller_identity import CALLER
 from bloomish.ir.text import expr_text
-from bloomish.lattices.plain_methods import ENUMERATED
+from bloomish.lattices.plain_value_methods import ENUMERATED
+from bloomish.notation.body_literals import Atom, Body, as_body
 from bloomish.notation.class_body_records import Reference
 from bloomish.notation.collections import Collection
-from bloomish.notation.columns import column_type, is_record, lattice_classes
-from bloomish.notation.literals import Atom, Body, as_body
+from bloomish.notation.column_types import column_type, is_record, lattice_classes
 from bloomish.notation.source_locations import expression_span, fail, user_frame
 from bloomish.notation.terms import (
     NOTHING,

@@ -16,7 +16,7 @@ from bloomish import ir
 from bloomish.checks.recoverable_tables import regained_tables
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.walk import atoms_of, mentions
-from bloomish.notation import scope
+from bloomish.notation import class_body_scope
 from bloomish.notation.collections import Collection
 from bloomish.notation.declarations import invariant
 from bloomish.notation.elaborate import Compiled, class_scope, compiled
@@ -231,7 +231,7 @@ def compile_claims(
     return result
 
 
-def _class_scopes(program: type) -> list[scope.Scope]:
+def _class_scopes(program: type) -> list[class_body_scope.Scope]:
     return [
         class_scope(base) for base in reversed(program.__mro__) if "_bloomish_scope" in vars(base)
     ]

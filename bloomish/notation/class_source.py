@@ -8,7 +8,7 @@ from types import FrameType
 
 from bloomish import ir
 from bloomish.checks.impure_functions import Names
-from bloomish.notation.scope import Scope
+from bloomish.notation.class_body_scope import Scope
 from bloomish.notation.source_locations import (
     enclosing_bodies,
     source_lines_of_frame,

@@ -10,8 +10,8 @@ from typing import Any, NoReturn
 
 from bloomish import ir
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.externals import Externals
 from bloomish.ir.notebook_display import Displayed
+from bloomish.ir.python_references import Externals
 from bloomish.ir.text import role_text, type_text
 from bloomish.notation.claims import Claims, CompiledClaims, compile_claims
 from bloomish.notation.elaborate import compiled

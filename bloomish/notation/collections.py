@@ -13,23 +13,23 @@ from typing import TYPE_CHECKING, Any, NoReturn, Self, TypeVar
 from bloomish import ir
 from bloomish.deprecated.notation import with_keys
 from bloomish.ir.errors import pluralize
-from bloomish.ir.order import order_key
 from bloomish.ir.text import type_text
-from bloomish.notation import scope, syntax_errors
-from bloomish.notation.class_body_records import (
-    DeclaredCollection,
-    Reference,
-    StatedFacts,
-    StatedRule,
-    signature_text,
-)
-from bloomish.notation.literals import (
+from bloomish.ir.value_order import order_key
+from bloomish.notation import class_body_scope, syntax_errors
+from bloomish.notation.body_literals import (
     Atom,
     Body,
     Operand,
     RecordedRule,
     record_rule_by_column_names,
     rule_operator,
+)
+from bloomish.notation.class_body_records import (
+    DeclaredCollection,
+    Reference,
+    StatedFacts,
+    StatedRule,
+    signature_text,
 )
 from bloomish.notation.partial_heads import can_omit_columns_after, reject_column_count
 from bloomish.notation.source_locations import fail, span_of_frame, user_frame
@@ -49,7 +49,7 @@ class Collection(DeclaredCollection, Operand):
         data: ir.Collection,
         declared: Collection | None = None,
         path: tuple[str, ...] = (),
-        root: scope.Scope | None = None,
+        root: class_body_scope.Scope | None = None,
         lattices: frozenset[type[Any]] = frozenset(),
     ) -> None:
         self._data = data
@@ -184,7 +184,7 @@ class Collection(DeclaredCollection, Operand):
     if not TYPE_CHECKING:  # so that editors still mark attributes that do not exist
 
         def __getattr__(self, name: str) -> NoReturn:
-            if name.startswith("_") or scope.current_scope() is None:
+            if name.startswith("_") or class_body_scope.current_scope() is None:
                 raise AttributeError(f"{self.kind} {self.name!r} has no attribute {name!r}")
             if name in [column.name for column in self.columns]:
                 fail(
@@ -253,7 +253,7 @@ class Collection(DeclaredCollection, Operand):
 
     def _require_name(self) -> None:
         if self._declared._root is None:
-            scope.require_scope(f"a {self.kind}")
+            class_body_scope.require_scope(f"a {self.kind}")
             fail(
                 "DEC08",
                 f"this {self.kind} has no name yet",
@@ -291,7 +291,7 @@ class Collection(DeclaredCollection, Operand):
                         f"the fact {row!r} contains the variable `{cell!r}`",
                         "facts are constants; to use variables write a rule with a body",
                     )
-        inside = scope.require_scope("a fact")
+        inside = class_body_scope.require_scope("a fact")
         inside.statements.facts.append(
             StatedFacts(self, tuple(listed), at, span_of_frame(user_frame()))
         )
@@ -307,7 +307,7 @@ class Collection(DeclaredCollection, Operand):
                 f"`{self.name}` has {pluralize(mine, 'column')}, but `{source.name}` has {theirs}",
                 f"name the columns: `{self.name}(...) {op} {signature_text(source)}`",
             )
-        inside = scope.require_scope("a rule")
+        inside = class_body_scope.require_scope("a rule")
         span = span_of_frame(user_frame())
         args = tuple(ir.Var(column.name) for column in self.columns)
         body = ir.Atom(source.name, args, span=span)

@@ -6,7 +6,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.text import type_text
-from bloomish.notation import columns as columns_
+from bloomish.notation import column_types as columns_
 from bloomish.notation.collections import Collection
 from bloomish.notation.source_locations import fail, span_of_frame, trailing_comment, user_frame
 

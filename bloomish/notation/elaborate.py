@@ -16,10 +16,11 @@ from bloomish.checks.caller_identity import CALLER, CALLERS, READS_CALLER
 from bloomish.deprecated import stored_path
 from bloomish.ir.embedding import embedded_program, merge_programs
 from bloomish.ir.errors import ProgramError, pluralize
-from bloomish.ir.externals import Externals
+from bloomish.ir.python_references import Externals
 from bloomish.ir.walk import walk_expressions
-from bloomish.lattices.composed_types import expand_named_lattice
+from bloomish.lattices.builtin_lattice_types import expand_named_lattice
 from bloomish.lattices.values import Values, ValueTypeError
+from bloomish.notation.aggregate_defaults import expand_or_zero
 from bloomish.notation.builtins import LatticeReferences
 from bloomish.notation.class_body_records import (
     Reference,
@@ -27,16 +28,15 @@ from bloomish.notation.class_body_records import (
     StatedFacts,
     StatedRule,
 )
+from bloomish.notation.class_body_scope import Scope
 from bloomish.notation.collections import Collection
-from bloomish.notation.columns import lattice_classes
+from bloomish.notation.column_types import lattice_classes
 from bloomish.notation.embedding import Embedding
 from bloomish.notation.field_access import needs_type_resolution, resolve_field_names
-from bloomish.notation.functions import Function
-from bloomish.notation.or_zero import expand_or_zero
 from bloomish.notation.partial_heads import with_row_lookup
-from bloomish.notation.scope import Scope
 from bloomish.notation.terms import RecordReference
 from bloomish.notation.tuple_patterns import without_patterns
+from bloomish.notation.user_functions import Function
 
 Statement = TypeVar("Statement", ir.Rule, ir.Guard)
 

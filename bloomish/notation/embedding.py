@@ -8,8 +8,8 @@ from typing import Any, NoReturn, TypeVar, overload
 
 from bloomish import ir
 from bloomish.ir.embedding import rename_clashing_columns
-from bloomish.notation import columns as columns_
-from bloomish.notation import scope
+from bloomish.notation import class_body_scope
+from bloomish.notation import column_types as columns_
 from bloomish.notation.collections import Collection
 from bloomish.notation.source_locations import fail, span_of_frame, user_frame
 
@@ -42,7 +42,7 @@ class Embedding:
         self._name = ""
         self._contents: ir.Program | None = None
         self._outer: Embedding | None = None
-        self._root: scope.Scope | None = None
+        self._root: class_body_scope.Scope | None = None
         self._added: dict[str, Collection] = {}
 
     def _nested_in_outer(self, outer: Embedding) -> Embedding:
@@ -123,7 +123,7 @@ class Embedding:
         if name.startswith("_"):
             object.__setattr__(self, name, value)
             return
-        here = scope.current_scope()
+        here = class_body_scope.current_scope()
         if here is None or here is not self._root or self._outer is not None:
             fail(
                 "USE11",

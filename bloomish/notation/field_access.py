@@ -16,14 +16,14 @@ from bloomish.checks.expression_types import COMPARISONS, TypeMismatch
 from bloomish.checks.range_restriction import order_body
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_relations import ANY, STR, enum_choices, plain_type
-from bloomish.ir import transform
+from bloomish.ir import expression_rewriting
+from bloomish.ir.declaration_lookup import Schema
 from bloomish.ir.json_documents import DOCUMENT, JSON, has_json, is_document
 from bloomish.ir.scalars import BY_NAME
-from bloomish.ir.schema import Schema
 from bloomish.ir.text import expr_text, type_text
 from bloomish.ir.walk import walk_expressions
-from bloomish.lattices.plain_methods import ENUMERATED, JSON_BUILDERS, plain_methods
-from bloomish.notation.columns import column_type
+from bloomish.lattices.plain_value_methods import ENUMERATED, JSON_BUILDERS, plain_methods
+from bloomish.notation.column_types import column_type
 from bloomish.notation.json_type import (
     convert_json_comparison,
     convert_json_each,
@@ -81,7 +81,7 @@ def resolve_field_names(rule: ir.Rule, declarations: ir.Program, records: Record
 
     def change(expr: ir.Expr) -> ir.Expr | None:
         resolved = checker.resolve_expression(expr, types)
-        return None if resolved == expr else transform.transform_expr(resolved, change)
+        return None if resolved == expr else expression_rewriting.transform_expr(resolved, change)
 
     def arguments(collection: str, args: tuple[Any, ...]) -> tuple[Any, ...]:
         if collection not in checker.schema.collections:  # the answer of a query
@@ -99,13 +99,13 @@ def resolve_field_names(rule: ir.Rule, declarations: ir.Program, records: Record
             literal = replace(literal, args=arguments(literal.collection, literal.args))
         elif isinstance(literal, ir.Each) and checker.uses_json:
             literal = convert_json_each(literal, type_of)
-        return transform.transform_literal(literal, change)
+        return expression_rewriting.transform_literal(literal, change)
 
     try:
         head = arguments(rule.head, rule.args)
         return replace(
             rule,
-            args=tuple(transform.transform_head_arg(arg, change) for arg in head),
+            args=tuple(expression_rewriting.transform_head_arg(arg, change) for arg in head),
             body=tuple(map(resolved_literal, rule.body)),
         )
     except TypeMismatch as clash:

@@ -18,7 +18,7 @@ from bloomish.checks.cascading_deletes import Cascade
 from bloomish.checks.type_relations import plain_type
 from bloomish.ir.errors import pluralize
 from bloomish.ir.text import type_text
-from bloomish.lattices.composed_types import is_optional
+from bloomish.lattices.builtin_lattice_types import is_optional
 from bloomish.notation.class_body_records import StatedRule
 from bloomish.notation.collections import Collection
 from bloomish.notation.partial_heads import key_size

@@ -9,9 +9,9 @@ The rules in `programs/` import `bloomish` and this module, and nothing else of 
 """
 
 from bloomish.ir.limits import TOO_MANY_ROWS, TOO_SLOW
-from bloomish.ir.order import order_key
 from bloomish.ir.scalars import from_extension
 from bloomish.ir.sets import set_of
+from bloomish.ir.value_order import order_key
 from bloomish.notation.collections import Collection, named
 
 __all__ = [

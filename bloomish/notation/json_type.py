@@ -13,8 +13,12 @@ from bloomish.checks.type_relations import NUMBERS, TEXTS, plain_type
 from bloomish.ir.json_documents import DOCUMENT, JSON, TO_JSON, TO_JSON_OBJECT, encode, has_json
 from bloomish.ir.text import expr_text, type_text
 from bloomish.lattices import json_methods
-from bloomish.lattices.composed_types import expand_named_lattice, is_optional, list_item_type
-from bloomish.lattices.plain_methods import ENUMERATED
+from bloomish.lattices.builtin_lattice_types import (
+    expand_named_lattice,
+    is_optional,
+    list_item_type,
+)
+from bloomish.lattices.plain_value_methods import ENUMERATED
 from bloomish.notation.terms import Expression, Term, require_value
 
 TypeOf = Callable[[ir.Expr], ir.Type]

@@ -29,8 +29,8 @@ from bloomish import ir
 from bloomish.deprecated import former_keywords
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.text import type_text
-from bloomish.lattices.composed_types import ARITY
-from bloomish.notation.columns import column_type
+from bloomish.lattices.builtin_lattice_types import ARITY
+from bloomish.notation.column_types import column_type
 from bloomish.notation.source_locations import definition_span, fail
 
 F = TypeVar("F", bound=Callable[..., Any])

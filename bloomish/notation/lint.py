@@ -13,25 +13,25 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.checks.conflicting_inserts import conflicting_insert_warnings
-from bloomish.checks.crossed_columns import crossed_column_warnings
-from bloomish.checks.dicts_in_any import dicts_in_any
+from bloomish.checks.dicts_in_any_columns import dicts_in_any
 from bloomish.checks.duplicate_list_items import merged_list_item_warnings
 from bloomish.checks.duplicate_rules import duplicate_rule_warnings
 from bloomish.checks.faulty_updates import reset_column_warnings, unbound_key_warnings
-from bloomish.checks.lost_duplicates import lost_duplicate_warnings
-from bloomish.checks.missing_conditions import unconditional_refusal_warnings
-from bloomish.checks.unknown_codes import unknown_code_warnings
-from bloomish.checks.unread_calls import unread_call_warnings
+from bloomish.checks.sums_over_merged_rows import lost_duplicate_warnings
+from bloomish.checks.swapped_columns import crossed_column_warnings
+from bloomish.checks.unbound_call_parameters import unread_call_warnings
+from bloomish.checks.unconditional_refusals import unconditional_refusal_warnings
+from bloomish.checks.unknown_warning_codes import unknown_code_warnings
 from bloomish.checks.unused_declarations import unused_in_service, unused_input_warnings
 from bloomish.ir.diagnostics import Diagnostic, emit_warnings, filter_ignored_warnings
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.notation.class_body_records import DeclaredCollection
 from bloomish.notation.class_source import ClassSource
 from bloomish.notation.elaborate import class_scope, compiled
 from bloomish.notation.embedding import Embedding
-from bloomish.notation.idle_statements import method_warnings, stray_condition_warnings
-from bloomish.notation.import_time_calls import import_time_calls
+from bloomish.notation.import_time_clock_warnings import import_time_calls
 from bloomish.notation.is_none_warnings import identity_test_warnings
+from bloomish.notation.no_effect_statements import method_warnings, stray_condition_warnings
 from bloomish.notation.source_locations import statement_of_frame
 
 OURS = "bloomish."

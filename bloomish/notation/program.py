@@ -15,19 +15,19 @@ from types import FrameType, FunctionType
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from bloomish import ir
-from bloomish.checks.passes import check
+from bloomish.checks.check_passes import check
 from bloomish.checks.type_narrowing import check_narrowing
 from bloomish.deprecated.notation import moved_collection
 from bloomish.deprecated.programs import repaired
 from bloomish.ir.errors import BloomishError, ProgramError
 from bloomish.lattices.values import Values
+from bloomish.notation.body_literals import Body, RecordedRule
+from bloomish.notation.class_body_scope import Scope, current_scope
 from bloomish.notation.collections import Collection
 from bloomish.notation.elaborate import Compiled, compiled, elaborate, inherited_names
 from bloomish.notation.embedding import Embedding, declared_names
 from bloomish.notation.foreign_keys import ForeignKey
 from bloomish.notation.lint import lint_rules, lint_source
-from bloomish.notation.literals import Body, RecordedRule
-from bloomish.notation.scope import Scope, current_scope
 from bloomish.notation.service import CompoundCollection, with_service
 from bloomish.notation.source_locations import (
     fail,

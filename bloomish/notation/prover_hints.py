@@ -15,14 +15,14 @@ from typing import Any, NamedTuple, Self
 from bloomish import ir
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.text import type_text
-from bloomish.lattices.composed_types import has_any
-from bloomish.notation import scope
+from bloomish.lattices.builtin_lattice_types import has_any
+from bloomish.notation import class_body_scope
 from bloomish.notation.collections import Collection
-from bloomish.notation.columns import column_type
+from bloomish.notation.column_types import column_type
 from bloomish.notation.declarations import invariant
-from bloomish.notation.functions import Function
 from bloomish.notation.program import Program
 from bloomish.notation.source_locations import fail, span_of_frame, trailing_comment, user_frame
+from bloomish.notation.user_functions import Function
 
 Examples = Callable[[Random], Sequence[Any]]
 """Returns random arguments for one call of a function."""
@@ -34,9 +34,9 @@ class Claims(Program):
     _bloomish_claims = True
 
 
-def require_claims_scope(what: str) -> scope.Scope:
+def require_claims_scope(what: str) -> class_body_scope.Scope:
     """Return the class body that is running, which must be one of claims."""
-    body = scope.require_scope(what)
+    body = class_body_scope.require_scope(what)
     if not any(issubclass(base, Claims) for base in body.bases):
         fail(
             "CLA01",
@@ -206,7 +206,7 @@ class ProofHints:
 
 
 def collect_proof_hints(
-    bodies: Sequence[scope.Scope], roles: Mapping[str, Sequence[scope.Scope]]
+    bodies: Sequence[class_body_scope.Scope], roles: Mapping[str, Sequence[class_body_scope.Scope]]
 ) -> ProofHints:
     """Return the guidance in the class bodies of claims, given the class bodies of each role."""
     declared = [declaration for body in bodies for declaration in body.statements.declared]

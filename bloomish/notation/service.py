@@ -19,10 +19,10 @@ from bloomish.checks.caller_identity import (
     with_caller_parameters,
 )
 from bloomish.checks.cascading_deletes import with_cascades
-from bloomish.checks.migrations import without_migrations
-from bloomish.checks.service import checked_service
+from bloomish.checks.migration_validation import without_migrations
+from bloomish.checks.service_validation import checked_service
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.service import (
+from bloomish.ir.service_structure import (
     ADD,
     ANSWER,
     DUE,
@@ -35,13 +35,13 @@ from bloomish.ir.service import (
     is_timer_or_task,
     part_name,
 )
-from bloomish.notation import columns as columns_
-from bloomish.notation import scope
+from bloomish.notation import class_body_scope
+from bloomish.notation import column_types as columns_
 from bloomish.notation.collections import Collection
 from bloomish.notation.elaborate import Compiled, class_scope, compiled
 from bloomish.notation.embedding import Embedding
 from bloomish.notation.foreign_keys import ForeignKey
-from bloomish.notation.refusal_statuses import Refusals
+from bloomish.notation.refusal_http_statuses import Refusals
 from bloomish.notation.source_locations import fail, span_of_frame, trailing_comment, user_frame
 
 RESERVED = ("late", "ordered", "idempotency_key", "session", "latest", "timeout", "request")
@@ -84,7 +84,7 @@ class CompoundCollection(Collection):
         data = ir.Collection("", kind, columns, span=self._data.span)
         self._parts[name] = Refusals(data) if name == REFUSE else Collection(data)
 
-    def _name_parts(self, root: scope.Scope) -> list[Collection]:
+    def _name_parts(self, root: class_body_scope.Scope) -> list[Collection]:
         """Name the parts, now that the class body has assigned this collection."""
         named = []
         for name, collection in self._parts.items():
@@ -374,7 +374,7 @@ def migration(*args: Any, **tables: Any) -> Migration:
 
 def retire_migrations(*names: str) -> None:
     """Say that these migrations have converted all rows, and are no longer declared."""
-    inside = scope.require_scope("`retire_migrations`")
+    inside = class_body_scope.require_scope("`retire_migrations`")
     if not names or not all(isinstance(name, str) and name.isidentifier() for name in names):
         fail(
             "SRV30",
@@ -394,7 +394,7 @@ def _retired_migrations(cls: type[Any]) -> dict[str, ir.Span]:
 
 def remember(*, hours: float = 24, ids: int = 10_000_000) -> None:
     """Say how long a service remembers the idempotency keys that callers give, and how many."""
-    inside = scope.require_scope("`remember`")
+    inside = class_body_scope.require_scope("`remember`")
     if type(hours) not in (int, float) or type(ids) is not int or not 0 < hours < 1e6 or ids < 1:
         fail(
             "SRV06",
@@ -406,7 +406,7 @@ def remember(*, hours: float = 24, ids: int = 10_000_000) -> None:
 
 def erase_within(*, hours: float) -> None:
     """Say how soon the bytes of a deleted row leave the disks, if later than in ten minutes."""
-    inside = scope.require_scope("`erase_within`")
+    inside = class_body_scope.require_scope("`erase_within`")
     if type(hours) not in (int, float) or not 1 / 6 <= hours < 1e6:
         fail(
             "SRV06",
@@ -418,7 +418,7 @@ def erase_within(*, hours: float) -> None:
 
 def time_limit(*, seconds: float) -> None:
     """Say for how long the rules of one call may run.  A call that takes longer fails."""
-    inside = scope.require_scope("`time_limit`")
+    inside = class_body_scope.require_scope("`time_limit`")
     if type(seconds) not in (int, float) or not 0.1 <= seconds <= 3600:
         fail(
             "SRV06",
@@ -430,7 +430,7 @@ def time_limit(*, seconds: float) -> None:
 
 def change_feed(*tables: Collection, hours: float = 24) -> None:
     """Let clients follow the changes of these tables, which the service keeps for some hours."""
-    inside = scope.require_scope("`change_feed`")
+    inside = class_body_scope.require_scope("`change_feed`")
     are_tables = all(isinstance(table, Collection) and table.kind == "table" for table in tables)
     if not (tables and are_tables and type(hours) in (int, float) and 0 < hours < 1e6):
         fail(
@@ -452,7 +452,7 @@ def partition(*, by: str, groups: int) -> None:
     An upgrade can change neither the column nor the number of groups. A restore can change the
     number.
     """
-    inside = scope.require_scope("`partition`")
+    inside = class_body_scope.require_scope("`partition`")
     if not isinstance(by, str) or type(groups) is not int or not 1 <= groups <= MOST_GROUPS:
         fail(
             "SRV07",

@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from bloomish import ir
 from bloomish.ir.errors import Message
-from bloomish.ir.order import to_plain_value
 from bloomish.ir.scalars import scalar_type_of
 from bloomish.ir.sets import set_of
 from bloomish.ir.text import expr_text
-from bloomish.notation import scope, syntax_errors
+from bloomish.ir.value_order import to_plain_value
+from bloomish.notation import class_body_scope, syntax_errors
+from bloomish.notation.body_literals import Body, Operand, as_body
 from bloomish.notation.class_body_records import Reference
-from bloomish.notation.columns import is_record
-from bloomish.notation.literals import Body, Operand, as_body
+from bloomish.notation.column_types import is_record
 from bloomish.notation.source_locations import expression_span, fail, user_frame
 
 INT_MIN, INT_MAX = -(1 << 63), (1 << 63) - 1
@@ -96,7 +96,7 @@ class Term(Operand, _AnyValue):
 
     def _text(self, converter: str) -> str:
         # In a rule this would silently make a constant of the variable's name.
-        if scope.current_scope() is not None:
+        if class_body_scope.current_scope() is not None:
             fail(
                 "PYT09",
                 f"{converter} cannot convert `{self!r}`: its value is known only when the rule "
@@ -206,7 +206,7 @@ class Term(Operand, _AnyValue):
         syntax_errors.reject_truth_test(repr(self))
 
     def __iter__(self) -> Iterator[Any]:
-        if type(self) is Var and scope.current_scope() is None:
+        if type(self) is Var and class_body_scope.current_scope() is None:
             return iter((self,))  # `(x,) = variables("x")`
         syntax_errors.reject_python_join()
         fail(
@@ -233,7 +233,7 @@ class Term(Operand, _AnyValue):
     def __call__(self, *args: Any, **kwargs: Any) -> NoReturn:
         if isinstance(self._expr, ir.Here):
             fail("FUN02", "`here` is a value, not a function", "write `here` without parentheses")
-        inside = scope.current_scope()
+        inside = class_body_scope.current_scope()
         owner = inside.inherited.get(repr(self)) if inside is not None else None
         if owner is not None:
             fail(

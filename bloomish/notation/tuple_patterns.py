@@ -15,12 +15,12 @@ from itertools import count
 
 from bloomish import ir
 from bloomish.checks.type_relations import meet_types
-from bloomish.ir import transform
+from bloomish.ir import expression_rewriting
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.text import expr_text, type_text
 from bloomish.ir.variable_binding import UnboundVariables, evaluation_order, is_positive
 from bloomish.ir.walk import variables_of, walk_expressions
-from bloomish.notation.columns import column_type
+from bloomish.notation.column_types import column_type
 
 Records = dict[ir.Expr, type]
 """The tuples of a rule that are written as records, and their NamedTuple classes."""
@@ -50,15 +50,15 @@ def without_patterns(
             return whole if expr == pattern else None
 
         records |= {
-            transform.transform_expr(expr, change): cls
+            expression_rewriting.transform_expr(expr, change): cls
             for expr, cls in records.items()
             if expr != pattern
         }
         rule = replace(
             rule,
-            args=tuple(transform.transform_head_arg(arg, change) for arg in rule.args),
+            args=tuple(expression_rewriting.transform_head_arg(arg, change) for arg in rule.args),
             body=(
-                *(transform.transform_literal(literal, change) for literal in rule.body),
+                *(expression_rewriting.transform_literal(literal, change) for literal in rule.body),
                 *_item_conditions(pattern, type_, whole, rule.span, records),
             ),
         )
@@ -80,7 +80,9 @@ def _name_wildcards(literal: ir.Literal, fresh: Iterator[ir.Var], records: Recor
     def change(expr: ir.Expr) -> ir.Expr | None:
         if isinstance(expr, ir.TupleExpr):
             items = (next(fresh) if item == ir.Wild() else item for item in expr.items)
-            named = ir.TupleExpr(tuple(transform.transform_expr(item, change) for item in items))
+            named = ir.TupleExpr(
+                tuple(expression_rewriting.transform_expr(item, change) for item in items)
+            )
             if expr in records:
                 records[named] = records[expr]
             return named
@@ -88,7 +90,7 @@ def _name_wildcards(literal: ir.Literal, fresh: Iterator[ir.Var], records: Recor
 
     binds = is_positive(literal) or isinstance(literal, ir.Each)
     binds |= any(expr in records for expr in _matched_expressions(literal))
-    return transform.transform_literal(literal, change) if binds else literal
+    return expression_rewriting.transform_literal(literal, change) if binds else literal
 
 
 def _matched_expressions(literal: ir.Literal) -> tuple[ir.Expr, ...]:

@@ -16,11 +16,11 @@ from typing import Any
 from bloomish import ir
 from bloomish.checks.type_relations import STR, plain_type
 from bloomish.ir.text import type_text
-from bloomish.lattices.composed_types import leaf_types, takes_none
+from bloomish.lattices.builtin_lattice_types import leaf_types, takes_none
 from bloomish.notation.class_body_records import StatedRule
+from bloomish.notation.class_body_scope import require_scope
 from bloomish.notation.collections import Collection
 from bloomish.notation.partial_heads import key_size
-from bloomish.notation.scope import require_scope
 from bloomish.notation.source_locations import fail, span_of_frame, trailing_comment, user_frame
 
 _EXAMPLE = 'write `email_taken = unique(users, "email")`'

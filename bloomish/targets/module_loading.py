@@ -18,7 +18,7 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError, ProgramError
 from bloomish.ir.limits import EXPRESSION
 from bloomish.readers.text_decoding import read_text
-from bloomish.targets.error_recovery import collect_further_errors
+from bloomish.targets.multiple_error_reporting import collect_further_errors
 
 _RELATIVE = re.compile(r"^\s*from\s+\.", re.MULTILINE)
 

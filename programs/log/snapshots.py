@@ -5,8 +5,8 @@
   block.
 - Sets in rows are marked for the transfer, so that a set in an `Any` column arrives as a set.
 - These rules derive and sort all rows at once. A real node only copies its tables, and derives a
-  block when it is asked for: see `runtime/node/replica/snapshots.py`. Two such *copies* of the
-  same state may differ in their order, so a taker never mixes them.
+  block when it is asked for: see `runtime/node/replica/snapshot_sender.py`. Two such *copies* of
+  the same state may differ in their order, so a taker never mixes them.
 - While it takes a snapshot, a replica tells the others from which slot on it will need the log.
   They keep the log from there on.
 - If the giver is silent for too long, the taker begins again with another one.

@@ -24,14 +24,14 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from bloomish import Program, ProgramError, Service, ir, protocol, roster, use
-from bloomish.checks.service import operations_by_call_collection
-from bloomish.ir import transform
-from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, part_name
+from bloomish.checks.service_validation import operations_by_call_collection
+from bloomish.ir import expression_rewriting
+from bloomish.ir.service_structure import ANSWER, DUE, ID, REFUSE, part_name
 from bloomish.ir.walk import atoms_of, mentions
-from bloomish.notation import scope
+from bloomish.notation import class_body_scope
 from bloomish.notation.collections import Collection
 from bloomish.notation.elaborate import elaborate
-from bloomish.notation.literals import Atom
+from bloomish.notation.body_literals import Atom
 from bloomish.notation.class_body_records import StatedFacts, StatedRule
 from bloomish.notation.service import Operation, service_of
 from bloomish.programs.state.barrier import Barrier
@@ -53,7 +53,7 @@ class replicate:
     """
 
     def __init__(self, service: type[Service], mark: Atom | None = None) -> None:
-        self._inside, self._mark = scope.require_scope("`replicate`"), None
+        self._inside, self._mark = class_body_scope.require_scope("`replicate`"), None
         if mark is not None:
             mark._mark_used()
             self._mark = mark._literal()
@@ -266,9 +266,9 @@ class replicate:
         self._inside.statements.rules.append(
             StatedRule(
                 self._heads[head] if isinstance(head, str) else head,
-                tuple(transform.transform_head_arg(arg, stamped) for arg in args),
+                tuple(expression_rewriting.transform_head_arg(arg, stamped) for arg in args),
                 op,
-                tuple(transform.transform_literal(one, stamped) for one in body),
+                tuple(expression_rewriting.transform_literal(one, stamped) for one in body),
                 frozenset(),
                 source.span,
             )

@@ -20,16 +20,16 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast, overload
 
 from bloomish.deprecated import former_keywords, former_name
-from bloomish.ir.service import PENDING_CALLS, REPLY, SERVING
-from bloomish.ir.sink_collections import ASIDE
-from bloomish.runtime.client.answer import Answer, answer_from_row
+from bloomish.ir.pipe_collection_names import ASIDE
+from bloomish.ir.service_structure import PENDING_CALLS, REPLY, SERVING
+from bloomish.runtime.client.answer_row import Answer, answer_from_row
 from bloomish.runtime.client.collection_info import (
     UNKNOWN,
     CollectionInfo,
     collections_from_welcome,
     omitted_values,
 )
-from bloomish.runtime.client.context_manager import Opening
+from bloomish.runtime.client.connect_context_manager import Opening
 from bloomish.runtime.client.errors import (
     LeaseLost,
     NodeUnavailable,
@@ -37,21 +37,21 @@ from bloomish.runtime.client.errors import (
     RequestFailed,
     RowsRejected,
 )
-from bloomish.runtime.client.requests import USUAL, Request, unsendable_error
+from bloomish.runtime.client.output_watch import Change, Item, Watch
+from bloomish.runtime.client.request_lifecycle import USUAL, Request, unsendable_error
 from bloomish.runtime.client.session import Dial, Session
 from bloomish.runtime.client.state.shared_state import SharedState
-from bloomish.runtime.client.watch import Change, Item, Watch
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, RejectedRow, Row, is_same_rejection
 from bloomish.runtime.evaluate.evaluators import is_engine_built
-from bloomish.runtime.evaluate.selection import LIMIT, Comparison, Selection, sort_rows
+from bloomish.runtime.evaluate.row_selection import LIMIT, Comparison, Selection, sort_rows
 from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.network.framing import pack
 from bloomish.runtime.network.node_status import Status, TrafficStatus
 
 if TYPE_CHECKING:
     from bloomish.runtime.client.service.acting_as_user import Acting
-    from bloomish.runtime.client.service.answers import FeedSnapshot, RowChange
-    from bloomish.runtime.client.service.caller import ServiceCaller
+    from bloomish.runtime.client.service.call_results import FeedSnapshot, RowChange
+    from bloomish.runtime.client.service.service_caller import ServiceCaller
     from bloomish.runtime.network.node_directory import Directory
     from bloomish.runtime.network.tls import Credentials
 
@@ -90,7 +90,7 @@ class RemoteNode(SharedState):
     @cached_property
     def calls(self) -> ServiceCaller:
         """The calls of this connection, if the node runs a service."""
-        from bloomish.runtime.client.service.caller import (
+        from bloomish.runtime.client.service.service_caller import (
             ServiceCaller,  # most clients never need it
         )
 
@@ -511,7 +511,7 @@ class RemoteNode(SharedState):
         return dict(await self._session.request("checksums"))
 
     async def _pause_logs(self, goal: Sequence[int] | None = None) -> list[int]:
-        """Pause the node's logs for a checksum: see `runtime/node/replica/checksums.py`."""
+        """Pause the node's logs for a checksum: see `node/replica/divergence_checksums.py`."""
         return [*await self._session.request("pause_logs", goal)]
 
     async def why_unreachable(self, other: str) -> str:

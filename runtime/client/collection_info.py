@@ -14,11 +14,11 @@ from typing import Any, cast
 from bloomish import ir
 from bloomish.ir.json import decode_value
 from bloomish.ir.json_documents import has_json
-from bloomish.ir.service import ANSWER, SERVING
-from bloomish.lattices.composed_types import expand_fully, is_optional
-from bloomish.lattices.records import class_converter, named_tuple_of
+from bloomish.ir.service_structure import ANSWER, SERVING
+from bloomish.lattices.builtin_lattice_types import expand_fully, is_optional
+from bloomish.lattices.records_and_enums import class_converter, named_tuple_of
 from bloomish.lattices.values import Conform, Values
-from bloomish.runtime.client.json_arguments import with_encoded_json
+from bloomish.runtime.client.json_argument_conversion import with_encoded_json
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.framing import REQUEST
 

@@ -9,7 +9,7 @@ from itertools import count, takewhile
 from pathlib import Path
 
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.service import GROUPS
+from bloomish.ir.service_structure import GROUPS
 from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.client.parallel_dialing import best_connection

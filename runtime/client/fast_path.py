@@ -15,10 +15,15 @@ from functools import partial
 from typing import Any, NamedTuple, Self
 
 from bloomish import _engine
-from bloomish.runtime.client.answer import Answer, answer_from_row
+from bloomish.runtime.client.answer_row import Answer, answer_from_row
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.future_wakeup import Waiter, wake_waiters, wake_waiters_soon
-from bloomish.runtime.client.requests import BATCH, BATCH_OF_READS, QUESTION_MAXIMUM, Request
+from bloomish.runtime.client.request_lifecycle import (
+    BATCH,
+    BATCH_OF_READS,
+    QUESTION_MAXIMUM,
+    Request,
+)
 from bloomish.runtime.network.framing import pack, unpack_value
 
 Released = tuple[Request, Callable[[], Awaitable[Any]]]

@@ -13,13 +13,13 @@ from unicodedata import normalize
 
 from bloomish import ir
 from bloomish.ir.scalars import BY_NAME, defining_module
-from bloomish.ir.service import ANSWER, Written, part_name
+from bloomish.ir.service_structure import ANSWER, Written, part_name
 from bloomish.ir.text import plain_type_text, value_text
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of
-from bloomish.lattices.composed_types import expand_fully, is_optional
+from bloomish.lattices.builtin_lattice_types import expand_fully, is_optional
+from bloomish.runtime.client.codegen_name_clashes import alias_shadowed_types
 from bloomish.runtime.client.service.call_encoding import unshadowed_option_name
-from bloomish.runtime.client.shadowed_names import alias_shadowed_types
 from bloomish.runtime.network.framing import REQUEST
 
 PLAIN = {"Address": "str", "Any": "Any", "Json": "Any"}

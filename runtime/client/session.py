@@ -28,12 +28,13 @@ from secrets import token_hex
 from typing import TYPE_CHECKING, Any
 from weakref import WeakSet
 
-from bloomish.ir.service import REPLY
+from bloomish.ir.service_structure import REPLY
 from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.client.errors import NodeUnavailable, QueryTooBig, RequestFailed
 from bloomish.runtime.client.future_wakeup import set_results
 from bloomish.runtime.client.keepalive import monitor_connection
-from bloomish.runtime.client.requests import (
+from bloomish.runtime.client.output_watch import ToItems, Watch
+from bloomish.runtime.client.request_lifecycle import (
     BATCH,
     BATCH_OF_READS,
     USUAL,
@@ -43,7 +44,6 @@ from bloomish.runtime.client.requests import (
     pack_request,
     unavailable_error,
 )
-from bloomish.runtime.client.watch import ToItems, Watch
 from bloomish.runtime.evaluate.evaluator import MIB, Row
 from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.network.framing import EFFECTS, TOO_BIG

@@ -16,8 +16,8 @@ from zlib import crc32
 
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
-from bloomish.runtime.store.disk_files import create_private_file
 from bloomish.runtime.store.online_copy import CopyWriter, count_pieces
+from bloomish.runtime.store.private_files import create_private_file
 
 WINDOW = 16
 """How many pieces are on their way at a time."""

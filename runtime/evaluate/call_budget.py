@@ -16,7 +16,13 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir.service import BUDGET, FIRST_RANKS, METERED, SERVING, is_aggregate_match_collection
+from bloomish.ir.service_structure import (
+    BUDGET,
+    FIRST_RANKS,
+    METERED,
+    SERVING,
+    is_aggregate_match_collection,
+)
 from bloomish.runtime.evaluate.plan.top_k import rank_column, top_k_limits
 
 

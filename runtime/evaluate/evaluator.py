@@ -17,10 +17,10 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Protocol
 
 from bloomish.ir import Program, Span
-from bloomish.ir.service import SCANNING
+from bloomish.ir.service_structure import SCANNING
 from bloomish.ir.text import row_text
 from bloomish.runtime.evaluate.call_timeouts import CallWatchdog
-from bloomish.runtime.evaluate.selection import Selection
+from bloomish.runtime.evaluate.row_selection import Selection
 
 Row = tuple[object, ...]
 Arrival = tuple[str, Row]
@@ -141,7 +141,7 @@ class TickFailed(Exception):
 class SkippedMatchFailures:
     """The last failure of the search for due rows, for each timer and task.
 
-    See `lenient_rules.py`.
+    See `error_tolerant_rules.py`.
     """
 
     def __init__(self) -> None:

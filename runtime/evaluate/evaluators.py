@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Literal
 
 from bloomish.ir import Program
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.externals import Externals
+from bloomish.ir.python_references import Externals
 from bloomish.runtime.evaluate.evaluator import Evaluator
 
 if TYPE_CHECKING:

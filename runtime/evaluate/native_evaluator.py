@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from functools import partial
 
 from bloomish import _engine, ir
-from bloomish.ir.externals import Externals
+from bloomish.ir.python_references import Externals
 from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.call_timeouts import CallWatchdog
 from bloomish.runtime.evaluate.evaluator import (
@@ -27,7 +27,7 @@ from bloomish.runtime.evaluate.evaluator import (
     TickFailed,
     split_table_rows,
 )
-from bloomish.runtime.evaluate.native_selections import NativeSelections
+from bloomish.runtime.evaluate.native_row_selection import NativeSelections
 from bloomish.runtime.evaluate.plan.join_splitting import PART_OF
 from bloomish.runtime.evaluate.plan.maintained_totals import TOTALS_OF
 from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
@@ -35,7 +35,7 @@ from bloomish.runtime.evaluate.plan.plan_types import Plan
 from bloomish.runtime.evaluate.plan.planner import ARRIVING
 from bloomish.runtime.evaluate.reference.expressions import keyed_hash
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
-from bloomish.runtime.evaluate.selection import WORK, Selection
+from bloomish.runtime.evaluate.row_selection import WORK, Selection
 
 
 class EngineCallbacks:

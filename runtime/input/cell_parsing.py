@@ -18,7 +18,7 @@ from bloomish.ir.errors import Message
 from bloomish.ir.json_documents import DOCUMENT, encode
 from bloomish.ir.scalars import BY_NAME, from_tagged
 from bloomish.ir.sets import set_of
-from bloomish.lattices.composed_types import is_optional
+from bloomish.lattices.builtin_lattice_types import is_optional
 from bloomish.lattices.values import DEPTH, truncated_repr
 from bloomish.runtime.input.json_values import FLOAT, INFINITIES, SET, json_shape
 from bloomish.runtime.input.time_parsing import TimeParser

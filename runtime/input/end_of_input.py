@@ -17,7 +17,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.checks.watermark_declarations import DeclaredWatermark, declared_watermarks
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.evaluate.evaluator import Row
 
 FILLING: dict[str, object] = {"bool": True, "int": 0, "float": 0.0, "str": ""}

@@ -13,7 +13,7 @@ from functools import lru_cache
 from typing import Any
 
 from bloomish import ir
-from bloomish.lattices.records import default_values
+from bloomish.lattices.records_and_enums import default_values
 from bloomish.lattices.values import Values
 from bloomish.runtime.input.cell_parsing import may_be_empty
 from bloomish.runtime.input.csv_layout import ABSENT, ColumnNames, format_names

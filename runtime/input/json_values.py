@@ -10,9 +10,9 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.json_documents import DOCUMENT, JSON, decode, is_document
-from bloomish.ir.order import order_key, to_plain_value
 from bloomish.ir.scalars import BY_NAME, scalar_type_of, to_tagged
-from bloomish.lattices.composed_types import ARITY, expand_named_lattice, is_optional
+from bloomish.ir.value_order import order_key, to_plain_value
+from bloomish.lattices.builtin_lattice_types import ARITY, expand_named_lattice, is_optional
 from bloomish.lattices.values import INT_MAX, INT_MIN
 
 _ANY = ir.Plain("Any")

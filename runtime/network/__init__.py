@@ -2,8 +2,8 @@
 
 - `transport.py`: all connections of one node.
 - `connection_context.py`: the limits, counters and callbacks that these connections share.
-- `inbound.py`: accepts connections, and checks everything that arrives.
-- `outbound.py`: the queue of frames to one peer, with retransmission.
+- `inbound_connections.py`: accepts connections, and checks everything that arrives.
+- `outbound_connection.py`: the queue of frames to one peer, with retransmission.
 - `framing.py`: splits a stream of bytes into messages, and packs messages.
 - `reachability.py`: tells a machine that is cut off from one that is busy.
 - `fork_safety.py`: keeps the sockets of a node out of forked children.
@@ -15,7 +15,7 @@
 - `native_tls.py`: lets the engine encrypt connections.
 - `certificate_chains.py`: the checks of a certificate chain that the engine's TLS library omits.
 - `tls_records.py`: encrypts for a connection of asyncio while the native loop has its socket.
-- `counters.py`: the counters and the throttled warnings of a node.
+- `network_counters.py`: the counters and the throttled warnings of a node.
 - `node_status.py`: the types of the status that a node reports.
 
 Nodes open a connection with HELLO and WELCOME, as clients do (docs/reference/wire.md).  Two

@@ -16,8 +16,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from bloomish.files import NewFile, make_folder, replace_files
 from bloomish.ir.errors import BloomishError
+from bloomish.output_files import NewFile, make_folder, replace_files
 
 AUTHORITY = "ca"
 YEARS = 10

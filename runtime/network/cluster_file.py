@@ -26,9 +26,9 @@ from dataclasses import dataclass, field, fields
 from pathlib import Path
 from typing import Any
 
-from bloomish.deprecated.files import directory_as_cluster_file
-from bloomish.files import replace_file
+from bloomish.deprecated.cluster_file_formats import directory_as_cluster_file
 from bloomish.ir.errors import BloomishError
+from bloomish.output_files import replace_file
 from bloomish.readers.text_decoding import BadText, read_text
 from bloomish.runtime.network.connection_context import ConnectionLimits
 from bloomish.runtime.network.node_directory import (
@@ -37,7 +37,7 @@ from bloomish.runtime.network.node_directory import (
     host_port_text,
     parse_host_port,
 )
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 
 log = logging.getLogger("bloomish.cluster")
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Protocol
 
 from bloomish.runtime.network.cluster_identity import Origin
-from bloomish.runtime.network.counters import Counters, ThrottledLog
+from bloomish.runtime.network.network_counters import Counters, ThrottledLog
 from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.tls import Credentials
 

@@ -4,8 +4,8 @@ TCP delivers a stream without boundaries.  So each message travels as a frame: i
 length in four bytes, big-endian, then the message in MessagePack.  A message is an
 array, and its first element says what kind it is.  The evaluators read and write
 messages with rows; all others are read and written by `runtime/network`,
-`runtime/node/clients/requests.py` and `runtime/client`.  docs/reference/wire.md describes the
-protocol for other languages.
+`runtime/node/clients/request_handlers.py` and `runtime/client`.  docs/reference/wire.md describes
+the protocol for other languages.
 
 TCP's own checksum misses some errors, and one wrong bit in a message of a log can corrupt the state
 permanently.  So without TLS, the two sides of a connection may agree to end each frame with a
@@ -26,8 +26,8 @@ from typing import Any, cast
 
 import msgpack
 
-from bloomish.ir.order import order_key, to_plain_value
 from bloomish.ir.scalars import BY_CLASS, from_extension, to_extension
+from bloomish.ir.value_order import order_key, to_plain_value
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, MIB
 from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.network.tls_records import TlsRecords

@@ -314,7 +314,7 @@ class Status(TypedDict):
     incarnation: int
     tick: int
     counters: dict[str, int]
-    """`Counters` in `counters.py` explains each one."""
+    """`Counters` in `network_counters.py` explains each one."""
     clients: int
     why_not_ready: str
     identity: NotRequired[str | None]

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from bloomish.deprecated.files import certificate_name
+from bloomish.deprecated.cluster_file_formats import certificate_name
 
 EXPIRES_SOON = 30
 """Operators are warned this many days before a certificate expires."""

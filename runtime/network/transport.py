@@ -12,10 +12,14 @@ from functools import partial
 from bloomish.runtime.network.connection_context import ConnectionContext, Primary
 from bloomish.runtime.network.fork_safety import close_on_fork
 from bloomish.runtime.network.framing import FramedConnection
-from bloomish.runtime.network.inbound import Inbound, InboundConnection, max_pending_handshakes
+from bloomish.runtime.network.inbound_connections import (
+    Inbound,
+    InboundConnection,
+    max_pending_handshakes,
+)
 from bloomish.runtime.network.native_tls import load_tls_contexts
 from bloomish.runtime.network.node_directory import role_name
-from bloomish.runtime.network.outbound import Outbound
+from bloomish.runtime.network.outbound_connection import Outbound
 from bloomish.runtime.network.reachability import enable_tcp_keepalive
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.tls_records import RECORD

@@ -3,8 +3,9 @@
 `tick_loop.py` takes rows in and ticks, and `native_loop.py` lets the engine do that without Python.
 `commit_schedule.py` and `commit_pipeline.py` write to the disk, and `frame_sender.py` and
 `retransmission.py` send to the peers.  `event_reporter.py` logs what is unusual, and
-`trace_recorder.py` writes the trace.  `clients/requests.py` answers the requests of applications,
-and `admin_requests.py` those of operators.  `store_maintenance.py` keeps the store small.
+`trace_recorder.py` writes the trace.  `clients/request_handlers.py` answers the requests of
+applications, and `admin_requests.py` those of operators.  `store_maintenance.py` keeps the store
+small.
 """
 
 from __future__ import annotations
@@ -23,20 +24,20 @@ from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.network.connection_context import NodeTransport
 from bloomish.runtime.node.clients.admin_requests import AdminRequests
 from bloomish.runtime.node.clients.backup_barrier import BackupBarriers
-from bloomish.runtime.node.clients.requests import ClientRequests
-from bloomish.runtime.node.clients.store_copies import StoreCopyServer
+from bloomish.runtime.node.clients.request_handlers import ClientRequests
+from bloomish.runtime.node.clients.store_copy_requests import StoreCopyServer
 from bloomish.runtime.node.group.fenced_commits import GroupCommits
 from bloomish.runtime.node.group.replicated_disk import GroupDisk
 from bloomish.runtime.node.pipes.sink_requests import SinkRequests
 from bloomish.runtime.node.pipes.source_requests import SourceRequests
+from bloomish.runtime.node.replica.divergence_repair import RepairFiles
 from bloomish.runtime.node.replica.log_bootstrap import LogBootstrap
-from bloomish.runtime.node.replica.log_lookup import log_collections_named
+from bloomish.runtime.node.replica.log_discovery import log_collections_named
 from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
-from bloomish.runtime.node.replica.repairs import RepairFiles
 from bloomish.runtime.node.replica.stalled_commands import open_marker_file
 from bloomish.runtime.node.safety_checks.disk_handshake import DiskHandshake
 from bloomish.runtime.node.status.event_reporter import EventReporter
-from bloomish.runtime.node.status.latencies import Latencies
+from bloomish.runtime.node.status.latency_histograms import Latencies
 from bloomish.runtime.node.status.memory_monitor import MemoryMonitor
 from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
 from bloomish.runtime.node.status.traffic_counters import TrafficCounters
@@ -44,10 +45,10 @@ from bloomish.runtime.node.step.commit_pipeline import CommitPipeline
 from bloomish.runtime.node.step.commit_schedule import CommitSchedule
 from bloomish.runtime.node.step.core import Core
 from bloomish.runtime.node.step.durable_delivery import Frames
+from bloomish.runtime.node.step.failed_view_suspension import SuspendedViews
 from bloomish.runtime.node.step.frame_sender import FrameSender
 from bloomish.runtime.node.step.retransmission import Retransmitter
 from bloomish.runtime.node.step.store_maintenance import StoreMaintenance
-from bloomish.runtime.node.step.suspended_views import SuspendedViews
 from bloomish.runtime.node.step.tick_loop import TickLoop
 from bloomish.runtime.node.step.timers import PeriodicTimer
 from bloomish.runtime.store.store import Store

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from bloomish.analysis.load import cannot_coordinate_error, refusals_text
+from bloomish.analysis.load_with_coordination import cannot_coordinate_error, refusals_text
+from bloomish.analysis.precomputed_plan import SPEC
 from bloomish.analysis.result_cache import cached_json, plan_cache_file
-from bloomish.analysis.shipped_plan import SPEC
-from bloomish.targets.load import Target, load
+from bloomish.targets.program_loading import Target, load
 
 
 def load_validated_target(target: Target) -> Target:

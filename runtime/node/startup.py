@@ -25,10 +25,10 @@ from secrets import token_hex
 from typing import TYPE_CHECKING, cast
 
 from bloomish import ir
-from bloomish.analysis.load import CannotBeCoordinated, load_target
+from bloomish.analysis.load_with_coordination import CannotBeCoordinated, load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.memoization import once_per_program
-from bloomish.ir.service import DRAWN_KEY
+from bloomish.ir.service_structure import DRAWN_KEY
 from bloomish.programs.log.interface import (
     ADOPTED,
     FOUNDED,
@@ -63,21 +63,22 @@ from bloomish.runtime.node.group.storage_program import (
     require_replicable,
     storage_program_for,
 )
+from bloomish.runtime.node.legacy_timer_plans import TimerPlan, plan_for_export, plan_for_store
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
 from bloomish.runtime.node.plan_validation import load_validated_target
+from bloomish.runtime.node.replica.backup_log_buffer import LogTail
 from bloomish.runtime.node.replica.checksum_exchange import compare_periodically
 from bloomish.runtime.node.replica.command_retention import (
     copied_own_tables,
     lost_rows_warning,
 )
 from bloomish.runtime.node.replica.log_bootstrap import RETRY, LogBootstrap
-from bloomish.runtime.node.replica.log_lookup import (
+from bloomish.runtime.node.replica.log_discovery import (
     log_collections_named,
     log_prefixes,
     membership_inputs,
 )
-from bloomish.runtime.node.replica.log_tail import LogTail
 from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
 from bloomish.runtime.node.replica.program_versions import (
     Version,
@@ -85,29 +86,31 @@ from bloomish.runtime.node.replica.program_versions import (
     program_version,
     switch_store,
 )
-from bloomish.runtime.node.replica.receiver_updates import (
+from bloomish.runtime.node.replica.receiver_version_check import (
     gains_output_deduplication,
     offer_when_receivers_are_updated,
 )
 from bloomish.runtime.node.replica.sender_sessions import insert_start_rows
 from bloomish.runtime.node.replica.snapshot_transfer import SnapshotTransfers
 from bloomish.runtime.node.replica.stored_plan import with_stored_plan
-from bloomish.runtime.node.replica.stored_windows import with_stored_windows
+from bloomish.runtime.node.replica.stored_window_plan import with_stored_windows
+from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import (
+    depends_on_own_disk,
+    fixed_rosters,
+)
 from bloomish.runtime.node.safety_checks.disk_handshake import DiskHandshake, SafetyRequirements
-from bloomish.runtime.node.safety_checks.disk_requirements import depends_on_own_disk, fixed_rosters
 from bloomish.runtime.node.safety_checks.stored_rosters import check_rosters
-from bloomish.runtime.node.status import loading_notices
+from bloomish.runtime.node.status import store_loading_progress
 from bloomish.runtime.node.status.clock_monitor import ClockMonitor, reference_clock_nodes
+from bloomish.runtime.node.step.failed_view_suspension import SuspendedViews
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
-from bloomish.runtime.node.step.suspended_views import SuspendedViews
-from bloomish.runtime.node.stored_timers import TimerPlan, plan_for_export, plan_for_store
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.online_copy import ENDINGS
 from bloomish.runtime.store.store import Store
-from bloomish.runtime.trace.secret_keys import new_key, redact_log_record
+from bloomish.runtime.trace.secret_key_redaction import new_key, redact_log_record
 from bloomish.runtime.trace.trace import TraceFile
-from bloomish.targets.load import load
-from bloomish.targets.roles import Roles, target_roles
+from bloomish.targets.program_loading import load
+from bloomish.targets.roles_and_nodes import Roles, target_roles
 
 if TYPE_CHECKING:
     from bloomish.runtime.node.status.http_endpoints import HttpServer
@@ -642,10 +645,10 @@ async def _announce_loading(file: ClusterFile, name: str, data: Path) -> None:
     for ending in ENDINGS:
         with suppress(OSError):  # opening the store will report it
             size += (data / f"{name}{ending}").stat().st_size
-    if size >= loading_notices.LARGE:
+    if size >= store_loading_progress.LARGE:
         credentials = Credentials.from_folder(file.tls, name) if file.tls else None
         context = ConnectionContext(name, file.directory, 0, ConnectionLimits(), credentials)
-        await loading_notices.announce_loading(context, loading_notices.STORE, size)
+        await store_loading_progress.announce_loading(context, store_loading_progress.STORE, size)
 
 
 def _hosting_callbacks(
@@ -703,8 +706,8 @@ async def _run_node(
                     node.log.info("%s", why)
                 node.log.info("ready on %s:%s", *listener.getsockname()[:2])
                 if (store := node.upkeep.store) is not None:
-                    done = loading_notices.announce_loading(
-                        node.transport.context, loading_notices.DONE, store.size
+                    done = store_loading_progress.announce_loading(
+                        node.transport.context, store_loading_progress.DONE, store.size
                     )
                     working.append(loop.create_task(done))
             working += [loop.create_task(member.run())] if member else []

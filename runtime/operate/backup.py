@@ -24,21 +24,21 @@ from typing import Any, NamedTuple, cast
 from rich.filesize import decimal
 
 from bloomish import ir
-from bloomish.analysis.load import load_target
-from bloomish.files import WriteFailed
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.migrations import VOID
+from bloomish.output_files import WriteFailed
 from bloomish.programs.log.interface import APPLIED, CURRENT, RUNNING
 from bloomish.programs.log.restoring import Tables
 from bloomish.programs.serving.partitions import cuts
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
 from bloomish.runtime.client.store_download import OpenCopy, close_copy, fetch_copy, open_copy
-from bloomish.runtime.evaluate.selection import Selection
+from bloomish.runtime.evaluate.row_selection import Selection
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_status import LogStatus, Status
-from bloomish.runtime.node.replica.checksums import differences_text
-from bloomish.runtime.node.replica.log_lookup import log_prefixes
-from bloomish.runtime.node.replica.log_tail import backed_up_log
+from bloomish.runtime.node.replica.backup_log_buffer import backed_up_log
+from bloomish.runtime.node.replica.divergence_checksums import differences_text
+from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.program_versions import Version, program_version
 from bloomish.runtime.operate.backup_files import (
     OpenedBackup,
@@ -49,10 +49,10 @@ from bloomish.runtime.operate.backup_files import (
 )
 from bloomish.runtime.operate.backup_rotation import read_store_marks, replace_backup
 from bloomish.runtime.operate.repartitioning import SETBACKS
-from bloomish.runtime.store.database import CLOSED, YES
 from bloomish.runtime.store.online_copy import NOT_ALL_ROWS, require_self_contained
+from bloomish.runtime.store.sqlite_database import CLOSED, YES
 from bloomish.runtime.store.upgrade import TIME, saved_note
-from bloomish.targets.roles import Roles, target_roles
+from bloomish.targets.roles_and_nodes import Roles, target_roles
 
 ANSWER = 3.0
 """Seconds that a replica may take to answer."""

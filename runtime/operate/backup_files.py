@@ -12,18 +12,18 @@ from typing import NamedTuple
 from zipfile import BadZipFile, ZipFile
 
 from bloomish import ir
-from bloomish.files import WriteFailed, draft_folder, reporting_write_errors, resolve_links
 from bloomish.ir.errors import BloomishError
+from bloomish.output_files import WriteFailed, draft_folder, reporting_write_errors, resolve_links
 from bloomish.readers.text_decoding import file_lines
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.import_checks import require_complete_export
-from bloomish.runtime.store.database import META, PROGRAM, RELEASE
-from bloomish.runtime.store.disk_files import create_private_file
 from bloomish.runtime.store.errors import DiskProblem, StoreDamaged, StoreError
 from bloomish.runtime.store.export_import import import_rows
 from bloomish.runtime.store.online_copy import ENDINGS
+from bloomish.runtime.store.private_files import create_private_file
 from bloomish.runtime.store.sql_tables import quote_identifier
+from bloomish.runtime.store.sqlite_database import META, PROGRAM, RELEASE
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import open_store, saved_note, saved_program
 

@@ -12,8 +12,8 @@ from pathlib import Path
 from secrets import token_hex
 from typing import cast
 
-from bloomish.files import reporting_write_errors
 from bloomish.ir.errors import BloomishError, Message, pluralize
+from bloomish.output_files import reporting_write_errors
 from bloomish.programs.log.restoring import Tables
 from bloomish.runtime.node.replica.log_bootstrap import DISKS, IDENTITY
 from bloomish.runtime.node.step.durable_delivery import TABLES
@@ -29,13 +29,13 @@ from bloomish.runtime.operate.continuous.restore_points import RestorePoint
 from bloomish.runtime.operate.lost_calls import pending_calls
 from bloomish.runtime.operate.repartitioning import group_count, repartition
 from bloomish.runtime.operate.restored_state import restored_replica_tables
-from bloomish.runtime.store.disk_files import create_private_file
 from bloomish.runtime.store.missing_commits import (
     accept_missing_commits,
     incompleteness_reason,
     missing_file_suffixes,
 )
 from bloomish.runtime.store.online_copy import install_store, require_self_contained, sync_file
+from bloomish.runtime.store.private_files import create_private_file
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import saved_program
 

@@ -19,17 +19,17 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from zipfile import BadZipFile, ZipFile
 
-from bloomish.files import resolve_links
 from bloomish.ir.errors import BloomishError
+from bloomish.output_files import resolve_links
 from bloomish.programs.log.interface import ADOPTED, CONFIGURATION, DISK, IDENTITY, SALT
 from bloomish.runtime.node.replica.log_bootstrap import DISKS
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.operate.backup_files import ZIP, archive_member_name
 from bloomish.runtime.operate.overwrite_guard import file_prefix_test
-from bloomish.runtime.store.database import META
-from bloomish.runtime.store.disk_files import sync_folder
 from bloomish.runtime.store.online_copy import sync_file
+from bloomish.runtime.store.private_files import sync_folder
 from bloomish.runtime.store.sql_tables import quote_identifier
+from bloomish.runtime.store.sqlite_database import META
 
 Marks = frozenset[str]
 UNSALTED = ""

@@ -33,10 +33,10 @@ from bloomish.runtime.network.node_status import Status, Statuses
 from bloomish.runtime.node.group.standalone_store import is_member_store, write_standalone_store
 from bloomish.runtime.node.group.storage_program import machine_independent_version_name
 from bloomish.runtime.node.replica.log_bootstrap import IDENTITY
-from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.program_versions import program_version
+from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import fixed_rosters
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
-from bloomish.runtime.node.safety_checks.disk_requirements import fixed_rosters
 from bloomish.runtime.node.safety_checks.stored_rosters import roster_difference
 from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.node.status.group_status import primary_by_node
@@ -57,9 +57,9 @@ from bloomish.runtime.operate.backup_restore import (
 from bloomish.runtime.operate.backup_rotation import read_store_marks, replace_backup
 from bloomish.runtime.operate.bootstrap import require_waiting_replicas, send_stores
 from bloomish.runtime.operate.cluster.status_polling import as_operator, fetch_statuses
-from bloomish.runtime.store.disk_files import create_private_file
 from bloomish.runtime.store.online_copy import require_self_contained
-from bloomish.targets.roles import Roles, TargetRole
+from bloomish.runtime.store.private_files import create_private_file
+from bloomish.targets.roles_and_nodes import Roles, TargetRole
 
 FORMAT = 1
 ATTEMPTS = 8

@@ -23,7 +23,7 @@ from select import select as readable
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.sink_collections import PUT_ASIDE
+from bloomish.ir.pipe_collection_names import PUT_ASIDE
 from bloomish.ir.text import row_text
 from bloomish.lattices.values import Values
 from bloomish.readers.text_decoding import STANDARD_INPUT, stream_lines
@@ -33,7 +33,7 @@ from bloomish.runtime.input.end_of_input import EndOfInput
 from bloomish.runtime.input.row_reader import RowReader
 from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.operate.file_input_outliers import InputOutlierFilter, Sorted
-from bloomish.targets.roles import Roles, TargetRole
+from bloomish.targets.roles_and_nodes import Roles, TargetRole
 
 BATCH = 256
 """Rows per insert.  The rows of an insert share a tick."""

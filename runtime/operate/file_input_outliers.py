@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from bloomish.checks.watermark_declarations import declared_watermarks
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.timestamp_outliers import HeldRow, OutlierFilter
-from bloomish.targets.roles import Roles
+from bloomish.targets.roles_and_nodes import Roles
 
 Sorted = tuple[Sequence[Row], Sequence[tuple[Row, str]]]
 """The rows that pass, and those that are implausible, each with the reason."""

@@ -1,8 +1,8 @@
 """Makes the watermarks of `--feed` from the times in its rows, and an allowed lateness.
 
-`runtime/input/lateness.py` says which rows are late.  The nodes' watermark lags behind the mark of
-a file, by a batch or by a slower file.  So a late row waits here until the watermark has passed it.
-Its node then refuses the row, whatever the batches and the timing.
+`runtime/input/late_row_detection.py` says which rows are late.  The nodes' watermark lags behind
+the mark of a file, by a batch or by a slower file.  So a late row waits here until the watermark
+has passed it.  Its node then refuses the row, whatever the batches and the timing.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from typing import Any, NamedTuple
 from bloomish.ir.text import row_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.end_of_input import EndInput, end_inputs
-from bloomish.runtime.input.lateness import LatenessTracker
+from bloomish.runtime.input.late_row_detection import LatenessTracker
 from bloomish.runtime.operate.file_input import BadOption, Feed, Inserts
-from bloomish.targets.roles import Roles
+from bloomish.targets.roles_and_nodes import Roles
 
 MOST_HELD = 100_000
 """At most this many late rows wait for a watermark.  Further ones are only counted."""

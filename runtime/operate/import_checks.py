@@ -20,10 +20,10 @@ from typing import IO, Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.service import SERVING
+from bloomish.ir.service_structure import SERVING
 from bloomish.programs.log.interface import APPLIED, CONFIGURATION, DISK, OWN_TO_A_DISK, RESERVED
 from bloomish.runtime.input.record_splitting import json_records
-from bloomish.runtime.node.replica.log_lookup import log_prefixes, membership_inputs
+from bloomish.runtime.node.replica.log_discovery import log_prefixes, membership_inputs
 from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.errors import StoreError

@@ -10,7 +10,13 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.service import LOST_CALLS, LOST_STAMPS, OVERTAKEN_CALLS, PENDING_CALLS, SERVING
+from bloomish.ir.service_structure import (
+    LOST_CALLS,
+    LOST_STAMPS,
+    OVERTAKEN_CALLS,
+    PENDING_CALLS,
+    SERVING,
+)
 from bloomish.programs.serving.records import SKIP, SPEND, Pending
 from bloomish.runtime.client.client import RemoteNode
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.service import PENDING_CALLS, SERVING
+from bloomish.ir.service_structure import PENDING_CALLS, SERVING
 from bloomish.programs.log.interface import (
     ADD,
     CONFIGURATION,

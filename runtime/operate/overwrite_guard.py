@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from bloomish.files import is_pipe_or_device
 from bloomish.ir.errors import BloomishError
+from bloomish.output_files import is_pipe_or_device
 
 TRACE = b'{"kind":"'
 """The first bytes of a trace."""

@@ -28,13 +28,13 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.migrations import ACCEPTED, FINISHED, PAST, VOID
 from bloomish.ir.operation_signatures import EARLIER
 from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES, hidden_parts
-from bloomish.ir.service import SECRET_KEY, SERVING, Written
+from bloomish.ir.service_structure import SECRET_KEY, SERVING, Written
 from bloomish.programs.log.interface import APPLIED, CONFIGURATION, IDENTITY, SALT
 from bloomish.programs.serving.partitions.keys import group_of_key
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.program_versions import Version
-from bloomish.runtime.store.lazy_rows import LazyRows
+from bloomish.runtime.store.lazy_table_loading import LazyRows
 from bloomish.runtime.store.migrations import Tables
 from bloomish.runtime.store.schema_compatibility import durable_tables, initial_rows
 from bloomish.runtime.store.upgrade import BATCHES, TIME, table_converter

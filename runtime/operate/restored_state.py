@@ -20,7 +20,7 @@ from functools import partial
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.migrations import CLOSING, OUTCOME, VOID
-from bloomish.ir.service import LOST_CALLS, LOST_STAMPS, OVERTAKEN_CALLS
+from bloomish.ir.service_structure import LOST_CALLS, LOST_STAMPS, OVERTAKEN_CALLS
 from bloomish.programs.log.interface import session_of
 from bloomish.programs.log.restoring import (
     Tables,
@@ -31,9 +31,9 @@ from bloomish.programs.log.restoring import (
     new_sender,
     undecided,
 )
-from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
-from bloomish.runtime.node.status.clocks import agreed_time_tables
+from bloomish.runtime.node.status.clock_status import agreed_time_tables
 from bloomish.runtime.node.step.durable_delivery import TABLES
 
 FENCE = (ir.Column("token", ir.Lattice("Max", (ir.Plain("int"),))),)

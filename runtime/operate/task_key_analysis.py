@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from bloomish import ir
 from bloomish.ir.migrations import new_migrations, old_tables, stored_name, written_table
-from bloomish.ir.service import DUE, Written, part_name, source_services
+from bloomish.ir.service_structure import DUE, Written, part_name, source_services
 from bloomish.ir.walk import atoms_of, variables_of
 
 Place = tuple[str, int]

@@ -19,12 +19,12 @@ from tempfile import TemporaryDirectory
 from zipfile import BadZipFile, ZipFile
 
 from bloomish import ir
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.ir.migrations import all_migration_names, new_migrations, retired_migration_names
 from bloomish.ir.operation_signatures import changed_signatures, unrecognised_retries
 from bloomish.ir.rollback_hidden_data import hidden_parts
-from bloomish.ir.service import DUE, SERVING, Written, part_name, source_services
+from bloomish.ir.service_structure import DUE, SERVING, Written, part_name, source_services
 from bloomish.ir.version_diff import (
     changed_calls,
     changed_classes,
@@ -70,9 +70,9 @@ from bloomish.runtime.store.upgrade import (
     saved_program,
     upgrade_tables,
 )
-from bloomish.targets.external_lookup import find_external
-from bloomish.targets.roles import target_roles
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.python_reference_lookup import find_external
+from bloomish.targets.roles_and_nodes import target_roles
+from bloomish.targets.target_spec import TargetSpec
 
 OWN = (f"{SERVING}.", *(table.name for table in TABLES))
 """The name prefixes of bloomish's own tables."""

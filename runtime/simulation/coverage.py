@@ -15,7 +15,7 @@ from bloomish import ir
 from bloomish.ir.variable_binding import is_positive
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.simulation.ldfi.pre_post_conditions import specification_collections
-from bloomish.runtime.simulation.world.convergence import converged_collections
+from bloomish.runtime.simulation.world.convergence_check import converged_collections
 from bloomish.runtime.simulation.world.coverage_probes import (
     any_row_probe,
     invariant_rules,

@@ -13,8 +13,8 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.checks.stratification import strongly_connected_components
 from bloomish.ir.errors import location_text
-from bloomish.ir.order import order_key
 from bloomish.ir.text import rule_text
+from bloomish.ir.value_order import order_key
 from bloomish.notation.printer_layout import INSERTED
 from bloomish.runtime.simulation.coverage import is_embedded
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster

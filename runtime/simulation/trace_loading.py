@@ -6,18 +6,18 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.elaborate import Compiled
 from bloomish.readers.text_decoding import stream_lines
-from bloomish.runtime.inspect.why.traced_run import TracedRun
+from bloomish.runtime.inspect.why.trace_questions import TracedRun
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, run_seed
 from bloomish.runtime.simulation.world.fault_schedule import FaultSchedule
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.runtime.simulation.world.trace_recorder import TraceRecorder
 from bloomish.runtime.trace.trace import Record, RunRecord, read
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 
 _SPEC = re.compile(r"(.*?)( --coordinate)?(?: --with (\w+))?(?: --shards (\d+))?", re.DOTALL)
 """Matches the text form of a `TargetSpec`: the target, and then its options."""

@@ -5,21 +5,21 @@ Commits and files:
 - `store.py`: `Store`, which a node opens and commits to.
 - `journal.py`: the write-ahead file with the latest commits.
 - `background_sync.py`: syncs a file in another thread.
-- `commit_marker.py`: remembers the last commit in a file of its own.
+- `last_commit_file.py`: remembers the last commit in a file of its own.
 - `missing_commits.py`: says whether the files of a stopped store have all its commits.
 - `journal_checkpoint.py`: moves the changes of a full journal to SQLite.
 - `net_changes.py`: the net effect of the changes of many commits.
-- `change_translation.py`: turns packed changes into SQL rows and changes of digests.
-- `database.py`: the SQLite file, and the digests that show damage.
+- `changes_to_sql.py`: turns packed changes into SQL rows and changes of digests.
+- `sqlite_database.py`: the SQLite file, and the digests that show damage.
 - `sql_tables.py`: the SQL table of each collection.
 - `sqlite_pages.py`: gives the engine the pages of the SQLite file.
 - `vacuum.py`: gives free pages back to the disk.
 - `secure_erase.py`: rewrites the file, so that no byte of a deleted row stays.
 - `online_copy.py`: copies a store while its node runs.
 - `export_import.py`: exports the tables as text, and imports them.
-- `disk_files.py`: creates private files, and explains why a write fails.
+- `private_files.py`: creates private files, and explains why a write fails.
 - `errors.py`: the exceptions of a store.
-- `invariants.py`: checks the invariants of the code that moves rows.
+- `invariant_assertions.py`: checks the invariants of the code that moves rows.
 
 Upgrades and rollbacks:
 
@@ -31,7 +31,7 @@ Upgrades and rollbacks:
 - `rollback_checks.py`: says whether a service can roll back.
 - `rollback_plan.py`: plans which tables and columns a rollback hides or restores.
 - `rollback_hiding.py`: carries out that plan.
-- `lazy_rows.py`: rows that are read only if somebody needs them.
+- `lazy_table_loading.py`: rows that are read only if somebody needs them.
 - `schema_rewrite.py`: gives the SQLite file the tables of another program.
 - `legacy_format2.py`: reads a store of format 2.
 """

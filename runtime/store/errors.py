@@ -6,7 +6,7 @@ import sqlite3
 from pathlib import Path
 
 from bloomish.ir.errors import HELP, CurableError, Message
-from bloomish.runtime.store.disk_files import disk_problem
+from bloomish.runtime.store.private_files import disk_problem
 
 REPLACE = (
     "move it away to start with empty tables; a replica of a log then needs "

@@ -23,7 +23,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import decode_value, encode_value
 from bloomish.ir.migrations import FINISHED, declared_migrations
 from bloomish.ir.rollback_hidden_data import hidden_parts
-from bloomish.ir.service import (
+from bloomish.ir.service_structure import (
     FEATURE_TABLES,
     FEED_ORIGIN,
     PENDING_CALLS,
@@ -47,8 +47,8 @@ from bloomish.runtime.store.upgrade import (
     replace_store,
     saved_program,
 )
-from bloomish.runtime.trace.secret_keys import redact_keys
-from bloomish.targets.external_lookup import find_externals
+from bloomish.runtime.trace.secret_key_redaction import redact_keys
+from bloomish.targets.python_reference_lookup import find_externals
 
 RIGHTS = f"{SERVING}.rights"
 LAST_EDIT = f"{SERVING}.last_edit"

@@ -21,9 +21,9 @@ from struct import Struct
 from zlib import crc32
 
 from bloomish.runtime.evaluate.changes import TUPLE, LongValueLocation, split_changes
-from bloomish.runtime.store.commit_marker import CHECKSUM_BYTES, CommitId
-from bloomish.runtime.store.disk_files import create_private_file
-from bloomish.runtime.store.invariants import require_invariant
+from bloomish.runtime.store.invariant_assertions import require_invariant
+from bloomish.runtime.store.last_commit_file import CHECKSUM_BYTES, CommitId
+from bloomish.runtime.store.private_files import create_private_file
 from bloomish.runtime.store.sql_tables import ENGINE
 
 if ENGINE:

@@ -20,11 +20,11 @@ from functools import partial
 from itertools import count
 
 from bloomish.runtime.evaluate.changes import TUPLE, removals_as_new_changes
-from bloomish.runtime.store.commit_marker import CommitId
-from bloomish.runtime.store.database import Database, OmittedRows
-from bloomish.runtime.store.invariants import require_invariant
+from bloomish.runtime.store.invariant_assertions import require_invariant
 from bloomish.runtime.store.journal import Journal
+from bloomish.runtime.store.last_commit_file import CommitId
 from bloomish.runtime.store.net_changes import PART, NetChanges
+from bloomish.runtime.store.sqlite_database import Database, OmittedRows
 
 PATIENCE = 2.0
 """A journal with long values waits for this many seconds, or until the next one is half full."""

@@ -24,18 +24,18 @@ from pathlib import Path
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.store.commit_marker import (
+from bloomish.runtime.store.errors import StoreError, store_error
+from bloomish.runtime.store.last_commit_file import (
     CHECKSUM_BYTES,
     CommitId,
     MarkerDamaged,
     read_marker,
 )
-from bloomish.runtime.store.database import META
-from bloomish.runtime.store.errors import StoreError, store_error
 from bloomish.runtime.store.sql_tables import DIGESTS, SqlRow, quote_identifier, stored_table
+from bloomish.runtime.store.sqlite_database import META
 
 log = logging.getLogger("bloomish.store")
 

@@ -13,7 +13,6 @@ from itertools import combinations
 
 from bloomish import ir
 from bloomish.ir.errors import Message
-from bloomish.ir.externals import Externals
 from bloomish.ir.migrations import (
     CLOSING,
     FINISHED,
@@ -27,12 +26,13 @@ from bloomish.ir.migrations import (
     stored_name,
     written_table,
 )
-from bloomish.ir.service import FEED_ORIGIN, Written, keeps_first_column
+from bloomish.ir.python_references import Externals
+from bloomish.ir.service_structure import FEED_ORIGIN, Written, keeps_first_column
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.store.lazy_rows import LazyRows
+from bloomish.runtime.store.lazy_table_loading import LazyRows
 from bloomish.runtime.store.schema_compatibility import (
     UpgradeRefused,
     common_tables,

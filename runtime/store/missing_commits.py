@@ -14,12 +14,19 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, Message, pluralize
-from bloomish.runtime.store.commit_marker import CommitId, MarkerDamaged, read_marker
-from bloomish.runtime.store.database import CLOSED, NEXT, NO, YES, Database, parse_commit_state
 from bloomish.runtime.store.export_import import stored_program_values
 from bloomish.runtime.store.journal import RecoveredCommits, journal_paths
+from bloomish.runtime.store.last_commit_file import CommitId, MarkerDamaged, read_marker
 from bloomish.runtime.store.net_changes import NetChanges
 from bloomish.runtime.store.online_copy import ENDINGS
+from bloomish.runtime.store.sqlite_database import (
+    CLOSED,
+    NEXT,
+    NO,
+    YES,
+    Database,
+    parse_commit_state,
+)
 from bloomish.runtime.store.upgrade import saved_note, saved_program
 
 

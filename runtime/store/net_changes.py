@@ -10,7 +10,7 @@ from functools import partial
 
 from bloomish.runtime.evaluate.changes import Find, join_changes, pack_changes, unpack_changes
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.store.change_translation import ChangeTranslator, SqlChanges
+from bloomish.runtime.store.changes_to_sql import ChangeTranslator, SqlChanges
 from bloomish.runtime.store.sql_tables import ENGINE, StoredTable
 
 if ENGINE:

@@ -18,8 +18,8 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 from bloomish.ir.errors import Message
-from bloomish.runtime.store.disk_files import create_private_file, sync_folder
 from bloomish.runtime.store.errors import DiskProblem
+from bloomish.runtime.store.private_files import create_private_file, sync_folder
 
 ENDINGS = (".sqlite", ".sqlite-wal", ".1.journal", ".2.journal", ".mark")
 """The files of a store, in their order in a copy."""

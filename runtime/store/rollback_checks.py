@@ -17,7 +17,7 @@ from bloomish.ir.call_compatibility import answer_columns, call_incompatibilitie
 from bloomish.ir.migrations import PAST, new_migrations, service_rules_digest
 from bloomish.ir.operation_signatures import Parameters
 from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS
-from bloomish.ir.service import Written, repartitioning_errors, source_services
+from bloomish.ir.service_structure import Written, repartitioning_errors, source_services
 from bloomish.ir.text import type_text
 from bloomish.ir.type_compatibility import former_names
 from bloomish.ir.walk import atoms_of

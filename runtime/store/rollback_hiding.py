@@ -19,14 +19,14 @@ from typing import Any, assert_never
 
 from bloomish import ir
 from bloomish.ir.errors import Message
-from bloomish.ir.order import order_key
 from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES, HiddenPart, hidden_parts
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
+from bloomish.ir.value_order import order_key
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import HeldInMemory, HideCells, RevealHiddenCells, Row
-from bloomish.runtime.evaluate.selection import Comparison, sort_rows
-from bloomish.runtime.store.invariants import require_invariant
-from bloomish.runtime.store.lazy_rows import (
+from bloomish.runtime.evaluate.row_selection import Comparison, sort_rows
+from bloomish.runtime.store.invariant_assertions import require_invariant
+from bloomish.runtime.store.lazy_table_loading import (
     ConcatenatedRows,
     LazyRows,
     memory_location,

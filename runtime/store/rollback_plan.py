@@ -20,7 +20,7 @@ from bloomish import ir
 from bloomish.ir.migrations import new_migrations, stored_name
 from bloomish.ir.rollback_hidden_data import HiddenPart
 from bloomish.ir.type_compatibility import is_widening
-from bloomish.runtime.store.invariants import require_invariant
+from bloomish.runtime.store.invariant_assertions import require_invariant
 from bloomish.runtime.store.schema_compatibility import (
     find_incompatibilities,
     former_table_name,

@@ -9,7 +9,7 @@ from operator import itemgetter
 
 from bloomish import ir
 from bloomish.ir.errors import Message
-from bloomish.ir.service import SERVING
+from bloomish.ir.service_structure import SERVING
 from bloomish.ir.text import type_text, value_text
 from bloomish.ir.type_compatibility import (
     converts_ints_differently,
@@ -22,7 +22,7 @@ from bloomish.ir.version_diff import columns_text
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.store.errors import StoreError
-from bloomish.runtime.store.lazy_rows import rearrange_columns
+from bloomish.runtime.store.lazy_table_loading import rearrange_columns
 from bloomish.runtime.store.sql_tables import row_key
 
 

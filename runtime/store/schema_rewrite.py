@@ -19,8 +19,14 @@ from itertools import islice
 from bloomish import ir
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Row, split_table_rows
-from bloomish.runtime.store.commit_marker import CommitId
-from bloomish.runtime.store.database import (
+from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.invariant_assertions import require_invariant
+from bloomish.runtime.store.journal import next_commit_id
+from bloomish.runtime.store.last_commit_file import CommitId
+from bloomish.runtime.store.lazy_table_loading import LazyRows, RearrangedRows
+from bloomish.runtime.store.schema_compatibility import durable_tables
+from bloomish.runtime.store.sql_tables import DIGESTS, ENGINE, StoredTable, quote_identifier
+from bloomish.runtime.store.sqlite_database import (
     MANY,
     META,
     NEXT,
@@ -30,12 +36,6 @@ from bloomish.runtime.store.database import (
     insert_rows,
     run_as_future,
 )
-from bloomish.runtime.store.errors import StoreError
-from bloomish.runtime.store.invariants import require_invariant
-from bloomish.runtime.store.journal import next_commit_id
-from bloomish.runtime.store.lazy_rows import LazyRows, RearrangedRows
-from bloomish.runtime.store.schema_compatibility import durable_tables
-from bloomish.runtime.store.sql_tables import DIGESTS, ENGINE, StoredTable, quote_identifier
 from bloomish.runtime.store.sqlite_pages import in_memory_page_reader, pragma_number
 
 

@@ -16,7 +16,7 @@ import sqlite3
 from contextlib import closing
 from pathlib import Path
 
-from bloomish.runtime.store.disk_files import create_private_file
+from bloomish.runtime.store.private_files import create_private_file
 
 log = logging.getLogger("bloomish.store")
 COPIES = 3

@@ -26,10 +26,10 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.json_documents import with_documents_as_bytes
-from bloomish.ir.order import order_key
 from bloomish.ir.scalars import TABLE, from_tagged, to_tagged
 from bloomish.ir.sets import set_of
-from bloomish.lattices.composed_types import is_optional
+from bloomish.ir.value_order import order_key
+from bloomish.lattices.builtin_lattice_types import is_optional
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.evaluators import is_engine_built

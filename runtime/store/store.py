@@ -5,13 +5,13 @@ tick are committed before its rows, outputs and answers leave the node.  Several
 share a commit as long as nobody has seen their results.
 
 A commit goes to a journal (`journal.py`), which is synced to disk.  When the journal is full,
-its changes go to an SQLite file together (`database.py`).  That takes long, so each of the next
-commits does a part of it.
+its changes go to an SQLite file together (`sqlite_database.py`).  That takes long, so each of the
+next commits does a part of it.
 
 A node that starts with a damaged file has forgotten something that it told others.  This
 breaks consensus protocols: a Paxos acceptor that forgets a vote may vote twice.  So each
 commit has a checksum of itself and of all commits before it, and the commit marker, another
-file, repeats the number and the checksum of the last commit (`commit_marker.py`).
+file, repeats the number and the checksum of the last commit (`last_commit_file.py`).
 
 At its start, a node reads and checks everything before it writes.  Files that it refuses
 therefore stay unchanged, and can be examined or repaired.
@@ -38,28 +38,28 @@ from bloomish.runtime.evaluate.changes import join_changes
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.store import vacuum
 from bloomish.runtime.store.background_sync import Syncer, timed_sync
-from bloomish.runtime.store.commit_marker import (
+from bloomish.runtime.store.errors import StoreError, store_error
+from bloomish.runtime.store.invariant_assertions import require_invariant
+from bloomish.runtime.store.journal import Journal, RecoveredCommits, journal_paths, next_commit_id
+from bloomish.runtime.store.journal_checkpoint import JournalCheckpoint
+from bloomish.runtime.store.last_commit_file import (
     CHECKSUM_BYTES,
     CommitId,
     CommitMarker,
     MarkerDamaged,
     read_marker,
 )
-from bloomish.runtime.store.database import CLOSED, NEXT, PAGE_SIZE, YES, VerifiedContent
-from bloomish.runtime.store.disk_files import create_private_file
-from bloomish.runtime.store.errors import StoreError, store_error
-from bloomish.runtime.store.invariants import require_invariant
-from bloomish.runtime.store.journal import Journal, RecoveredCommits, journal_paths, next_commit_id
-from bloomish.runtime.store.journal_checkpoint import JournalCheckpoint
-from bloomish.runtime.store.lazy_rows import LazyRows
+from bloomish.runtime.store.lazy_table_loading import LazyRows
 from bloomish.runtime.store.net_changes import NetChanges
 from bloomish.runtime.store.online_copy import CopyWriter, StoreCopy
+from bloomish.runtime.store.private_files import create_private_file
 from bloomish.runtime.store.schema_compatibility import durable_tables
 from bloomish.runtime.store.schema_rewrite import (
     DeferredWork,
     RewritableDatabase,
     rewrite_commit_id,
 )
+from bloomish.runtime.store.sqlite_database import CLOSED, NEXT, PAGE_SIZE, YES, VerifiedContent
 
 log = logging.getLogger("bloomish.store")
 TIDY_STEP = 0.01

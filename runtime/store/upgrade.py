@@ -29,16 +29,20 @@ from bloomish.ir.operation_signatures import (
     changed_signatures,
     unrecognised_retries,
 )
-from bloomish.ir.service import FEATURE_TABLES, PENDING_CALLS, SERVING, repartitioning_errors
-from bloomish.ir.sink_collections import is_sink_counter
+from bloomish.ir.pipe_collection_names import is_sink_counter
+from bloomish.ir.service_structure import (
+    FEATURE_TABLES,
+    PENDING_CALLS,
+    SERVING,
+    repartitioning_errors,
+)
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.programs.log.interface import LOCAL_ORDER
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.evaluate.selection import Comparison
-from bloomish.runtime.store.database import FORMAT, META, NEXT, PROGRAM, RELEASE
+from bloomish.runtime.evaluate.row_selection import Comparison
 from bloomish.runtime.store.errors import StoreError, is_locked, store_error
-from bloomish.runtime.store.lazy_rows import select_rows
+from bloomish.runtime.store.lazy_table_loading import select_rows
 from bloomish.runtime.store.legacy_format2 import read_format_2
 from bloomish.runtime.store.migration_history import misreading_reasons, with_past_version
 from bloomish.runtime.store.migrations import (
@@ -72,6 +76,7 @@ from bloomish.runtime.store.schema_compatibility import (
 )
 from bloomish.runtime.store.schema_rewrite import RewritableDatabase, rewrite_commit_id
 from bloomish.runtime.store.sql_tables import quote_identifier
+from bloomish.runtime.store.sqlite_database import FORMAT, META, NEXT, PROGRAM, RELEASE
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.window_compatibility import changed_windows
 from bloomish.version import __version__

@@ -19,9 +19,9 @@ from dataclasses import dataclass, field
 from json import JSONDecodeError
 from typing import Any, Literal
 
-from bloomish.ir.order import order_key
 from bloomish.ir.scalars import to_tagged
-from bloomish.runtime.trace.secret_keys import redact_keys
+from bloomish.ir.value_order import order_key
+from bloomish.runtime.trace.secret_key_redaction import redact_keys
 
 VERSION = 1
 

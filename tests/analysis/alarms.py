@@ -12,12 +12,12 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from bloomish import ir
-from bloomish.analysis.checking import analyse
+from bloomish.analysis.check_pipeline import analyse
+from bloomish.analysis.check_result import Report
 from bloomish.analysis.convergence.quiescence import QuiescenceAnalysis
-from bloomish.analysis.mode_inference import Inference
-from bloomish.analysis.result import Report
-from bloomish.ir.externals import Externals
-from bloomish.runtime.simulation.explore.verdict_testing import add_races
+from bloomish.analysis.monotonicity_inference import Inference
+from bloomish.ir.python_references import Externals
+from bloomish.runtime.simulation.explore.check_with_counterexamples import add_races
 from tests.analysis.mutants import NODES, arrivals, mutant
 from tests.analysis.schedules import NODE, Judge, Run, disturbed, partitions, run
 

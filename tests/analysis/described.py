@@ -8,7 +8,7 @@ import sys
 
 from bloomish import coordinate
 from bloomish.analysis import check
-from bloomish.analysis.report import json as json_report
+from bloomish.analysis.report import json_report as json_report
 from bloomish.analysis.report import sarif
 from bloomish.ir.json import from_json
 from tests.programs.decisions import decisions, target

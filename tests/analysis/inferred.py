@@ -3,13 +3,13 @@
 It explains verdicts and decides none, so its tests need no proofs, and no solver.
 """
 
-from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.mode_inference import infer_modes
-from bloomish.analysis.proofs.proof import proof_by
+from bloomish.analysis.check_result import Report
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.analysis.monotonicity_inference import infer_modes
+from bloomish.analysis.proofs.proof_result import proof_by
 from bloomish.analysis.proofs.verdict_search import Judgement
-from bloomish.analysis.result import Report
-from bloomish.analysis.verdicts.judge import VerdictJudge
-from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence
+from bloomish.analysis.verdicts.verdict_assignment import VerdictJudge
+from bloomish.analysis.verdicts.verdict_selection import VerdictEvidence
 
 
 class NoProofs(VerdictEvidence):

@@ -13,8 +13,8 @@ from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 
-from bloomish.analysis.report.text import render
-from bloomish.analysis.result import Report
+from bloomish.analysis.check_result import Report
+from bloomish.analysis.report.text_report import render
 from bloomish.ir.errors import ProgramError
 from bloomish.notation.elaborate import Compiled
 from bloomish.notation.printer import program_text

@@ -14,7 +14,7 @@ from dataclasses import replace
 from itertools import count
 
 from bloomish import Program, ir
-from bloomish.checks.passes import check
+from bloomish.checks.check_passes import check
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_relations import ANY
 from bloomish.ir.errors import ProgramError

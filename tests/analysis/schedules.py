@@ -14,10 +14,10 @@ from itertools import takewhile
 from zlib import crc32
 
 from bloomish import ir
-from bloomish.analysis.mode_inference import Inference
-from bloomish.analysis.modes import CONST, DET, EVENT, FLUX, GROW, PART
-from bloomish.ir.externals import Externals
-from bloomish.lattices.operations import LatticeOperations
+from bloomish.analysis.monotonicity_inference import Inference
+from bloomish.analysis.monotonicity_modes import CONST, DET, EVENT, FLUX, GROW, PART
+from bloomish.ir.python_references import Externals
+from bloomish.lattices.merge_and_bottom import LatticeOperations
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator

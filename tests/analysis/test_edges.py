@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.analysis.checking import analyse, load_for_analysis, make_judge
-from bloomish.analysis.result import Report
+from bloomish.analysis.check_pipeline import analyse, load_for_analysis, make_judge
+from bloomish.analysis.check_result import Report
 from bloomish.notation.elaborate import Compiled
 from tests.analysis.inferred import inferred
 from tests.analysis.judgements import is_worded

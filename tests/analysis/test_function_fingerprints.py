@@ -5,15 +5,15 @@ from textwrap import dedent
 import pytest
 
 from bloomish.analysis.function_fingerprints import fingerprint_functions
-from bloomish.analysis.services import prover
-from bloomish.analysis.services.plan import classify_operation
-from bloomish.analysis.services.prover import PairQuestion
+from bloomish.analysis.services import coordination_freedom_prover
+from bloomish.analysis.services.coordination_freedom_prover import PairQuestion
+from bloomish.analysis.services.operation_classes import classify_operation
 from bloomish.analysis.target_loading import load_for_analysis
-from bloomish.cli import check_reports
+from bloomish.cli import check_output
 from bloomish.cli.check import report_and_status
 from bloomish.cli.check_options import CheckOptions
-from bloomish.runtime.simulation.explain.target_parts import split_target
-from bloomish.targets.load import load
+from bloomish.runtime.simulation.explain.service_role_split import split_target
+from bloomish.targets.program_loading import load
 
 PROGRAM = """
 from bloomish import Program, function, input, table, variables
@@ -107,13 +107,13 @@ def shop(tmp_path, monkeypatch):
 
 @pytest.mark.slow(quick=1)
 def test_an_edit_repeats_only_the_questions_that_read_its_rule(shop, monkeypatch):
-    asked, negation = set(), prover.Prover.violation_formula
+    asked, negation = set(), coordination_freedom_prover.Prover.violation_formula
 
     def watched(self, question, *more):
         asked.add(question.operation)
         return negation(self, question, *more)
 
-    monkeypatch.setattr(prover.Prover, "violation_formula", watched)
+    monkeypatch.setattr(coordination_freedom_prover.Prover, "violation_formula", watched)
     for edit, expected in (
         ({}, {"buy", "note"}),
         ({"bad": 200}, {"note"}),
@@ -131,7 +131,7 @@ def test_a_report_with_a_function_is_cached_unless_that_reads_a_mutable_global(s
     )
     first = report_and_status(shop(), CheckOptions())
     report_and_status(shop(mutable), CheckOptions())
-    monkeypatch.setattr(check_reports, "render_check_report", lambda *_: ("anew", 0))
+    monkeypatch.setattr(check_output, "render_check_report", lambda *_: ("anew", 0))
     assert report_and_status(shop(), CheckOptions()) == first
     assert (
         report_and_status(shop("SIZE = 2"), CheckOptions())[0]
@@ -144,7 +144,7 @@ def test_a_report_with_a_function_is_cached_unless_that_reads_a_mutable_global(s
 @pytest.mark.parametrize("name", ["bank", "feed", "shop", "tickets"])
 def test_running_calls_before_the_proofs_changes_no_class(name):
     (explainer,) = split_target(f"bloomish.programs.services.{name}").service_explainers()
-    eager, plain = explainer.prover, prover.Prover(explainer.prover.written)
+    eager, plain = explainer.prover, coordination_freedom_prover.Prover(explainer.prover.written)
     eager.survives_quick_solve = lambda question: True
     classes = [[classify_operation(one, name).word for name in one.calls] for one in (eager, plain)]
     assert classes[0] == classes[1] and "ordered" in classes[0]

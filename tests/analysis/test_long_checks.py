@@ -7,9 +7,9 @@ import pytest
 
 from benchmarks.analysis import modules
 from bloomish.analysis import check, result_cache
-from bloomish.analysis.progress import reporting_progress_to
+from bloomish.analysis.check_progress import reporting_progress_to
 from bloomish.cli import check as command
-from bloomish.cli import check_reports
+from bloomish.cli import check_output
 from bloomish.cli.check_options import CheckOptions
 
 
@@ -25,7 +25,7 @@ def test_a_report_is_remembered_until_the_program_or_an_option_changes(monkeypat
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     program = modules(20)
     first = command.report_and_status(program, CheckOptions(explore=False))
-    monkeypatch.setattr(check_reports, "render_check_report", None)
+    monkeypatch.setattr(check_output, "render_check_report", None)
     assert command.report_and_status(program, CheckOptions(explore=False)) == first
     for other, form in ((program, "json"), (replace(program, rules=program.rules[1:]), "text")):
         with pytest.raises(TypeError, match="not callable"):

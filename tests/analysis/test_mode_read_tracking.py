@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 
 from bloomish.analysis.mode_read_tracking import ReadTrackingModes
-from bloomish.analysis.modes import CONST, GROW, NONDET
+from bloomish.analysis.monotonicity_modes import CONST, GROW, NONDET
 
 
 @pytest.mark.parametrize(

@@ -23,9 +23,9 @@ from bloomish.runtime.network.framing import MalformedMessage, rows_in_frame
 from bloomish.runtime.simulation.linearizability.history import parse_history
 from bloomish.runtime.simulation.story.story import parse_story
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
-from bloomish.runtime.store.commit_marker import CHECKSUM_BYTES, CommitId
 from bloomish.runtime.store.journal import Journal, next_commit_id, read_journal
-from bloomish.targets.load import load
+from bloomish.runtime.store.last_commit_file import CHECKSUM_BYTES, CommitId
+from bloomish.targets.program_loading import load
 
 
 def _lines(data):

@@ -37,11 +37,11 @@ from bloomish import (
     variables,
     when,
 )
-from bloomish.analysis.services.plan import free_operations
+from bloomish.analysis.services.operation_classes import free_operations
 from bloomish.ir.json import from_json, to_json
 from bloomish.notation.printer import program_text
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 
 e, m, n, s, t, x = variables("e m n s t x")
 

@@ -10,7 +10,7 @@ from dataclasses import FrozenInstanceError, dataclass, field, replace
 
 import pytest
 
-from bloomish.ir.frozen import frozen
+from bloomish.ir.frozen_dataclasses import frozen
 
 
 def defined(decorator):

@@ -9,12 +9,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from bloomish import Bool, Lattice, Max, SetUnion, ir, monotone, morphism
-from bloomish.checks.lattice_elements import ElementGenerator
 from bloomish.checks.lattice_laws import LawViolation, check_laws, law_violations
-from bloomish.ir.externals import Externals
+from bloomish.checks.lattice_test_values import ElementGenerator
+from bloomish.ir.python_references import Externals
 from bloomish.lattices import methods_of
-from bloomish.lattices.composed_types import ARITY, expand_fully, lattice_type
-from bloomish.lattices.operations import are_identical
+from bloomish.lattices.builtin_lattice_types import ARITY, expand_fully, lattice_type
+from bloomish.lattices.merge_and_bottom import are_identical
 from bloomish.lattices.values import Values
 
 INT, STR, ANY = ir.Plain("int"), ir.Plain("str"), ir.Plain("Any")

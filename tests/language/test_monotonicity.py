@@ -6,15 +6,15 @@ import pytest
 
 from bloomish import ir
 from bloomish.analysis import check as judged_whole
+from bloomish.checks.check_passes import check
 from bloomish.checks.expression_types import TypeMismatch
 from bloomish.checks.monotonicity import MonotonicityChecker, Uncertainty, lattice_positions
-from bloomish.checks.passes import check
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.externals import Externals
+from bloomish.ir.python_references import Externals
 from bloomish.ir.text import rule_text
-from bloomish.lattices.composed_types import INT, lattice_type
-from bloomish.lattices.methods import methods_of
+from bloomish.lattices.builtin_lattice_types import INT, lattice_type
+from bloomish.lattices.lattice_methods import methods_of
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator

@@ -39,7 +39,7 @@ from bloomish.checks.expression_types import ExpressionChecker, TypeMismatch
 from bloomish.checks.range_restriction import order_body
 from bloomish.checks.rule_types import rule_types
 from bloomish.checks.stratification import compute_strata, dependency_edges
-from bloomish.ir.schema import Schema
+from bloomish.ir.declaration_lookup import Schema
 from bloomish.ir.text import literal_text
 from tests.language.examples import Closure, Expressions
 

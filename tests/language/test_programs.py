@@ -33,8 +33,8 @@ from bloomish import (
     use,
     variables,
 )  # fmt: skip
-from bloomish.checks import passes
-from bloomish.ir.schema import Schema
+from bloomish.checks import check_passes
+from bloomish.ir.declaration_lookup import Schema
 from bloomish.ir.text import rule_text
 from bloomish.lattices.values import Values
 from tests.language.examples import Client, Kvs, Nested, Node, Server, Vote
@@ -138,7 +138,7 @@ def test_a_rule_is_checked_once(monkeypatch: pytest.MonkeyPatch) -> None:
     def note(schema: Schema, values: Values) -> None:
         checked.extend(map(rule_text, schema.program.rules))
 
-    monkeypatch.setattr(passes, "RULE_PASSES", (*passes.RULE_PASSES, note))
+    monkeypatch.setattr(check_passes, "RULE_PASSES", (*check_passes.RULE_PASSES, note))
 
     class Base(Program):
         a = table(x=int, y=int)

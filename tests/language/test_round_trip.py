@@ -10,11 +10,11 @@ import pytest
 from bloomish import (
     ir,
 )
-from bloomish.analysis.checking import check
+from bloomish.analysis.check_pipeline import check
 from bloomish.ir.text import rule_text
 from bloomish.notation.printer import program_text
 from bloomish.notation.program import Program, ProgramMeta
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.language import examples
 from tests.readers.pydatalog_cases import CASES
 from tests.readers.sql_oracle import SCHEMA

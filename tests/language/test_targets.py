@@ -17,8 +17,8 @@ import bloomish
 from bloomish.cli.main import run
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import from_json
-from bloomish.targets.load import load
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import load
+from bloomish.targets.target_spec import TargetSpec
 
 ROOT = Path(__file__).parent.parent.parent
 EXAMPLES = "tests.language.examples"
@@ -248,7 +248,7 @@ def test_the_star_gives_the_real_classes_and_functions() -> None:
 @pytest.mark.parametrize(
     "implementation",
     [
-        "bloomish.runtime.simulation.explore.verdict_testing:check",
+        "bloomish.runtime.simulation.explore.check_with_counterexamples:check",
         "bloomish.analysis.coordinate:coordinate",
     ],
 )

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from bloomish import ir
-from bloomish.ir import nodes, transform
+from bloomish.ir import expression_rewriting, nodes
 from bloomish.ir.text import expr_text
 from bloomish.ir.variable_binding import UnboundVariables, evaluation_order
 from bloomish.ir.walk import child_expressions, variables_of, walk_expressions
@@ -60,7 +60,11 @@ def test_every_part_of_every_node_can_be_replaced(kind: type) -> None:
     def renamed(part: ir.Expr) -> ir.Expr | None:
         return ir.Var(f"new_{part.name}") if isinstance(part, ir.Var) else None
 
-    change = transform.transform_literal if kind in LITERALS else transform.transform_head_arg
+    change = (
+        expression_rewriting.transform_literal
+        if kind in LITERALS
+        else expression_rewriting.transform_head_arg
+    )
     new = change(node, renamed)
     assert type(new) is kind
     assert variables_of(new) == {f"new_{name}" for name in used}

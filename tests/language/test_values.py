@@ -10,9 +10,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from bloomish import ir
-from bloomish.ir.order import order_key
 from bloomish.ir.text import type_text
-from bloomish.lattices.composed_types import lattice_type
+from bloomish.ir.value_order import order_key
+from bloomish.lattices.builtin_lattice_types import lattice_type
 from bloomish.lattices.values import DEPTH, MANY, Values, ValueTypeError
 
 INT, FLOAT, STR, ANY = (ir.Plain("int"), ir.Plain("float"), ir.Plain("str"), ir.Plain("Any"))

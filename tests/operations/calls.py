@@ -7,14 +7,14 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.programs.serving import records
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
-from bloomish.runtime.client.service.tokens import NEW
+from bloomish.runtime.client.service.session_tokens import NEW
 from bloomish.runtime.node.replica.program_versions import Version, program_version
-from bloomish.targets.roles import target_roles
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.roles_and_nodes import target_roles
+from bloomish.targets.target_spec import TargetSpec
 from tests.operations.workloads import Write, ends_as
 
 

@@ -14,7 +14,7 @@ from tempfile import TemporaryDirectory
 
 from benchmarks.data import Site, notes, peak_of, write_notes
 from bloomish import connect
-from bloomish.runtime.evaluate.selection import SIZE, Selection
+from bloomish.runtime.evaluate.row_selection import SIZE, Selection
 
 NODE = "replica-0"
 

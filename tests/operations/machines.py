@@ -26,19 +26,19 @@ from bloomish.programs.log import interface
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.evaluate.machine_faults import NOTE_BYTES
+from bloomish.runtime.evaluate.local_fault_classification import NOTE_BYTES
 from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
 from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.network.framing import START_OF_DURABLE, rows_in_frame
-from bloomish.runtime.node.replica import log_lookup, log_state
-from bloomish.runtime.node.replica.checksums import PERIOD
+from bloomish.runtime.node.replica import log_discovery, log_state
+from bloomish.runtime.node.replica.divergence_checksums import PERIOD
+from bloomish.runtime.node.replica.divergence_repair import RepairResult
 from bloomish.runtime.node.replica.file_snapshots import FileSnapshots
 from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
 from bloomish.runtime.node.replica.program_versions import Version
-from bloomish.runtime.node.replica.repairs import RepairResult
 from bloomish.runtime.node.replica.sender_sessions import insert_start_rows
 from bloomish.runtime.node.status.clock_monitor import SOON
-from bloomish.runtime.node.status.clocks import TrustedClock, clock_status
+from bloomish.runtime.node.status.clock_status import TrustedClock, clock_status
 from bloomish.runtime.node.step import runtime_rules
 from bloomish.runtime.node.step.commit_schedule import COMMIT_DELAY
 from bloomish.runtime.node.step.core import Core, SyncPolicy
@@ -74,7 +74,7 @@ class Software:
         self.version = version
         self.program, self._externals = version.program, version.externals
         self.rules, self.suspended = runtime_rules.add_runtime_rules(self.program)
-        (self.log,) = log_lookup.log_prefixes(self.program)
+        (self.log,) = log_discovery.log_prefixes(self.program)
         self.periodics = [one for one in self.program.collections if one.kind == "periodic"]
         self._plans = PlanCache(self._rosters)
         self._evaluators: dict[str, tuple[Any, object]] = {}

@@ -22,11 +22,11 @@ from bloomish.ir.migrations import CLOSING
 from bloomish.ir.operation_signatures import unrecognised_retries
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
-from bloomish.runtime.client.service.tokens import NEW
+from bloomish.runtime.client.service.session_tokens import NEW
 from bloomish.runtime.node.replica.program_versions import program_version
 from bloomish.runtime.store.migrations import needs_dry_run
 from bloomish.runtime.store.upgrade import check_upgrade, upgrade_tables
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.operations import ledgers
 from tests.operations.ledgers import LONER, Ledger, Payment
 from tests.operations.machines import Machine, Software

@@ -17,7 +17,7 @@ from bloomish import NodeUnavailable, connect, join
 from bloomish.cli.main import run
 from bloomish.runtime.network import certificates
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.store.database import PAGE_SIZE
+from bloomish.runtime.store.sqlite_database import PAGE_SIZE
 from bloomish.runtime.web.console.status_poller import StatusPoller
 from tests.runtime.node.replicas import REPLICAS, free_port
 from tests.runtime.node.support import async_test, until

@@ -82,7 +82,7 @@ def reset_time(folder, patch):
         return site.nodes["book-0"].status()["clock"]["agreed"]
 
     clock, hour = time.time, 3600
-    patch.setattr("bloomish.runtime.node.status.clocks.NOTICED", 600)
+    patch.setattr("bloomish.runtime.node.status.clock_status.NOTICED", 600)
     more = "paid = table(word=str, at=float); paid(word, now()) <+ pay(_, _, word, _)"
     with site_of(folder, version(folder, more=more), "book-0", begins=False) as site:
         with patch.context() as wrong:

@@ -10,11 +10,11 @@ from dataclasses import replace
 import pytest
 
 from bloomish import ir
-from bloomish.runtime.evaluate.machine_faults import FunctionMonitor
+from bloomish.runtime.evaluate.local_fault_classification import FunctionMonitor
 from bloomish.runtime.network.cluster_identity import Origin
-from bloomish.runtime.node.replica.checksums import Checksums
+from bloomish.runtime.node.replica.divergence_checksums import Checksums
 from bloomish.runtime.node.replica.stalled_commands import Stalls
-from bloomish.runtime.node.status.clocks import TrustedClock
+from bloomish.runtime.node.status.clock_status import TrustedClock
 from bloomish.runtime.node.status.health import assess_health
 from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.cli.main import run
 from bloomish.runtime.store.errors import StoreError
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.runtime.node.clients.test_requests import stored
 from tests.runtime.store.test_disk_space import Blobs
 

@@ -20,7 +20,7 @@ import pytest
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.migrations import VOID
 from bloomish.programs.serving.partitions import cuts
-from bloomish.runtime.node.clients.backup_followers import make_backup_report
+from bloomish.runtime.node.clients.continuous_backup_requests import make_backup_report
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate import backup_restore
 from bloomish.runtime.operate.backup import BackupReplicas, ReplicaGroup, log_position

@@ -21,10 +21,10 @@ from bloomish.analysis.services.compiler.service_compiler import compile_service
 from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
-from bloomish.runtime.client.service.tokens import NEW
+from bloomish.runtime.client.service.session_tokens import NEW
 from bloomish.runtime.node.replica.program_versions import program_version
 from bloomish.runtime.store.upgrade import check_upgrade, data_loss_problems
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.operations.machines import Machine, Software
 from tests.operations.releases import ADDITIONS, OPERATIONS, Books, Release, Step
 from tests.operations.test_groups import GroupRun

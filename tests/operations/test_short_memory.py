@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from bloomish.ir.service import SERVING
+from bloomish.ir.service_structure import SERVING
 from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.node.replica.admission_control import NO_MEMORY, SHORTAGE
 from tests.operations import test_groups

@@ -15,10 +15,10 @@ from pathlib import Path
 import bloomish.programs
 import tests.programs
 from bloomish import Claims, Cluster, Program, coordinate
-from bloomish.analysis.checking import load_for_analysis
+from bloomish.analysis.check_pipeline import load_for_analysis
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.deprecated import MODULES
-from bloomish.ir.service import is_uncompiled_service
+from bloomish.ir.service_structure import is_uncompiled_service
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "coordinate" / "decisions.txt"
 

@@ -5,8 +5,8 @@ python -m tests.programs.shared_plan
 
 import gzip
 
-from bloomish.analysis.load import load_coordinated
-from bloomish.analysis.shipped_plan import FILE, SPEC, serialize_shipped_plan
+from bloomish.analysis.load_with_coordination import load_coordinated
+from bloomish.analysis.precomputed_plan import FILE, SPEC, serialize_shipped_plan
 
 if __name__ == "__main__":
     target = load_coordinated(SPEC.text, SPEC)

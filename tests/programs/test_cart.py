@@ -13,7 +13,7 @@ from collections import defaultdict
 import pytest
 
 from bloomish import Program
-from bloomish.cli.demo import carts as demo
+from bloomish.cli.demo import shopping_cart_workload as demo
 from bloomish.programs.cart import DestructiveCart, DisorderlyCart, LatticeCart
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from tests.programs import record_cart_actions

@@ -17,14 +17,14 @@ from bloomish import ir, launch
 from bloomish.analysis.coordinate import as_deployment
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import group_by_decided_log, outcomes
+from bloomish.runtime.simulation.explore.final_states import group_by_decided_log, outcomes
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults, parse_rates
 from bloomish.runtime.simulation.random.final_properties import run_until_quiet
 from bloomish.runtime.simulation.random.seeded_run import FAULTY_TIME
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
 from bloomish.runtime.simulation.world.world import World
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.programs.application_loads import LOADS
 from tests.programs.applications import APPLICATIONS, Application
 from tests.programs.plans import coordinated, file_of, plan_of

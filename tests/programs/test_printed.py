@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 from bloomish import ir
-from bloomish.analysis.checking import check
+from bloomish.analysis.check_pipeline import check
 from bloomish.analysis.coordinate import Coordinated, coordinate
 from bloomish.notation.printer import deployment_text
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.programs.applications import APPLICATIONS, Application
 from tests.programs.plans import coordinated
 

@@ -8,12 +8,12 @@ import sys
 import pytest
 
 from bloomish import coordinate
-from bloomish.analysis.shipped_plan import FILE, SPEC, serialize_shipped_plan
+from bloomish.analysis.precomputed_plan import FILE, SPEC, serialize_shipped_plan
 
 START = """
 import os, sys
-from bloomish.analysis.load import load_target
-from bloomish.analysis.shipped_plan import SPEC
+from bloomish.analysis.load_with_coordination import load_target
+from bloomish.analysis.precomputed_plan import SPEC
 (replica,) = load_target(SPEC).programs
 assert any(rule.origin == "coordination: order" for rule in replica.program.rules)
 assert all(os.path.isfile(rule.span.file) for rule in replica.program.rules if rule.span.file)

@@ -11,7 +11,7 @@ import pytest
 from bloomish import check
 from bloomish.cli import main
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import outcomes
+from bloomish.runtime.simulation.explore.final_states import outcomes
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from tests.programs.applications import APPLICATIONS, FLAGGED, Application
 

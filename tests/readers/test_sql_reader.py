@@ -8,7 +8,7 @@ from bloomish import check
 from bloomish.ir.errors import ProgramError
 from bloomish.readers.sql import read_sql
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.readers.sql_oracle import ROWS, SCHEMA, ours, theirs
 
 

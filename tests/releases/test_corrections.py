@@ -9,7 +9,7 @@ import pytest
 
 from bloomish import connect
 from bloomish.ir.json import from_json, serialize_program
-from bloomish.runtime.store.database import PROGRAM
+from bloomish.runtime.store.sqlite_database import PROGRAM
 from bloomish.runtime.store.upgrade import saved_note, saved_program
 from tests.releases.record import check_out
 from tests.runtime.client.service.test_calls import until

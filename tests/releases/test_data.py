@@ -8,8 +8,8 @@ from contextlib import AsyncExitStack, ExitStack
 import pytest
 
 from bloomish import BloomishError, join, launch
-from bloomish.analysis.load import CannotBeCoordinated
-from bloomish.targets.load import load
+from bloomish.analysis.load_with_coordination import CannotBeCoordinated
+from bloomish.targets.program_loading import load
 from tests.archives import unpack
 from tests.releases.record import HERE, RELEASES
 from tests.releases.scenarios import ENDS, PROGRAMS, SCENARIOS

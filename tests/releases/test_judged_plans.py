@@ -9,11 +9,15 @@ import pytest
 
 from bloomish import coordinate
 from bloomish.analysis.result_cache import deserialize_plan
-from bloomish.runtime.simulation.coordinated.checked_world import JudgedWorld
-from bloomish.runtime.simulation.coordinated.load import attach_original, guesses_of, verdicts_of
-from bloomish.runtime.simulation.random.testing import SimulatedRun
-from bloomish.targets.load import load
-from bloomish.targets.spec import TargetSpec
+from bloomish.runtime.simulation.coordinated.load_with_original import (
+    attach_original,
+    guesses_of,
+    verdicts_of,
+)
+from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
+from bloomish.runtime.simulation.random.simulate_decorator import SimulatedRun
+from bloomish.targets.program_loading import load
+from bloomish.targets.target_spec import TargetSpec
 from tests.releases.test_repaired_plans import released  # noqa: F401 (a fixture)
 
 PLANNING = """

@@ -9,14 +9,14 @@ import pytest
 
 from bloomish.analysis.result_cache import deserialize_plan
 from bloomish.programs import backups
-from bloomish.runtime.simulation.coordinated.load import attach_original
+from bloomish.runtime.simulation.coordinated.load_with_original import attach_original
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
+from bloomish.runtime.simulation.random.multi_seed_report import run_seeds
 from bloomish.runtime.simulation.random.seeded_run import SimulationSettings
-from bloomish.runtime.simulation.random.summary import run_seeds
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.workload import Insert
-from bloomish.targets.load import load
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import load
+from bloomish.targets.target_spec import TargetSpec
 from tests.ordinary.classic import dynamo, leaderboard, pub_sub
 from tests.releases.record import check_out
 

@@ -27,10 +27,10 @@ from bloomish.analysis.services.compiler import (
     view_materialization,
 )
 from bloomish.ir.limits import tick_limit
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.ir.walk import variables_of
 from bloomish.runtime.evaluate.evaluator import TickFailed
-from bloomish.runtime.evaluate.plan import join_order, joins, plan_types, planner
+from bloomish.runtime.evaluate.plan import join_order, join_planning, plan_types, planner
 from tests.services.composed_rules import FIRST, TABLES, Case
 from tests.services.composed_services import generated
 from tests.services.lockstep import some_call
@@ -239,17 +239,20 @@ def _no(*_):
 
 
 SWITCHES = {
-    "forks": [(joins, "BRANCHES", ())],
+    "forks": [(join_planning, "BRANCHES", ())],
     "kept state": [(plan_types, "FEW", 2**60)],
     "narrowed invariants": [(magic_sets, "pushdown_conditions", lambda *_: [])],
     "totals": [(planner, "totals_rules", _none)],
     "lookups by equations": [
-        (joins, "equated_expression", _none),
+        (join_planning, "equated_expression", _none),
         (join_order, "equated_expression", _none),
     ],
-    "offsets": [(joins, "solve_for_variable", _none), (join_order, "solve_for_variable", _none)],
+    "offsets": [
+        (join_planning, "solve_for_variable", _none),
+        (join_order, "solve_for_variable", _none),
+    ],
     "ranges": [
-        (joins, "candidate_ranges", lambda *_: []),
+        (join_planning, "candidate_ranges", lambda *_: []),
         (join_order, "candidate_ranges", lambda *_: []),
     ],
     "twins": [(planner, "twin_plan", _none)],

@@ -9,7 +9,7 @@ import tempfile
 import time
 
 from bloomish import compile
-from bloomish.analysis.services.plan import free_operations
+from bloomish.analysis.services.operation_classes import free_operations
 
 HEAD = """\
 from bloomish import *

@@ -19,17 +19,17 @@ from unittest.mock import DEFAULT, patch
 
 from bloomish import Failed, Refused, compile
 from bloomish.analysis.services.compiler import partition_groups as groups_compiler
-from bloomish.analysis.services.compiler import protocol_binding
+from bloomish.analysis.services.compiler import replication_protocol_binding
 from bloomish.analysis.services.compiler import service_compiler as service_compiler
-from bloomish.ir.externals import Externals
 from bloomish.ir.json_documents import has_json, is_document
-from bloomish.ir.order import order_key
+from bloomish.ir.python_references import Externals
+from bloomish.ir.value_order import order_key
 from bloomish.lattices.values import ValueTypeError
 from bloomish.notation.elaborate import Compiled
-from bloomish.runtime.client.service.answers import Ok
+from bloomish.runtime.client.service.call_results import Ok
 from bloomish.runtime.simulation.services import clients as clients_module
 from bloomish.runtime.simulation.services.reference_machine import MachineCall
-from bloomish.runtime.simulation.services.world import ServiceWorld
+from bloomish.runtime.simulation.services.service_simulation import ServiceWorld
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
 from tests.services import grammar
@@ -194,7 +194,7 @@ def _together(services):
 
 @patch.multiple(service_compiler, add_edits=DEFAULT)  # no call of this test needs these
 @patch.multiple(groups_compiler, add_edits=DEFAULT)
-@patch.multiple(protocol_binding, add_snapshots=DEFAULT)
+@patch.multiple(replication_protocol_binding, add_snapshots=DEFAULT)
 @patch.multiple(clients_module, CallGenerator=DEFAULT)
 def _world(services, **_):
     source = _together(services)

@@ -7,8 +7,8 @@ from functools import cache
 from bloomish import RequestFailed, ir
 from bloomish.ir.walk import variables_of
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
-from bloomish.runtime.simulation.random.testing import SimulatedRun
-from bloomish.runtime.simulation.services.world import ServiceWorld
+from bloomish.runtime.simulation.random.simulate_decorator import SimulatedRun
+from bloomish.runtime.simulation.services.service_simulation import ServiceWorld
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.virtual_network import VirtualNetwork
 

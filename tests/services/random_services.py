@@ -17,7 +17,7 @@ import warnings
 import zlib
 
 from bloomish import compile
-from bloomish.runtime.simulation.services.call_pairs import CallPairTester
+from bloomish.runtime.simulation.services.commutativity_tests import CallPairTester
 from bloomish.runtime.simulation.services.reference_machine import Machine, MachineCall
 
 HEAD = """\

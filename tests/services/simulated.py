@@ -2,7 +2,7 @@
 
 from bloomish import Cluster, compile
 from bloomish.analysis.services.compiler.service_compiler import compile_service
-from bloomish.analysis.services.plan import plan_service
+from bloomish.analysis.services.operation_classes import plan_service
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, run_seed
 from bloomish.runtime.simulation.world.simulated_cluster import (
@@ -10,8 +10,8 @@ from bloomish.runtime.simulation.world.simulated_cluster import (
     SimulatedCluster,
     cluster_of_target,
 )
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 
 NODES = ("a", "b", "c")
 

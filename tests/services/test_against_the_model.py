@@ -3,17 +3,17 @@
 import pytest
 
 from bloomish import compile
-from bloomish.analysis.services.footprints import Footprints
+from bloomish.analysis.services.read_write_sets import Footprints
 from bloomish.checks.call_footprints import (
     invariant_check_accesses,
     table_accesses,
     values_at_route,
 )
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.programs.serving.functions import secret_of_call
 from bloomish.runtime.inspect.why.backward_matching import SourceRules
 from bloomish.runtime.inspect.why.call_dry_run import CallState, StateAfterCall
-from bloomish.runtime.trace.secret_keys import TEST_KEY
+from bloomish.runtime.trace.secret_key_redaction import TEST_KEY
 from tests.runtime.inspect.why.test_call_dry_run import state_of
 from tests.services.composed_services import generated
 from tests.services.random_services import machine_of

@@ -7,7 +7,7 @@ import pytest
 from bloomish import Key, Service, _, compile, each, function, operation, sum_, table, variables
 from bloomish.analysis.services.compiler.service_compiler import compile_service
 from bloomish.ir import limits
-from bloomish.runtime.evaluate.plan import join_order, joins, plan_types
+from bloomish.runtime.evaluate.plan import join_order, join_planning, plan_types
 from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.services.test_budget import Alone
 
@@ -74,7 +74,7 @@ CALLS = {
 
 def without_shortcuts(patch):
     patch.setattr(plan_types, "FEW", 2**60)
-    patch.setattr(joins, "BRANCHES", ())
+    patch.setattr(join_planning, "BRANCHES", ())
 
 
 def in_the_order_of_the_text(patch, sign=1):

@@ -9,7 +9,7 @@ from benchmarks.embedded import free_ports
 from bloomish import Failed, NodeUnavailable, compile, join
 from bloomish.analysis.services.compiler.slow_operations import may_take_long
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.programs.services.shop import Shop
 from bloomish.runtime.client.keepalive import MOVE, monitor_connection
 from bloomish.runtime.node.status.health import _node_warnings

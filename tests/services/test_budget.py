@@ -21,10 +21,10 @@ from bloomish import (
 )
 from bloomish.analysis.services.compiler.service_compiler import compile_service
 from bloomish.ir import limits
-from bloomish.ir.service import FIRST_RANKS
+from bloomish.ir.service_structure import FIRST_RANKS
 from bloomish.programs.log.interface import OFFERS, RUNS
 from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
-from bloomish.runtime.node.replica.log_lookup import membership_inputs
+from bloomish.runtime.node.replica.log_discovery import membership_inputs
 from bloomish.runtime.node.step.core import Core
 
 n, x, xs, y, ys = variables("n x xs y ys")

@@ -20,11 +20,11 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.services.plan import plan_service
+from bloomish.analysis.services.operation_classes import plan_service
 from bloomish.cli.main import run as main
 from bloomish.runtime.client.service.call_encoding import REPEATED
 from bloomish.runtime.simulation.random.seeded_run import run_seed
-from bloomish.runtime.trace.secret_keys import new_key, redact_keys
+from bloomish.runtime.trace.secret_key_redaction import new_key, redact_keys
 from tests.operations.cashbook import until
 from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.web.api.served import served

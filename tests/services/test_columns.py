@@ -31,17 +31,17 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.services.lock_file import service_digest
-from bloomish.analysis.services.plan import plan_service
+from bloomish.analysis.services.operation_classes import plan_service
+from bloomish.analysis.services.plan_lock_file import service_digest
 from bloomish.ir.json import from_json, to_json
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.ir.text import rule_text
 from bloomish.lattices.values import Values
 from bloomish.notation.printer import program_text
 from bloomish.runtime.inspect.query.pending_writes import apply_pending_writes
-from bloomish.runtime.simulation.random.testing import SimulatedRun
+from bloomish.runtime.simulation.random.simulate_decorator import SimulatedRun
 from bloomish.runtime.simulation.services.reference_machine import MachineCall
-from bloomish.runtime.simulation.services.world import ServiceWorld
+from bloomish.runtime.simulation.services.service_simulation import ServiceWorld
 from tests.services.mistakes import cut
 from tests.services.random_services import machine_of
 from tests.services.simulated import cluster_of

@@ -15,11 +15,11 @@ from bloomish.analysis.services.compiler import (
     view_materialization,
     write_rules,
 )
-from bloomish.analysis.services.plan import plan_service
+from bloomish.analysis.services.operation_classes import plan_service
 from bloomish.checks.partitioning import Partitioning
 from bloomish.ir.early_termination import ordered_atom_indices
 from bloomish.runtime.simulation.services.call_generator import CallGenerator
-from bloomish.runtime.simulation.services.call_pairs import CallPairTester
+from bloomish.runtime.simulation.services.commutativity_tests import CallPairTester
 from tests.services import lockstep
 from tests.services.composed_services import generated
 from tests.services.plain_twin import plain_twin  # noqa: F401

@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 
 from bloomish import Cluster, Failed, Refused, compile, simulate
-from bloomish.analysis.services import lock_file
-from bloomish.analysis.services.plan import plan_service
+from bloomish.analysis.services import plan_lock_file
+from bloomish.analysis.services.operation_classes import plan_service
 from bloomish.cli.main import run as main
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.services.programs import corners
 
 in_corners = simulate(Cluster(shop=corners.Corners * 1), seeds=1, faults="none")
@@ -100,7 +100,7 @@ def test_no_class_rests_on_a_call_that_cannot_succeed():
 def test_a_lock_file_does_not_keep_a_class_that_was_wrong(tmp_path, caplog, name, is_kept):
     (source := tmp_path / "locked_corners.py").write_text(Path(corners.__file__).read_text())
     (service,) = load(f"{source}:{name}").programs
-    file, _ = lock_file.save_lock_file(service, plan_service(service).decisions)
+    file, _ = plan_lock_file.save_lock_file(service, plan_service(service).decisions)
     assert plan_service(service).file
     written = json.loads(file.read_text())
     del written["services"][name]["prover"]  # as in release 0.5.0

@@ -21,7 +21,7 @@ from bloomish.runtime.operate.backup import BackupReplicas
 from bloomish.runtime.operate.backup_restore import restore_backup
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.export_import import export_rows, import_rows
-from bloomish.runtime.store.lazy_rows import LazyRows
+from bloomish.runtime.store.lazy_table_loading import LazyRows
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import (
     BATCHES,
@@ -33,7 +33,7 @@ from bloomish.runtime.store.upgrade import (
     table_converter,
     upgrade_tables,
 )
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.runtime.client.service.test_calls import until
 from tests.runtime.operate.edits.sites import site_of
 from tests.services.test_upgraded_calls import as_stored, started

@@ -9,9 +9,9 @@ import pytest
 
 from bloomish import compile
 from bloomish.analysis.logic.solver import solve
-from bloomish.analysis.services.plan import plan_service
-from bloomish.analysis.services.prover import QUICK, PairQuestion, Prover
-from bloomish.ir.service import Written
+from bloomish.analysis.services.coordination_freedom_prover import QUICK, PairQuestion, Prover
+from bloomish.analysis.services.operation_classes import plan_service
+from bloomish.ir.service_structure import Written
 from bloomish.runtime.simulation.random.seeded_run import run_seed
 from bloomish.runtime.simulation.world.fault_schedule import format_schedule
 from tests.services.programs.traps import Traps

@@ -27,7 +27,7 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.services.compiler.pagination_warnings import skipped_tie_warnings
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.notation.printer import program_text
 
 a, i, n, x, xs = variables("a i n x xs")

@@ -15,10 +15,10 @@ from bloomish.ir.operation_signatures import EARLIER, unrecognised_retries
 from bloomish.programs.serving.functions import key_of
 from bloomish.runtime.client.collection_info import collections_from_welcome
 from bloomish.runtime.client.service.call_encoding import SORTED, CallAttempts, Signature
-from bloomish.runtime.client.service.tokens import NEW
+from bloomish.runtime.client.service.session_tokens import NEW
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.runtime.client.service.test_calls import until
 from tests.runtime.operate.edits.sites import site_of
 

@@ -9,8 +9,8 @@ from textwrap import dedent
 
 from bloomish.notation.collections import Collection
 from bloomish.programs.serving.assembly import FEATURES, modules
-from bloomish.runtime.simulation.random.testing import SimulatedRun
-from bloomish.runtime.simulation.services.world import ServiceWorld
+from bloomish.runtime.simulation.random.simulate_decorator import SimulatedRun
+from bloomish.runtime.simulation.services.service_simulation import ServiceWorld
 from bloomish.runtime.simulation.world.fault_schedule import parse_schedule
 
 NAMES = {

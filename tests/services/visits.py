@@ -9,7 +9,7 @@ from dataclasses import replace
 from bloomish import compile, ir
 from bloomish.analysis.services.compiler.service_compiler import compile_service
 from bloomish.checks.ephemeral_collections import ephemeral_collections
-from bloomish.ir.service import BUDGET, FIRST_RANKS
+from bloomish.ir.service_structure import BUDGET, FIRST_RANKS
 from bloomish.ir.walk import atoms_of
 from bloomish.programs.serving.records import EDIT
 from bloomish.runtime.evaluate.cost.cost_warnings import notes_on_program

@@ -15,8 +15,8 @@ from bloomish.runtime.simulation.torture.ops_file import (
     read_operations,
 )
 from bloomish.runtime.simulation.torture.run import resize_cluster
-from bloomish.targets.load import load
-from bloomish.targets.roles import NoSuchRole, target_roles
+from bloomish.targets.program_loading import load
+from bloomish.targets.roles_and_nodes import NoSuchRole, target_roles
 
 HERE = Path(__file__).parent
 PROGRAMS = HERE.parents[1] / "programs"

@@ -12,7 +12,7 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.cli.main import bloomish
 from bloomish.cli.torture import reproduce_command
 from bloomish.cli.torture import torture as torture_command
@@ -35,8 +35,8 @@ from bloomish.runtime.simulation.world.fault_schedule import (
     format_schedule,
     parse_schedule,
 )
-from bloomish.targets.roles import target_roles
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.roles_and_nodes import target_roles
+from bloomish.targets.target_spec import TargetSpec
 from tests.programs.planted.multipaxos import BUGS
 
 HERE = Path(__file__).parent

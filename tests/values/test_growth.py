@@ -6,8 +6,8 @@ import pytest
 
 from bloomish.cli.run_output import RunPrinter
 from bloomish.runtime.client.client import Change
-from bloomish.targets.load import load
-from bloomish.targets.roles import target_roles
+from bloomish.targets.program_loading import load
+from bloomish.targets.roles_and_nodes import target_roles
 
 SOURCE = """
 from bloomish import *

@@ -31,7 +31,7 @@ from bloomish.cli.main import run as run_command
 from bloomish.ir.json import from_json, to_json
 from bloomish.ir.json_documents import decode, decode_all, encode
 from bloomish.lattices.values import Values
-from bloomish.notation.columns import column_type, parse_column
+from bloomish.notation.column_types import column_type, parse_column
 from bloomish.notation.lint import class_warnings
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.input import cell_parsing

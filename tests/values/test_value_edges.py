@@ -31,11 +31,11 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.services.plan import free_operations
-from bloomish.checks.lattice_elements import ElementGenerator
+from bloomish.analysis.services.operation_classes import free_operations
+from bloomish.checks.lattice_test_values import ElementGenerator
 from bloomish.ir import scalars
 from bloomish.lattices.values import Values
-from bloomish.notation.columns import column_type, parse_column
+from bloomish.notation.column_types import column_type, parse_column
 from bloomish.runtime.client.python_codegen import generate_python_client
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.input.cell_parsing import json_to_typed_value, parse_json

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.cli.book.systems import cluster_of, find_system
+from bloomish.cli.book.system_discovery import cluster_of, find_system
 from bloomish.cli.main import run
 from website.playing.scene import play_text, scene
 

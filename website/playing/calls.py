@@ -12,19 +12,19 @@ import re
 from collections.abc import Iterator
 from typing import Any, NamedTuple, TypedDict
 
-from bloomish.analysis.load import load_target
-from bloomish.analysis.services.plan import plan_service
+from bloomish.analysis.load_with_coordination import load_target
+from bloomish.analysis.services.operation_classes import plan_service
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import value_text
-from bloomish.runtime.client.service.answers import Ok, Refused
+from bloomish.runtime.client.service.call_results import Ok, Refused
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.services.clients import SimulatedCall
-from bloomish.runtime.simulation.services.world import ServiceWorld
+from bloomish.runtime.simulation.services.service_simulation import ServiceWorld
 from bloomish.runtime.simulation.story.story import parse_row, parse_story
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
-from bloomish.targets.load import load
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import load
+from bloomish.targets.target_spec import TargetSpec
 
 STEP = SECOND // 500
 """How exactly the wait of a call is measured."""

@@ -9,8 +9,8 @@ from typing import TypedDict
 
 from bloomish import ir
 from bloomish.analysis.ghost_collections import ghost_names
-from bloomish.ir.order import order_key
 from bloomish.ir.text import value_text
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.simulation.story.play import Played, play, shown_rows
 from bloomish.runtime.simulation.story.story import parse_story
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster

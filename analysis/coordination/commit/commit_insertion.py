@@ -4,7 +4,7 @@ A teller sends a debit to one node of a bank, and a credit to another.  The firs
 the debit, and then the credit must not happen.  So the teller submits both as one transaction
 (`programs/protocols/transactions.py`).  Every node votes: it asks the user's own rules whether the
 message would have an effect (`vote_rules.py`), and tries each rule that could then fail
-(`dry_run.py`).  If all nodes vote yes, each node takes its message.
+(`prepare_dry_run.py`).  If all nodes vote yes, each node takes its message.
 
 The rules that read these messages may also depend on other messages, such as deposits.  Each other
 message becomes a transaction with one part, so that it never comes between a vote and its decision.
@@ -21,8 +21,7 @@ from dataclasses import dataclass, replace
 import networkx as nx
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.coordination.commit.dry_run import DryRun
+from bloomish.analysis.check_result import Point
 from bloomish.analysis.coordination.commit.fan_out import (
     FanOut,
     TriggeredSend,
@@ -31,6 +30,7 @@ from bloomish.analysis.coordination.commit.fan_out import (
     with_one_trigger,
 )
 from bloomish.analysis.coordination.commit.message_effects import MessageEffects
+from bloomish.analysis.coordination.commit.prepare_dry_run import DryRun
 from bloomish.analysis.coordination.commit.refusal_reasons import (
     lost_fifo_order_reason,
     self_dependent_vote_reason,
@@ -70,15 +70,15 @@ from bloomish.analysis.coordination.program_editing import (
 from bloomish.analysis.coordination.template_instantiation import insert_rules, instantiate_template
 from bloomish.analysis.coordination.templates import commit as templates
 from bloomish.analysis.coordination.templates.common import Nodes
-from bloomish.analysis.mode_inference import Inference, infer_modes
-from bloomish.analysis.result import Point
-from bloomish.analysis.verdicts.judge import report_from_inference
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.analysis.monotonicity_inference import Inference, infer_modes
+from bloomish.analysis.verdicts.verdict_assignment import report_from_inference
 from bloomish.checks.ephemeral_collections import is_volatile
-from bloomish.ir import origins
+from bloomish.ir import rule_origins
 from bloomish.notation.cluster import CompiledCluster
 
 TRANSACTIONS = "bloomish.programs.transactions"
-ORIGIN = origins.ATOMIC_COMMIT
+ORIGIN = rule_origins.ATOMIC_COMMIT
 
 
 def insert_transactions(

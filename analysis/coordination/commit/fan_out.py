@@ -13,7 +13,6 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.message_paths.rule_matching import (
     CollectionFacts,
     SymbolicMatch,
@@ -25,6 +24,7 @@ from bloomish.analysis.coordination.template_instantiation import (
     substitute_variable,
     unused_variables,
 )
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.properties.view_unfolding import ViewUnfolder
 from bloomish.checks.ephemeral_collections import ephemeral_collections
 from bloomish.ir.variable_binding import is_positive

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Set
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.commit.fan_out import FanOut, fan_outs, reaches_several_nodes
 from bloomish.analysis.coordination.commit.transaction_detection import RoleAndCollection
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.checks.stratification import strongly_connected_components
 from bloomish.ir.walk import atoms_of
 

@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.channel_guarantees import (
     ChannelGuarantees,
     logged_arrivals_by_role,
@@ -32,9 +31,10 @@ from bloomish.analysis.coordination.program_editing import (
 )
 from bloomish.analysis.coordination.template_instantiation import insert_rules, instantiate_template
 from bloomish.analysis.coordination.templates import bundles as templates
-from bloomish.analysis.mode_inference import Inference
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.checks.snapshot_coverage import log_dependents
-from bloomish.ir.origins import OUTPUT_DEDUPLICATION
+from bloomish.ir.rule_origins import OUTPUT_DEDUPLICATION
 from bloomish.notation.cluster import CompiledCluster
 
 SUBMITTER = f"{TRANSACTIONS}:Submitter"

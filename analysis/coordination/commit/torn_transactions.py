@@ -11,14 +11,14 @@ from dataclasses import dataclass
 from itertools import permutations
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import reachable_from
 from bloomish.analysis.coordination.commit.transaction_detection import (
     TransactionAnalysis,
     TransactionCandidate,
 )
-from bloomish.analysis.coordination.message_paths.node_visits import TableAccess, Visit
+from bloomish.analysis.coordination.message_paths.effects_at_node import TableAccess, Visit
 from bloomish.analysis.coordination.message_paths.path_tracing import MessagePaths
 from bloomish.analysis.coordination.message_paths.symbolic_terms import are_mutually_exclusive
+from bloomish.analysis.dependency_graph_queries import reachable_from
 
 
 @dataclass(frozen=True, slots=True)

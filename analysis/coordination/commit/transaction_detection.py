@@ -20,18 +20,18 @@ from itertools import combinations
 
 import networkx as nx
 
-from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.check_result import Point
 from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.commit.fan_out import fan_outs, reaches_several_nodes
 from bloomish.analysis.coordination.commit.message_effects import MessageEffects
 from bloomish.analysis.coordination.log_placement import is_protocol_owned
-from bloomish.analysis.coordination.message_paths.node_visits import Visit
+from bloomish.analysis.coordination.message_paths.effects_at_node import Visit
 from bloomish.analysis.coordination.message_paths.symbolic_terms import (
     SEVERAL,
     are_mutually_exclusive,
 )
 from bloomish.analysis.coordination.program_editing import row_label
-from bloomish.analysis.result import Point
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 
 RoleAndCollection = tuple[str, str]
 """A role, and the name that one of its collections has in the analyser's graph."""

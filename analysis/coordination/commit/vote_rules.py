@@ -19,7 +19,7 @@ because a message without an effect may still get an answer.
 The parts of one transaction are tried one by one and take effect together.  If two of them could
 disturb each other at one node, the node vetoes the transaction: see `OverwritesTwice` and
 `GuardsClash` in `templates/commit.py`.  It also votes no if their tick would fail: see
-`dry_run.py`.
+`prepare_dry_run.py`.
 """
 
 from __future__ import annotations
@@ -29,8 +29,8 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from bloomish import ir
-from bloomish.analysis.coordination.commit.dry_run import TICKET, DryRun
 from bloomish.analysis.coordination.commit.message_effects import MessageEffects
+from bloomish.analysis.coordination.commit.prepare_dry_run import TICKET, DryRun
 from bloomish.analysis.coordination.program_editing import row_label
 from bloomish.analysis.coordination.template_instantiation import (
     instantiate_template,

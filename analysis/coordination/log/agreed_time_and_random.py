@@ -15,7 +15,6 @@ from dataclasses import dataclass, replace
 from itertools import chain, count
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph, RuleNode
 from bloomish.analysis.coordination.log.command_submission import FOR_SOME, LogEntrySource
 from bloomish.analysis.coordination.log.downstream_rules import rules_behind_log
 from bloomish.analysis.coordination.program_editing import replace_rules, role_of, with_function
@@ -27,8 +26,9 @@ from bloomish.analysis.coordination.template_instantiation import (
     unused_variables,
 )
 from bloomish.analysis.coordination.templates import log as templates
-from bloomish.analysis.mode_inference import Inference
-from bloomish.ir import transform
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
+from bloomish.analysis.monotonicity_inference import Inference
+from bloomish.ir import expression_rewriting
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import mentions
 from bloomish.notation.cluster import CompiledCluster
@@ -195,7 +195,7 @@ def _rule_with_agreed_values(
                         match.append(args[place])
                 body[number] = replace(part, args=tuple(args))
         parts = (
-            transform.transform_expr(value, _clock_substitution(values))
+            expression_rewriting.transform_expr(value, _clock_substitution(values))
             for value in dict.fromkeys(match)
         )
         values[ir.Random()] = ir.Call("agreed_draw", (seed, ir.TupleExpr(tuple(parts))))
@@ -203,10 +203,14 @@ def _rule_with_agreed_values(
     return replace(
         rule,
         args=tuple(
-            transform.transform_head_arg(arg, _clock_substitution(values)) for arg in rule.args
+            expression_rewriting.transform_head_arg(arg, _clock_substitution(values))
+            for arg in rule.args
         ),
         body=(
-            *(transform.transform_literal(part, _clock_substitution(values)) for part in body),
+            *(
+                expression_rewriting.transform_literal(part, _clock_substitution(values))
+                for part in body
+            ),
             *more,
         ),
         span=replace(rule.span, text=""),
@@ -219,8 +223,8 @@ def _name_wildcards(args: Iterable[ir.Expr], unnamed: Iterator[ir.Var]) -> tuple
     def name(part: ir.Expr) -> ir.Expr | None:
         return next(unnamed) if isinstance(part, ir.Wild) else None
 
-    return tuple(transform.transform_expr(arg, name) for arg in args)
+    return tuple(expression_rewriting.transform_expr(arg, name) for arg in args)
 
 
-def _clock_substitution(values: Mapping[ir.Expr, ir.Expr]) -> transform.Change:
+def _clock_substitution(values: Mapping[ir.Expr, ir.Expr]) -> expression_rewriting.Change:
     return lambda part: values.get(part) if isinstance(part, (ir.Now, ir.Random)) else None

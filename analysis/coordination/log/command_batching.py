@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from bloomish import ir
 from bloomish.analysis.coordination.log.command_effects import COMMAND
 from bloomish.analysis.coordination.log.command_footprints import keys_of_commands
-from bloomish.analysis.coordination.log.row_keys import with_plain_names
-from bloomish.analysis.mode_inference import Inference
+from bloomish.analysis.coordination.log.row_key_expressions import with_plain_names
+from bloomish.analysis.monotonicity_inference import Inference
 
 
 def command_batching_rules(

@@ -11,11 +11,11 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import MONITORS, BodyAtom, RuleNode
-from bloomish.analysis.coordination.log.row_keys import RowKey, key_in_atom_terms
-from bloomish.analysis.mode_inference import Inference
-from bloomish.analysis.modes import CONST, SEQ
-from bloomish.analysis.proofs.casts import is_identity_cast
+from bloomish.analysis.coordination.log.row_key_expressions import RowKey, key_in_atom_terms
+from bloomish.analysis.dependency_graph_queries import MONITORS, BodyAtom, RuleNode
+from bloomish.analysis.monotonicity_inference import Inference
+from bloomish.analysis.monotonicity_modes import CONST, SEQ
+from bloomish.analysis.proofs.column_casts import is_identity_cast
 from bloomish.analysis.properties.seal_contracts import is_in_module
 from bloomish.checks.rule_types import RuleChecker
 

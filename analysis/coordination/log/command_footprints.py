@@ -24,17 +24,17 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import BodyAtom, RuleNode
 from bloomish.analysis.coordination.log.command_effects import CommandEffects, command_collections
 from bloomish.analysis.coordination.log.downstream_rules import multi_tick_rules
-from bloomish.analysis.coordination.log.row_keys import (
+from bloomish.analysis.coordination.log.row_key_expressions import (
     RowKey,
     column_variable,
     is_always_computable,
     substitute_columns,
 )
-from bloomish.analysis.mode_inference import Inference
-from bloomish.analysis.modes import SEQ
+from bloomish.analysis.dependency_graph_queries import BodyAtom, RuleNode
+from bloomish.analysis.monotonicity_inference import Inference
+from bloomish.analysis.monotonicity_modes import SEQ
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.ir.walk import variables_of
 

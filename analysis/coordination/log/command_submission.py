@@ -9,7 +9,7 @@ submits a command to the log instead, and the log delivers all commands in one o
   command names the nodes that it is for.
 - Rows from outside the cluster come by an input, a timer, or a channel on which no role sends.  The
   node that they reach submits them.
-- A node that tells the other replicas of a row needs no second command: see `forwarding.py`.
+- A node that tells the other replicas of a row needs no second command: see `forwarded_rows.py`.
 - If each node has a queue of its own, the senders stay as they are.  The node submits what arrives.
 
 The inserted rules are those of `templates/log.py`.
@@ -21,7 +21,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from bloomish import ir
-from bloomish.analysis.coordination.log.forwarding import (
+from bloomish.analysis.coordination.log.forwarded_rows import (
     ForwardingRule,
     keeps_its_key,
     match_forwarding_rule,

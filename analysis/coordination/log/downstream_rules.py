@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from bloomish.analysis.analysis_graph import MONITORS, STAGED, AnalysisGraph, RuleNode
-from bloomish.analysis.mode_inference import Inference
-from bloomish.analysis.modes import SEQ
+from bloomish.analysis.dependency_graph_queries import MONITORS, STAGED, AnalysisGraph, RuleNode
+from bloomish.analysis.monotonicity_inference import Inference
+from bloomish.analysis.monotonicity_modes import SEQ
 from bloomish.analysis.properties.seal_contracts import is_in_module
 
 

@@ -29,7 +29,7 @@ from typing import Any
 import networkx as nx
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import SOURCES, AnalysisGraph, RuleNode
+from bloomish.analysis.check_result import Point, Report
 from bloomish.analysis.coordination.channel_guarantees import Guarantee
 from bloomish.analysis.coordination.log.agreed_time_and_random import (
     AgreedValueRules,
@@ -47,6 +47,7 @@ from bloomish.analysis.coordination.log.command_submission import (
     send_to_logs,
 )
 from bloomish.analysis.coordination.log.downstream_rules import log_determined_tables
+from bloomish.analysis.coordination.log.insertion_draft import LogOptions, OrderedDeployment
 from bloomish.analysis.coordination.log.log_kinds import (
     CONTRACT,
     QUEUES,
@@ -58,15 +59,14 @@ from bloomish.analysis.coordination.log.multi_tick_commands import (
     rules_to_wait_for,
     with_waiting_logs,
 )
-from bloomish.analysis.coordination.log.order_draft import LogOptions, OrderedDeployment
-from bloomish.analysis.coordination.log.refusals import (
+from bloomish.analysis.coordination.log.refusal_reasons import (
     log_refusal,
     never_quiescent_message,
     unsettled_point_message,
 )
+from bloomish.analysis.coordination.log.replicated_timers import SharedTimer
 from bloomish.analysis.coordination.log.shard_key import ShardKey, find_shard_key
 from bloomish.analysis.coordination.log.sharding_analysis import sharding_obstacle
-from bloomish.analysis.coordination.log.timers import SharedTimer
 from bloomish.analysis.coordination.log_placement import (
     further_log_entries,
     is_protocol_owned,
@@ -74,7 +74,12 @@ from bloomish.analysis.coordination.log_placement import (
     nearest_goal_rule,
     overtaking_fifo_channels,
 )
-from bloomish.analysis.coordination.mechanisms.order import Consensus, Order, Queue, SingleNodeLog
+from bloomish.analysis.coordination.mechanisms.queues_and_logs import (
+    Consensus,
+    Order,
+    Queue,
+    SingleNodeLog,
+)
 from bloomish.analysis.coordination.message_bundling import with_slot_numbers
 from bloomish.analysis.coordination.plan import (
     InsertionRefusal,
@@ -112,20 +117,20 @@ from bloomish.analysis.coordination.template_instantiation import (
 )
 from bloomish.analysis.coordination.templates import log as templates
 from bloomish.analysis.coordination.templates.common import Nodes
-from bloomish.analysis.mode_inference import Inference, infer_modes
-from bloomish.analysis.modes import PART
-from bloomish.analysis.order_findings import PointKind
-from bloomish.analysis.result import Point, Report
-from bloomish.analysis.verdicts.judge import report_from_inference
-from bloomish.analysis.verdicts.verdict_evidence import FLAGGED
+from bloomish.analysis.dependency_graph_queries import SOURCES, AnalysisGraph, RuleNode
+from bloomish.analysis.monotonicity_inference import Inference, infer_modes
+from bloomish.analysis.monotonicity_modes import PART
+from bloomish.analysis.points_of_order import PointKind
+from bloomish.analysis.verdicts.verdict_assignment import report_from_inference
+from bloomish.analysis.verdicts.verdict_selection import FLAGGED
 from bloomish.checks.snapshot_coverage import UNPROVED, log_dependents, without_node_local_snapshots
-from bloomish.ir import origins
+from bloomish.ir import rule_origins
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.printer_layout import INSERTED
 from bloomish.notation.program import Program
 
-ORIGIN = origins.ORDER
+ORIGIN = rule_origins.ORDER
 NO_KEY = ShardKey((), ())
 ONE_QUEUE = "it shares tables with rows whose order matters, and a node has one queue"
 

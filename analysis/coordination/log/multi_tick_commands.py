@@ -11,7 +11,6 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import RuleNode
 from bloomish.analysis.coordination.log.downstream_rules import (
     effect_rules,
     may_delay_effects,
@@ -21,8 +20,9 @@ from bloomish.analysis.coordination.log.downstream_rules import (
 from bloomish.analysis.coordination.program_editing import role_of, with_role
 from bloomish.analysis.coordination.template_instantiation import insert_rules, instantiate_template
 from bloomish.analysis.coordination.templates import log as templates
+from bloomish.analysis.dependency_graph_queries import RuleNode
 from bloomish.analysis.logic.rule_encoding import PICKING
-from bloomish.analysis.mode_inference import Inference
+from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.ir.walk import atoms_of, conjuncts
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program

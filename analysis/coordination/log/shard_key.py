@@ -9,8 +9,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.log.sharding_analysis import propagate_key_column
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 
 Places = Mapping[str, int]
 """Maps the name of a collection to the index of its key column."""

@@ -13,7 +13,7 @@ from itertools import permutations
 from operator import itemgetter
 
 from bloomish import ir
-from bloomish.analysis.proofs.casts import is_identity_cast
+from bloomish.analysis.proofs.column_casts import is_identity_cast
 from bloomish.checks.type_relations import ANY, plain_type
 from bloomish.ir.walk import atoms_of
 

@@ -12,11 +12,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph, CollectionNode
 from bloomish.analysis.coordination.log.command_submission import delivered_collection_name
 from bloomish.analysis.coordination.program_editing import row_label
 from bloomish.analysis.coordination.template_instantiation import insert_rules, instantiate_template
 from bloomish.analysis.coordination.templates import log as templates
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, CollectionNode
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.printer_layout import INSERTED

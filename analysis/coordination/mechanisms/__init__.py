@@ -3,11 +3,11 @@
 An instance of such a type is one insertion of a plan.  `planner.py` says when each is inserted.
 
 - `base.py`: what every mechanism defines.
-- `rewrite.py`: a better type for a channel.
-- `delivery.py`: a durable or FIFO channel.
-- `waits.py`: watermarks, event-time order, rounds and quiescence.
+- `channel_rewrite.py`: a better type for a channel.
+- `durable_channel.py`: a durable or FIFO channel.
+- `stream_waits.py`: watermarks, event-time order, rounds and quiescence.
 - `seal.py`: producers say when they have finished.
-- `order.py`: a queue at each node, or a log.
+- `queues_and_logs.py`: a queue at each node, or a log.
 - `output_deduplication.py`: what all replicas send counts once.
 - `atomic_commit.py`: two-phase commit.
 """

@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Self
 
-from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.commit.torn_transactions import (
     find_uncommitted_transactions,
     torn_transactions,
@@ -20,10 +19,11 @@ from bloomish.analysis.coordination.intent_guesses import (
     voting_copy_warnings,
 )
 from bloomish.analysis.coordination.mechanisms.base import Mechanism, PlanFindings
-from bloomish.analysis.coordination.mechanisms.order import Order
+from bloomish.analysis.coordination.mechanisms.queues_and_logs import Order
+from bloomish.analysis.coordination.message_cost_estimates import count_rows_per_operation
 from bloomish.analysis.coordination.plan import InsertionRefusal, Price
-from bloomish.analysis.coordination.plan_attempt import PlanAttempt
-from bloomish.analysis.coordination.row_counts import count_rows_per_operation
+from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 
 
 @dataclass(frozen=True, kw_only=True)

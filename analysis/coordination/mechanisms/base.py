@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import ClassVar, Self
 
 from bloomish.analysis.coordination.plan import Guess, Insertion, InsertionRefusal
-from bloomish.analysis.coordination.plan_attempt import PlanAttempt
+from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
 
 
 @dataclass(slots=True)

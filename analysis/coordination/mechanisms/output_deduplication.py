@@ -8,7 +8,7 @@ from bloomish.analysis.coordination.channel_guarantees import logged_arrivals_by
 from bloomish.analysis.coordination.intent_guesses import undeduplicated_copy_warnings
 from bloomish.analysis.coordination.mechanisms.base import Mechanism, PlanFindings
 from bloomish.analysis.coordination.plan import Price
-from bloomish.analysis.coordination.plan_attempt import PlanAttempt
+from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
 
 ROWS_WAIT = "nothing; rows for a node that is down wait at the replicas"
 STAMPED = "one from each replica that has the command, and its acknowledgement"

@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Self
 
-from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.mechanisms.base import Mechanism
 from bloomish.analysis.coordination.plan import Price
-from bloomish.analysis.coordination.plan_attempt import PlanAttempt
+from bloomish.analysis.coordination.plan_in_progress import PlanAttempt
 from bloomish.analysis.coordination.seal.watermark_advice import end_of_input_warning
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 
 
 @dataclass(frozen=True, kw_only=True)

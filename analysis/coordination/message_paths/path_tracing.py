@@ -22,9 +22,12 @@ from itertools import combinations
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import SOURCES, AnalysisGraph, BodyAtom, RuleNode
-from bloomish.analysis.coordination.message_paths.node_visits import AccessKind, TableAccess, Visit
-from bloomish.analysis.coordination.message_paths.rising_counters import is_superseded
+from bloomish.analysis.coordination.message_paths.effects_at_node import (
+    AccessKind,
+    TableAccess,
+    Visit,
+)
+from bloomish.analysis.coordination.message_paths.gossip_detection import is_superseded
 from bloomish.analysis.coordination.message_paths.rule_matching import (
     CollectionFacts,
     SymbolicMatch,
@@ -38,9 +41,10 @@ from bloomish.analysis.coordination.message_paths.symbolic_terms import (
     are_mutually_exclusive,
     single_node_address,
 )
+from bloomish.analysis.dependency_graph_queries import SOURCES, AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.proofs.protocol_promises import covers_rule
 from bloomish.analysis.properties.functional_dependencies import DependencyScope
-from bloomish.analysis.verdicts.retransmission import RetransmissionAnalysis
+from bloomish.analysis.verdicts.retransmission_analysis import RetransmissionAnalysis
 from bloomish.ir.walk import mentions
 
 LAPS = 2

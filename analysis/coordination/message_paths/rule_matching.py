@@ -6,7 +6,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import SOURCES, AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.coordination.message_paths.symbolic_terms import (
     TRUE,
     Kind,
@@ -14,6 +13,7 @@ from bloomish.analysis.coordination.message_paths.symbolic_terms import (
     RowTerm,
     single_node_address,
 )
+from bloomish.analysis.dependency_graph_queries import SOURCES, AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.logic.rule_encoding import PICKING
 from bloomish.analysis.properties.functional_dependencies import (
     DependencyScope,

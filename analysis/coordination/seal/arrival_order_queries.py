@@ -9,7 +9,7 @@ came in time.
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph, BodyAtom, RuleNode
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, BodyAtom, RuleNode
 from bloomish.analysis.properties.lineage import Lineage
 
 

@@ -14,14 +14,14 @@ from collections.abc import Sequence
 
 import networkx as nx
 
-from bloomish.analysis.analysis_graph import AnalysisGraph, CollectionNode
-from bloomish.analysis.coordination.seal.stream_analysis import (
+from bloomish.analysis.check_result import Point
+from bloomish.analysis.coordination.seal.stream_producers import (
     StreamAnalysis,
     Unsealable,
     WaitingRule,
 )
-from bloomish.analysis.mode_inference import Inference
-from bloomish.analysis.result import Point
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, CollectionNode
+from bloomish.analysis.monotonicity_inference import Inference
 
 
 def would_wait_for_ever(inference: Inference, point: Point, has_stored_seal: bool) -> bool:

@@ -14,13 +14,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Set
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.coordination.seal.stream_analysis import (
+from bloomish.analysis.coordination.seal.stream_producers import (
     EndCondition,
     SealTooFine,
     Stream,
     WaitingRule,
 )
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.properties.seal_contracts import SealContracts
 
 WHOLE = ir.Column("all", ir.Plain("bool"))

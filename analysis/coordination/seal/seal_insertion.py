@@ -4,9 +4,10 @@ A reducer counts the words that mappers send.  The count is right only when no m
 So every mapper says when it has sent its last word, and how many there were.  The reducer's total
 waits for this; all other rules go on as before.
 
-`stream_analysis.py` finds out which channels and inputs an answer depends on, and who can end them.
-`seal_granularity.py` decides in which parts they end, such as job by job.  `seal_rewriting.py`
-inserts the modules of `programs/protocols/sealing.py`.  `plan_description.py` describes the result.
+`stream_producers.py` finds out which channels and inputs an answer depends on, and who can end
+them.  `seal_granularity.py` decides in which parts they end, such as job by job.
+`seal_rewriting.py` inserts the modules of `programs/protocols/sealing.py`.  `seal_description.py`
+describes the result.
 
 The end comes from outside: a client sends a row of the input `seal.end`, or of one that the program
 declares by `assume("ends", ...)`.  Source: Alvaro et al., "Blazes: Coordination Analysis for
@@ -17,20 +18,20 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence, Set
 
-from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.check_result import Point, Report
 from bloomish.analysis.coordination.plan import InsertionRefusal, InsertionResult
-from bloomish.analysis.coordination.seal.plan_description import seal_insertions
+from bloomish.analysis.coordination.seal.seal_description import seal_insertions
 from bloomish.analysis.coordination.seal.seal_granularity import choose_partition_columns
 from bloomish.analysis.coordination.seal.seal_rewriting import SealRewriter
-from bloomish.analysis.coordination.seal.stream_analysis import (
+from bloomish.analysis.coordination.seal.stream_producers import (
     NeedsEarlierSeal,
     SealTooFine,
     StreamAnalysis,
     Unsealable,
     WaitingRule,
 )
-from bloomish.analysis.mode_inference import Inference, infer_modes
-from bloomish.analysis.result import Point, Report
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.analysis.monotonicity_inference import Inference, infer_modes
 from bloomish.notation.cluster import CompiledCluster
 
 

@@ -17,7 +17,6 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import BodyAtom, RuleNode
 from bloomish.analysis.coordination.program_editing import (
     added_rule_names,
     instantiate_module,
@@ -32,7 +31,7 @@ from bloomish.analysis.coordination.seal.seal_granularity import (
     ending_columns,
     is_unpartitioned,
 )
-from bloomish.analysis.coordination.seal.stream_analysis import (
+from bloomish.analysis.coordination.seal.stream_producers import (
     EndCondition,
     Stream,
     StreamAnalysis,
@@ -45,6 +44,7 @@ from bloomish.analysis.coordination.template_instantiation import (
 )
 from bloomish.analysis.coordination.templates import seal as templates
 from bloomish.analysis.coordination.templates.common import Kept, Nodes
+from bloomish.analysis.dependency_graph_queries import BodyAtom, RuleNode
 from bloomish.ir.embedding import Columns, merge_programs, rename_clashing_columns
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program

@@ -17,7 +17,7 @@ entry, identity, last, more, name, number, old, rank, row, state, version = vari
 kind, serial = variables("kind serial")
 
 KEPT = 1_000
-"""How many of the rows that were set aside a node keeps.  `ir/sink_collections.py` has it, too."""
+"""How many rejected records a node keeps.  `ir/pipe_collection_names.py` has it, too."""
 
 
 class Counting(Program):

@@ -1,4 +1,4 @@
-"""Rules that hold back repeated rows for a node that is down: see `repeated_sends.py`.
+"""Rules that hold back repeated rows for a node that is down: see `retry_suppression.py`.
 
 `row` stands for the columns of the user's channel, and "key" for what all copies of a row share.
 """

@@ -5,7 +5,8 @@ The result embeds `programs/serving`, and keeps the names of the service's table
 - `service_compiler.py`: `compile_service`, which calls all others.
 - `partition_groups.py`: `compile_groups`, the same for a partitioned service.
 - `program_builder.py`: collects the new collections and rules.
-- `protocol_binding.py`: the inputs, what the protocol must know of the service, and snapshots.
+- `replication_protocol_binding.py`: the inputs, what the protocol must know of the service, and
+  snapshots.
 - `call_rules.py`: the rules that run an operation.
 - `base_and_pending_state.py`: the two states that these rules read.
 - `view_materialization.py`: which scratches are kept up to date, and which are computed on demand.
@@ -21,7 +22,7 @@ The result embeds `programs/serving`, and keeps the names of the service's table
 - `operator_edits.py`: what an operator changes, and whether that is allowed.
 - `change_feeds.py`: what a round does to the tables that have a change feed.
 - `escrow.py`: which escrow rights a call needs.
-- `untyped_sets.py`: how sets in columns of `Any` survive a message.
+- `sets_in_any_columns.py`: how sets in columns of `Any` survive a message.
 - `slow_operations.py`: which calls a replica tries before it logs them.
-- `call_keys.py`: which calls share a round of the log.
+- `call_conflict_keys.py`: which calls share a round of the log.
 """

@@ -27,7 +27,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     negated_atom,
 )
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregate_names
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.ir.variable_binding import generated_variables, is_positive
 from bloomish.ir.walk import variables_of
 

@@ -25,9 +25,9 @@ from bloomish.analysis.services.compiler.view_materialization import (
     has_fallible_computation,
 )
 from bloomish.analysis.services.key_determinism import has_one_match_per_key
-from bloomish.checks.runtime_type_errors import may_fail_on_type
-from bloomish.ir import transform
-from bloomish.ir.service import Written
+from bloomish.checks.dynamically_typed_rules import may_fail_on_type
+from bloomish.ir import expression_rewriting
+from bloomish.ir.service_structure import Written
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions, variables_of
 
@@ -67,12 +67,15 @@ def inline_into_aggregate(
     shown = frozenset[str]().union(*map(variables_of, rule.args))
     body = [
         *calls,
-        *(transform.transform_literal(view_literal, rename_variable) for view_literal in view.body),
+        *(
+            expression_rewriting.transform_literal(view_literal, rename_variable)
+            for view_literal in view.body
+        ),
     ]
     values = {}
     for place, (old, new) in enumerate(zip(view.args, literal.args, strict=True)):
         assert not isinstance(old, ir.Aggregate)
-        value = transform.transform_expr(old, rename_variable)
+        value = expression_rewriting.transform_expr(old, rename_variable)
         names = variables_of(new)
         if names & grouped and not views.can_push_down(view, place):
             return rule  # a call could no longer ask for one group
@@ -84,7 +87,7 @@ def inline_into_aggregate(
             values[new] = value
         elif has_fallible_computation(value):  # nothing reads the value, but it may fail
             body.append(make_comparison("==", ir.Var(f"unread__{place}"), value))
-    args = tuple(transform.transform_head_arg(arg, values.get) for arg in rule.args)
+    args = tuple(expression_rewriting.transform_head_arg(arg, values.get) for arg in rule.args)
     return replace(rule, args=args, body=tuple(body))
 
 

@@ -25,10 +25,10 @@ from bloomish.analysis.services.compiler.program_builder import (
     tuple_fields,
     without_keys,
 )
-from bloomish.analysis.services.compiler.untyped_sets import without_set_marks
+from bloomish.analysis.services.compiler.sets_in_any_columns import without_set_marks
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES
-from bloomish.ir.service import SUMS, Write, Written
+from bloomish.ir.service_structure import SUMS, Write, Written
 
 _NUMBER, _WRITE, _LAST, _AMOUNT, _VALUE = map(
     ir.Var, ("number", "write", "last", "amount", "value")
@@ -137,7 +137,7 @@ def net_changes(
 ) -> ChangeScratches:
     """Return the net changes that the numbered writes in the collection `writes` make to a table.
 
-    With `marks`, the sets in the writes are marked: see `untyped_sets.py`.
+    With `marks`, the sets in the writes are marked: see `sets_in_any_columns.py`.
     """
     columns = service.collections[table].columns
     size = service.key_size(table)

@@ -29,10 +29,10 @@ from bloomish.analysis.services.compiler.program_builder import (
     tuple_fields,
     without_keys,
 )
-from bloomish.analysis.services.compiler.untyped_sets import may_store_untyped_sets
+from bloomish.analysis.services.compiler.sets_in_any_columns import may_store_untyped_sets
 from bloomish.analysis.services.compiler.write_rules import Body, WriteCompiler
 from bloomish.checks.call_footprints import ARGUMENTS
-from bloomish.ir.service import (
+from bloomish.ir.service_structure import (
     ANSWER,
     DUE,
     HASHED,

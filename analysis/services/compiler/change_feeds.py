@@ -25,7 +25,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     without_keys,
 )
 from bloomish.checks.stratification import strongly_connected_components
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.ir.text import type_text
 from bloomish.ir.walk import atoms_of
 from bloomish.programs.serving.functions import feed_ranks

@@ -15,7 +15,7 @@ from bloomish.analysis.services.compiler.program_builder import (
 )
 from bloomish.analysis.services.compiler.write_rules import WriteCompiler
 from bloomish.analysis.services.escrow_bounds import escrow_counters
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 
 
 def with_escrow(program: ir.Program, operations: AbstractSet[str]) -> ir.Program:

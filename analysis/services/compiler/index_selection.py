@@ -14,13 +14,13 @@ from bloomish.analysis.services.compiler.view_materialization import (
     ordered_comparisons,
 )
 from bloomish.analysis.services.key_determinism import has_one_match_per_key, key_closure
-from bloomish.ir import transform
+from bloomish.ir import expression_rewriting
 from bloomish.ir.early_termination import ordered_atom_indices
 from bloomish.ir.scalars import BY_NAME
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.ir.variable_binding import is_positive, possible_assignments, ranges_over_rows
 from bloomish.ir.walk import atoms_of, group_by_columns, mentions, variables_of
-from bloomish.lattices.composed_types import is_optional
+from bloomish.lattices.builtin_lattice_types import is_optional
 
 SORTABLE = tuple(map(ir.Plain, ("int", "float", "str", "Address", *BY_NAME)))
 
@@ -300,7 +300,8 @@ def inline_view(
         return None
 
     body = (
-        transform.transform_literal(view_literal, rename_variable) for view_literal in view.body
+        expression_rewriting.transform_literal(view_literal, rename_variable)
+        for view_literal in view.body
     )
     return replace(rule, body=(*rule.body[:place], *body, *rule.body[place + 1 :]))
 

@@ -24,7 +24,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     without_keys,
 )
 from bloomish.analysis.services.compiler.view_materialization import aggregate_names
-from bloomish.ir.service import BEFORE, part_name
+from bloomish.ir.service_structure import BEFORE, part_name
 from bloomish.ir.walk import atoms_of
 
 

@@ -50,9 +50,9 @@ from bloomish.analysis.services.compiler.view_materialization import (
     aggregate_names,
     has_fallible_computation,
 )
-from bloomish.ir import transform
+from bloomish.ir import expression_rewriting
 from bloomish.ir.early_termination import ordered_atom_indices
-from bloomish.ir.service import AFTER, DUE, FAILING, MATCHES, Written, part_name
+from bloomish.ir.service_structure import AFTER, DUE, FAILING, MATCHES, Written, part_name
 from bloomish.ir.variable_binding import binding_patterns, is_positive
 from bloomish.ir.walk import LEAVES, atoms_of, mentions, variables_of, walk_expressions
 
@@ -78,7 +78,8 @@ def _mask_unbound_arguments(literal: ir.Literal, known: set[str]) -> ir.Literal:
 def per_call_head(rule: ir.Rule) -> tuple[ir.HeadArg, ...]:
     """Return a rule's head arguments, adapted to the result of `BodyRewriter.rewrite_body`."""
     return tuple(
-        _rank_per_call(transform.transform_head_arg(arg, _replace_now)) for arg in rule.args
+        _rank_per_call(expression_rewriting.transform_head_arg(arg, _replace_now))
+        for arg in rule.args
     )
 
 
@@ -158,7 +159,7 @@ class BodyRewriter:
         waiting: list[ir.Atom] = []
         written_before: dict[ir.Atom, list[ir.Literal]] = {}
         for original in rule.body:
-            literal = transform.transform_literal(original, _replace_now)
+            literal = expression_rewriting.transform_literal(original, _replace_now)
             if not isinstance(literal, ir.Atom):
                 done.append(literal)
             elif (replaced := own(literal)) is not None:

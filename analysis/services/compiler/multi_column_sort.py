@@ -35,7 +35,7 @@ from bloomish.analysis.services.compiler.program_builder import (
     protocol_collection_name,
     without_keys,
 )
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.ir.variable_binding import binding_patterns, is_positive
 from bloomish.ir.walk import variables_of
 

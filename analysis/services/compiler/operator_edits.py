@@ -30,7 +30,7 @@ from bloomish.analysis.services.compiler.program_builder import (
 from bloomish.analysis.services.compiler.write_rules import LARGEST, exceeds_limit_test
 from bloomish.checks.partitioning import UNSPLIT
 from bloomish.ir.rollback_hidden_data import ANEW
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.ir.walk import atoms_of
 from bloomish.programs.serving.records import CHANGED, EDIT
 

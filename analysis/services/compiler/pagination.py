@@ -31,10 +31,13 @@ from bloomish.analysis.services.compiler.program_builder import (
     make_atom,
     without_keys,
 )
-from bloomish.analysis.services.compiler.untyped_sets import may_have_sets, with_sets_as_tuples
+from bloomish.analysis.services.compiler.sets_in_any_columns import (
+    may_have_sets,
+    with_sets_as_tuples,
+)
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties, aggregate_names
 from bloomish.ir.early_termination import with_head
-from bloomish.ir.service import (
+from bloomish.ir.service_structure import (
     ANSWER,
     Written,
     part_name,
@@ -43,7 +46,7 @@ from bloomish.ir.service import (
 )
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, variables_of
-from bloomish.lattices.composed_types import has_any
+from bloomish.lattices.builtin_lattice_types import has_any
 from bloomish.programs.serving.functions import (
     page_prefix_between,
     page_prefix_in_order,

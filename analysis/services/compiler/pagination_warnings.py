@@ -10,7 +10,7 @@ from bloomish.analysis.services.compiler.pagination import argument_variables
 from bloomish.analysis.services.compiler.view_materialization import ordered_comparisons
 from bloomish.analysis.services.key_determinism import has_one_row_per_key
 from bloomish.ir.diagnostics import Diagnostic
-from bloomish.ir.service import ANSWER, Written, part_name
+from bloomish.ir.service_structure import ANSWER, Written, part_name
 from bloomish.ir.text import expr_text
 
 

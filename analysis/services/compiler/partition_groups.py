@@ -12,14 +12,14 @@ from dataclasses import replace
 from itertools import product
 
 from bloomish import ir
-from bloomish.analysis.services.compiler import protocol_binding
+from bloomish.analysis.services.compiler import replication_protocol_binding
 from bloomish.analysis.services.compiler.base_and_pending_state import (
     ALL,
     StateCollections,
     add_apply_rules,
     net_changes,
 )
-from bloomish.analysis.services.compiler.call_keys import declare_touched_keys
+from bloomish.analysis.services.compiler.call_conflict_keys import declare_touched_keys
 from bloomish.analysis.services.compiler.call_rules import CallCompiler
 from bloomish.analysis.services.compiler.change_feeds import add_feed
 from bloomish.analysis.services.compiler.magic_sets import BodyRewriter
@@ -39,17 +39,17 @@ from bloomish.analysis.services.compiler.program_builder import (
     without_keys,
 )
 from bloomish.analysis.services.compiler.service_compiler import LOCAL, LOGGED, view_scan_body
-from bloomish.analysis.services.compiler.slow_operations import may_take_long
-from bloomish.analysis.services.compiler.untyped_sets import (
+from bloomish.analysis.services.compiler.sets_in_any_columns import (
     may_store_untyped_sets,
     with_set_marks,
     without_set_marks,
 )
+from bloomish.analysis.services.compiler.slow_operations import may_take_long
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.checks.call_footprints import ARGUMENTS, CallValue
 from bloomish.checks.partitioning import CallKeys, Partitioning, RowSelection
-from bloomish.ir import transform
-from bloomish.ir.service import DUE, Write, Written, is_timer_or_task, part_name
+from bloomish.ir import expression_rewriting
+from bloomish.ir.service_structure import DUE, Write, Written, is_timer_or_task, part_name
 from bloomish.lattices.values import Values
 from bloomish.notation.elaborate import Compiled
 from bloomish.programs.serving.partitions.keys import group_of_key
@@ -64,23 +64,25 @@ _GROUPS = ir.Var("groups")
 def compile_groups(source: Compiled, role: str = "") -> dict[str, Compiled]:
     """Return the Program of each group, by its role: `bank0`, `bank1`, ... for the role `bank`."""
     service = Written(source.program)
-    protocol = protocol_binding.select_protocol(service, Partitions=True)
+    protocol = replication_protocol_binding.select_protocol(service, Partitions=True)
     partition = service.service.partition
     assert partition is not None
     stem = role or source.program.name.lower()
     roles = tuple(f"{stem}{number}" for number in range(partition.groups))
-    externals = protocol_binding.replica_externals(source, protocol)
-    start = protocol_binding.initial_program(service, protocol, frozenset(), "replica")
+    externals = replication_protocol_binding.replica_externals(source, protocol)
+    start = replication_protocol_binding.initial_program(service, protocol, frozenset(), "replica")
     out = ProgramBuilder(start, Values(start.lattices, externals.lattices))
     keys = Partitioning(service)
     add_feed(out, service)
     _PartitionCompiler(out, service, keys).run()
     _add_groups(out, roles)
-    protocol_binding.add_inputs(out, service, protocol_collection_name("client_request"))
+    replication_protocol_binding.add_inputs(
+        out, service, protocol_collection_name("client_request")
+    )
     several = (name for name, reach in keys.reach.items() if reach.has_several_keys)
     kinds = {name: READING for name in several if service.operations[name].kind == "query"}
-    protocol_binding.add_facts(out, service, frozenset(), kinds)
-    protocol_binding.add_snapshots(out, service, protocol)
+    replication_protocol_binding.add_facts(out, service, frozenset(), kinds)
+    replication_protocol_binding.add_snapshots(out, service, protocol)
     whole = out.program()
     partition = replace(partition, roles=roles)
     return {
@@ -315,5 +317,7 @@ def _origin_binding_literals(column: ir.Var, origin: CallValue) -> Iterator[ir.L
             return ir.Var(f"{column.name}_{value.name}")
         return None
 
-    yield from (transform.transform_literal(range_, renamed) for range_ in origin.ranging)
-    yield make_comparison("==", column, transform.transform_expr(origin.value, renamed))
+    yield from (
+        expression_rewriting.transform_literal(range_, renamed) for range_ in origin.ranging
+    )
+    yield make_comparison("==", column, expression_rewriting.transform_expr(origin.value, renamed))

@@ -12,7 +12,7 @@ from collections.abc import Sequence, Set
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.view_materialization import has_fallible_computation
-from bloomish.ir import transform
+from bloomish.ir import expression_rewriting
 from bloomish.ir.variable_binding import generated_variables
 from bloomish.ir.walk import LEAVES, variables_of
 
@@ -50,8 +50,10 @@ def pushdown_conditions(
 def _never_fails(test: ir.Expr) -> bool:
     def bare(expr: ir.Expr) -> ir.Expr | None:
         if isinstance(expr, ir.Method) and expr.name in _TOTAL and not expr.args:
-            return transform.transform_expr(expr.receiver, bare)
+            return expression_rewriting.transform_expr(expr.receiver, bare)
         return None
 
     is_comparison = isinstance(test, ir.Binary) and test.op in (*_INDEXED, "!=")
-    return is_comparison and not has_fallible_computation(transform.transform_expr(test, bare))
+    return is_comparison and not has_fallible_computation(
+        expression_rewriting.transform_expr(test, bare)
+    )

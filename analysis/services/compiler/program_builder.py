@@ -11,10 +11,10 @@ from bloomish import ir
 from bloomish.checks import call_footprints
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_narrowing import check_rule_narrowing, contains_enum_or_literal
+from bloomish.ir.declaration_lookup import Schema
 from bloomish.ir.early_termination import ordered_atom_indices, with_head
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.schema import Schema
-from bloomish.ir.service import SERVING
+from bloomish.ir.service_structure import SERVING
 from bloomish.lattices.values import Values
 
 ANY = ir.Plain("Any")

@@ -6,14 +6,14 @@ from collections.abc import Set as AbstractSet
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.services.compiler import protocol_binding
+from bloomish.analysis.services.compiler import replication_protocol_binding
 from bloomish.analysis.services.compiler.base_and_pending_state import (
     ALL,
     StateCollections,
     add_apply_rules,
     net_changes,
 )
-from bloomish.analysis.services.compiler.call_keys import add_conflict_key_rules
+from bloomish.analysis.services.compiler.call_conflict_keys import add_conflict_key_rules
 from bloomish.analysis.services.compiler.call_rules import CallCompiler
 from bloomish.analysis.services.compiler.change_feeds import add_feed
 from bloomish.analysis.services.compiler.escrow import (
@@ -35,12 +35,12 @@ from bloomish.analysis.services.compiler.program_builder import (
     make_atom,
     protocol_collection_name,
 )
+from bloomish.analysis.services.compiler.sets_in_any_columns import AS_SENT
 from bloomish.analysis.services.compiler.slow_operations import may_take_long
-from bloomish.analysis.services.compiler.untyped_sets import AS_SENT
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.analysis.services.stale_reads import collections_read, stale_reads
-from bloomish.ir.externals import Externals
-from bloomish.ir.service import (
+from bloomish.ir.python_references import Externals
+from bloomish.ir.service_structure import (
     DUE,
     DUE_ROWS,
     REFUSE,
@@ -77,21 +77,21 @@ def compile_service(
     )
     bounds = [(name, min(read.values())) for name in early if (read := stale_reads(service, name))]
     final = [rule for name in free for rule in _refusals_of_arguments(service, name)]
-    protocol = protocol_binding.select_protocol(
+    protocol = replication_protocol_binding.select_protocol(
         service, FreeCalls=free, Escrow=escrow, StaleReads=bounds, FinalRefusals=final
     )
-    externals = protocol_binding.replica_externals(source, protocol)
-    start = protocol_binding.initial_program(
+    externals = replication_protocol_binding.replica_externals(source, protocol)
+    start = replication_protocol_binding.initial_program(
         service, protocol, free, role or source.program.name.lower()
     )
     start = with_escrow(start, escrow)
     out = ProgramBuilder(start, Values(start.lattices, externals.lattices))
     add_feed(out, service)
     _ServiceCompiler(out, service, free, escrowed_counters(service, escrow)).run()
-    protocol_binding.add_inputs(out, service)
-    protocol_binding.add_facts(out, service, free)
+    replication_protocol_binding.add_inputs(out, service)
+    replication_protocol_binding.add_facts(out, service, free)
     out.state("stale_bound", *bounds)
-    protocol_binding.add_snapshots(out, service, protocol)
+    replication_protocol_binding.add_snapshots(out, service, protocol)
     return Compiled(out.program(), externals)
 
 
@@ -127,11 +127,14 @@ def compile_calls(source: Compiled) -> Compiled:
         functions=(
             *source.program.functions,
             as_sent,
-            *(function._decl for function in protocol_binding.FUNCTIONS),
+            *(function._decl for function in replication_protocol_binding.FUNCTIONS),
         ),
         service=replace(service.service, source=source.program),
     )
-    ours = {function._decl.name: function.__wrapped__ for function in protocol_binding.FUNCTIONS}
+    ours = {
+        function._decl.name: function.__wrapped__
+        for function in replication_protocol_binding.FUNCTIONS
+    }
     ours[AS_SENT] = lambda value: value
     externals = Externals({**ours, **source.externals.functions}, source.externals.lattices)
     out = ProgramBuilder(start, Values(start.lattices, externals.lattices))
@@ -144,7 +147,9 @@ def compile_calls(source: Compiled) -> Compiled:
         )
         if is_timer_or_task(operation):
             compiler.add_due_scan(name)
-    protocol_binding.add_row_limit(out)  # it decides which rankings an ordered call may cut
+    replication_protocol_binding.add_row_limit(
+        out
+    )  # it decides which rankings an ordered call may cut
     scratches = {
         name for name, collection in out.collections.items() if collection.kind == "scratch"
     }

@@ -9,7 +9,7 @@ from __future__ import annotations
 from bloomish import ir
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
 from bloomish.analysis.services.key_determinism import count_unkeyed_joins
-from bloomish.ir.service import DUE, Written, part_name
+from bloomish.ir.service_structure import DUE, Written, part_name
 from bloomish.ir.walk import atoms_of, mentions
 
 

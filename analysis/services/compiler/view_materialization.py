@@ -11,11 +11,11 @@ from copy import copy
 from functools import cached_property
 
 from bloomish import ir
+from bloomish.checks.dynamically_typed_rules import may_fail_on_type
 from bloomish.checks.rule_types import RuleChecker
-from bloomish.checks.runtime_type_errors import may_fail_on_type
 from bloomish.checks.stratification import strongly_connected_components
 from bloomish.ir.scalars import AMOUNTS, BY_NAME
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.ir.variable_binding import generated_variables, is_positive
 from bloomish.ir.walk import (
     Node,

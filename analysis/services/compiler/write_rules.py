@@ -26,14 +26,14 @@ from bloomish.analysis.services.compiler.program_builder import (
     negated_atom,
     without_keys,
 )
-from bloomish.analysis.services.compiler.untyped_sets import with_set_marks
+from bloomish.analysis.services.compiler.sets_in_any_columns import with_set_marks
 from bloomish.analysis.services.compiler.view_materialization import aggregate_names
 from bloomish.checks.blind_deletes import blind_delete_body
 from bloomish.ir.column_updates import set_column_indices
-from bloomish.ir.service import ID, Written, part_name
+from bloomish.ir.service_structure import ID, Written, part_name
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import variables_of
-from bloomish.lattices.composed_types import leaf_types
+from bloomish.lattices.builtin_lattice_types import leaf_types
 from bloomish.programs.serving.functions import has_an_untyped_set
 
 Body = list[ir.Literal]

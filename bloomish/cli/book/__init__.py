@@ -10,12 +10,18 @@ from pathlib import Path
 
 import click
 
-from bloomish.cli.book.systems import CHAPTERS, BookSystem, cluster_of, find_system, list_systems
+from bloomish.cli.book.system_discovery import (
+    CHAPTERS,
+    BookSystem,
+    cluster_of,
+    find_system,
+    list_systems,
+)
 from bloomish.cli.options import EVALUATOR
 from bloomish.cli.printing import print_lines, write_page
 from bloomish.runtime.simulation.story.measured import Measured
 from bloomish.runtime.simulation.story.play import Played, play
-from bloomish.runtime.simulation.story.play_on_processes import play_on_processes
+from bloomish.runtime.simulation.story.play_on_real_processes import play_on_processes
 from bloomish.runtime.simulation.story.story import Story
 from bloomish.runtime.simulation.story.transcript import transcript_lines
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster

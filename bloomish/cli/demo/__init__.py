@@ -1,6 +1,7 @@
 """`bloomish demo`: a shop that pays only where it must, and carts whose replicas disagree.
 
-`shop.py` and `program_demos.py` have the other stories.  This file has the story of the carts:
+`replicated_shop_demo.py` and `program_demos.py` have the other stories.  This file has the story of
+the carts:
 
 A cart that changes quantities in place runs on six processes, and its replicas disagree. `check`
 names the rule to blame, and two schedules of the same two messages show it. With coordination
@@ -21,11 +22,13 @@ import click
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
-from bloomish.analysis.checking import check
+from bloomish.analysis.check_pipeline import check
 from bloomish.analysis.coordinate import coordinate
 from bloomish.analysis.report import service_report as services
-from bloomish.cli.demo import report, shop
-from bloomish.cli.demo.carts import (
+from bloomish.cli.demo import demo_output, replicated_shop_demo
+from bloomish.cli.demo.program_demos import play_programs
+from bloomish.cli.demo.result_types import CartsDemoResult
+from bloomish.cli.demo.shopping_cart_workload import (
     COORDINATED,
     DESTRUCTIVE,
     LATTICE,
@@ -36,13 +39,11 @@ from bloomish.cli.demo.carts import (
     recorded_actions,
     run_cart,
 )
-from bloomish.cli.demo.program_demos import play_programs
-from bloomish.cli.demo.results import CartsDemoResult
 from bloomish.cli.options import EVALUATOR, FORMAT, IntegerType
 from bloomish.cli.terminal_escaping import unfiltered_stream
 from bloomish.cli.web_options import CONSOLE, web_server
 from bloomish.runtime.evaluate.evaluators import choose_evaluator
-from bloomish.runtime.simulation.explain.target_parts import split_target
+from bloomish.runtime.simulation.explain.service_role_split import split_target
 from bloomish.runtime.simulation.explore.counterexamples import (
     RaceCounterexample,
     find_counterexample,
@@ -126,12 +127,15 @@ def _run_shop_demo(evaluator: str, form: str, web: str | None) -> int:
         from bloomish.cli.demo.web_demo import serve_until_signalled
 
         then = partial(serve_until_signalled, server, say)
-    say(f"1. The shop is written for one machine. `bloomish check {shop.TARGET}` says:\n")
-    parts = split_target(shop.TARGET)
+    say(
+        f"1. The shop is written for one machine. "
+        f"`bloomish check {replicated_shop_demo.TARGET}` says:\n"
+    )
+    parts = split_target(replicated_shop_demo.TARGET)
     assert parts is not None
     (explained,) = parts.service_reports()
     say(textwrap.indent(services.render_text(explained), "  ").rstrip())
-    story = asyncio.run(shop.play_shop(evaluator, say, then))
+    story = asyncio.run(replicated_shop_demo.play_shop(evaluator, say, then))
     if form == "json":
         click.echo(json.dumps({"plan": services.as_data(explained), **asdict(story)}, indent=1))
     return _report_contradictions(story.contradictions)
@@ -147,7 +151,7 @@ def _run_carts_demo(actions: int | None, evaluator: str, form: str) -> int:
     )
     story = asyncio.run(_play_carts(recorded_actions(actions), evaluator, name, progress, terminal))
     if form == "json":
-        click.echo(json.dumps(report.as_data(story), indent=1))
+        click.echo(json.dumps(demo_output.as_data(story), indent=1))
     for line in story.contradictions:
         progress.print(f"[red]this must not happen[/red]: {line}")
     return 1 if story.contradictions else 0
@@ -163,26 +167,26 @@ async def _play_carts(
     """Run the carts, and print every part of the story as soon as it has happened."""
     total = sum(map(len, actions.values()))
 
-    terminal.print(report.introduction_text(total))
+    terminal.print(demo_output.introduction_text(total))
     drifting = await _run_cart_with_progress(DESTRUCTIVE, actions, evaluator, progress)
-    terminal.print(report.replica_comparison_text(drifting))
+    terminal.print(demo_output.replica_comparison_text(drifting))
 
     checked = check(DESTRUCTIVE.target)
     shown = _find_diverging_schedules()
-    terminal.print(report.blamed_rules_text(checked))
-    terminal.print(report.schedules_text(shown))
+    terminal.print(demo_output.blamed_rules_text(checked))
+    terminal.print(demo_output.schedules_text(shown))
 
     plan = coordinate(DESTRUCTIVE.target).plan
-    terminal.print(report.insertion_text(plan))
+    terminal.print(demo_output.insertion_text(plan))
     agreeing = await _run_cart_with_progress(COORDINATED, actions, evaluator, progress)
-    terminal.print(report.replica_comparison_text(agreeing))
+    terminal.print(demo_output.replica_comparison_text(agreeing))
 
-    terminal.print(report.coordination_free_introduction())
+    terminal.print(demo_output.coordination_free_introduction())
     lattice = await _run_cart_with_progress(LATTICE, actions, evaluator, progress)
-    terminal.print(report.replica_comparison_text(lattice))
+    terminal.print(demo_output.replica_comparison_text(lattice))
 
     story = CartsDemoResult(total, name, (drifting, agreeing, lattice), checked, shown, plan)
-    terminal.print(report.message_cost_text(story.outcomes))
+    terminal.print(demo_output.message_cost_text(story.outcomes))
     return story
 
 

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import click
 
-from bloomish.files import DRAFT, NewFile, make_folder, replace_files
 from bloomish.ir.errors import BloomishError
+from bloomish.output_files import DRAFT, NewFile, make_folder, replace_files
 
 TEMPLATE = Path(__file__).parent / "template"
 SUMMARY = TEMPLATE / "AGENTS.md.txt"

@@ -17,10 +17,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.checks.passes import check_heads, check_recursion, check_safety
+from bloomish.checks.check_passes import check_heads, check_recursion, check_safety
 from bloomish.checks.size_limits import check_rule_size, check_width
 from bloomish.checks.type_relations import ADDRESS, ANY, INT
-from bloomish.ir.schema import Schema
+from bloomish.ir.declaration_lookup import Schema
 from bloomish.ir.text import type_text
 from bloomish.ir.variable_binding import generated_variables, is_positive
 from bloomish.ir.walk import variables_of

@@ -13,9 +13,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from bloomish import ir
-from bloomish.checks.passes import check
-from bloomish.ir import rename
-from bloomish.ir.externals import Externals
+from bloomish.checks.check_passes import check
+from bloomish.ir import collection_renaming
+from bloomish.ir.python_references import Externals
 from bloomish.ir.walk import walk_expressions
 from bloomish.readers.column_inference import infer_collections
 from bloomish.readers.generated_names import name_rules_by_head, program_name, unique_name
@@ -57,7 +57,8 @@ def read(text: str, filename: str = "") -> Compiled:
         name=program_name(filename, "Clauses"),
         collections=tuple(collections.values()),
         rules=name_rules_by_head(
-            rename.rename_rule(rule, lambda name: collections[name].name) for rule in rules
+            collection_renaming.rename_rule(rule, lambda name: collections[name].name)
+            for rule in rules
         ),
         facts=tuple(
             replace(table_facts, collection=collections[table_facts.collection].name)

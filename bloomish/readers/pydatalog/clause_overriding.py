@@ -14,7 +14,7 @@ from functools import reduce
 import networkx as nx
 
 from bloomish import ir
-from bloomish.ir import transform
+from bloomish.ir import expression_rewriting
 from bloomish.ir.variable_binding import as_assignment
 from bloomish.ir.walk import variables_of
 from bloomish.readers.pydatalog.literals import ORIGIN, is_function, pattern_conditions
@@ -122,7 +122,7 @@ class _ApplicabilityTest:
 
 
 def _substitute_values(expr: ir.Expr, values: dict[str, ir.Expr]) -> ir.Expr:
-    return transform.transform_expr(
+    return expression_rewriting.transform_expr(
         expr, lambda part: values[part.name] if isinstance(part, ir.Var) else None
     )
 

@@ -12,7 +12,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.checks.type_relations import ANY, FLOAT, INT
-from bloomish.ir import transform
+from bloomish.ir import expression_rewriting
 from bloomish.ir.walk import variables_of, walk_expressions
 from bloomish.readers.column_inference import Place, Types, infer_columns
 from bloomish.readers.pydatalog.functions import whole
@@ -34,10 +34,11 @@ def with_column_types(program: ir.Program) -> ir.Program:
         replace(
             rule,
             args=tuple(
-                transform.transform_head_arg(arg, _with_integer_normalization) for arg in rule.args
+                expression_rewriting.transform_head_arg(arg, _with_integer_normalization)
+                for arg in rule.args
             ),
             body=tuple(
-                transform.transform_literal(literal, _with_integer_normalization)
+                expression_rewriting.transform_literal(literal, _with_integer_normalization)
                 for literal in rule.body
             ),
         )

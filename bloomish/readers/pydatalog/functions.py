@@ -7,7 +7,7 @@ from itertools import accumulate
 from string import Formatter
 from typing import Any
 
-from bloomish.notation.functions import Function, function
+from bloomish.notation.user_functions import Function, function
 
 LONGEST = 1_000_000
 """The maximum number of characters in a computed constant, and of items in `range_`."""

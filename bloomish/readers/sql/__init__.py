@@ -6,12 +6,12 @@ From a text to statements:
 
 - `reader.py`, `embedded_views.py`: read a SQL text as a program, or as views inside a program.
 - `script_statements.py`, `parsing.py`: split a text into statements, and parse each.
-- `dump_scripts.py`, `streaming_extensions.py`: remove what clients and databases add to SQL.
-- `code_scanning.py`, `token_tree.py`: tell code from literals, and read a statement as nested
-  words.
+- `dump_preprocessing.py`, `dialect_extensions.py`: remove what clients and databases add to SQL.
+- `literal_and_comment_scanning.py`, `token_tree.py`: tell code from literals, and read a statement
+  as nested words.
 - `table_definitions.py`: the tables and keys that statements declare.
 - `clause_positions.py`: where a clause is in the text.
-- `limits.py`: how large SQL may be.
+- `size_limits.py`: how large SQL may be.
 - `dbt/`: renders templates and the models of dbt.
 
 From statements to rules:

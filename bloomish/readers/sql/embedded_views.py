@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from bloomish import ir
-from bloomish.notation import scope
+from bloomish.notation import class_body_scope
 from bloomish.notation.class_body_records import StatedFacts, StatedRule
 from bloomish.notation.collections import Collection
 from bloomish.notation.source_locations import fail, span_of_frame, user_frame
@@ -23,7 +23,7 @@ def sql(text: Any, outputs: str | Iterable[str] = (), dialect: str = "") -> None
     use it like any other collection.
     """
     span = span_of_frame(user_frame())
-    here = scope.require_scope("`sql`")
+    here = class_body_scope.require_scope("`sql`")
     if not isinstance(text, str):
         fail("TYP14", "`sql` takes a text", 'write `sql("CREATE VIEW ...")`')
     from bloomish.readers.sql.reader import translate_embedded_views
@@ -51,7 +51,7 @@ def sql(text: Any, outputs: str | Iterable[str] = (), dialect: str = "") -> None
         here.statements.facts.append(given)
 
 
-def _readable_collections(here: scope.Scope) -> dict[str, Collection]:
+def _readable_collections(here: class_body_scope.Scope) -> dict[str, Collection]:
     """Return the collections that a view may read, by their SQL names."""
     by_name: dict[str, Collection] = {}
     for base in here.bases:

@@ -22,7 +22,7 @@ from bloomish.readers.sql.clause_effects import (
     truncated_sql,
     volatility_reason,
 )
-from bloomish.readers.sql.limits import EXPRESSION
+from bloomish.readers.sql.dialect_extensions import WINDOWS
 from bloomish.readers.sql.query_model import (
     NULL,
     OTHERS,
@@ -34,7 +34,7 @@ from bloomish.readers.sql.query_model import (
 from bloomish.readers.sql.rule_builder import RuleBuilder
 from bloomish.readers.sql.scalar_evaluation import Unsupported, compile_expression, literal_value
 from bloomish.readers.sql.script_statements import OTHER_DIALECTS, normalized_identifier
-from bloomish.readers.sql.streaming_extensions import WINDOWS
+from bloomish.readers.sql.size_limits import EXPRESSION
 
 _OPERATORS: dict[type[exp.Expr], str] = {
     exp.Add: "+", exp.Sub: "-", exp.Mul: "*", exp.EQ: "==", exp.NEQ: "!=", exp.LT: "<",

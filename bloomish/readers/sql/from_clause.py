@@ -9,6 +9,7 @@ from sqlglot import exp
 from bloomish import ir
 from bloomish.readers.sql.clause_effects import BlamedClause
 from bloomish.readers.sql.conditions import MOST_FRAMES, frames_with_truth_value, sql_equality
+from bloomish.readers.sql.dialect_extensions import WINDOWS
 from bloomish.readers.sql.expressions import translate_expression
 from bloomish.readers.sql.query_model import (
     NULL,
@@ -22,7 +23,6 @@ from bloomish.readers.sql.query_model import (
 )
 from bloomish.readers.sql.rule_builder import RuleBuilder
 from bloomish.readers.sql.script_statements import normalized_identifier, normalized_table_name
-from bloomish.readers.sql.streaming_extensions import WINDOWS
 from bloomish.readers.sql.windows_and_limits import with_pick_condition
 
 MOST_LITERALS = 40

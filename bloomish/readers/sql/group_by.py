@@ -22,6 +22,10 @@ from bloomish.readers.sql.clause_effects import (
     truncated_sql,
 )
 from bloomish.readers.sql.conditions import frames_with_truth_value
+from bloomish.readers.sql.dialect_extensions import (
+    emits_on_window_close,
+    window_bound_expressions,
+)
 from bloomish.readers.sql.expressions import (
     AGGREGATES,
     find_aggregates,
@@ -32,10 +36,6 @@ from bloomish.readers.sql.expressions import (
 from bloomish.readers.sql.query_model import NULL, FromScope, Items, SqlValue
 from bloomish.readers.sql.rule_builder import Columns, RuleBuilder
 from bloomish.readers.sql.script_statements import normalized_identifier
-from bloomish.readers.sql.streaming_extensions import (
-    emits_on_window_close,
-    window_bound_expressions,
-)
 
 _EXACT: dict[type[exp.Expr], ir.AggregateName] = {
     exp.Count: "count", exp.Sum: "sum", exp.Avg: "avg", exp.Min: "min",

@@ -15,8 +15,8 @@ from bloomish.ir import Span
 from bloomish.ir.errors import ProgramError
 from bloomish.readers.source_positions import sql_refusal as refusal
 from bloomish.readers.sql.clause_positions import TokenizedSql
-from bloomish.readers.sql.limits import BRACKETS, DEPTH
-from bloomish.readers.sql.streaming_extensions import strip_extensions
+from bloomish.readers.sql.dialect_extensions import strip_extensions
+from bloomish.readers.sql.size_limits import BRACKETS, DEPTH
 from bloomish.readers.sql.token_tree import (
     Words,
     keyword_index,

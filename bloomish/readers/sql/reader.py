@@ -9,14 +9,13 @@ from typing import TYPE_CHECKING
 from sqlglot import exp
 
 from bloomish import ir
-from bloomish.ir.externals import Externals
+from bloomish.ir.python_references import Externals
 from bloomish.readers.generated_names import program_name
 from bloomish.readers.source_positions import sql_refusal as refusal
-from bloomish.readers.sql.code_scanning import has_jinja_tag
 from bloomish.readers.sql.create_table import declare_table
 from bloomish.readers.sql.expressions import translate_expression
 from bloomish.readers.sql.from_clause import translate_values
-from bloomish.readers.sql.limits import deep_recursion
+from bloomish.readers.sql.literal_and_comment_scanning import has_jinja_tag
 from bloomish.readers.sql.queries import translate_definition, translate_query
 from bloomish.readers.sql.query_model import FromScope, QueryBranch, SqlRelation, SqlValue
 from bloomish.readers.sql.rule_builder import RuleBuilder
@@ -29,6 +28,7 @@ from bloomish.readers.sql.script_statements import (
     normalized_table_name,
     read_script,
 )
+from bloomish.readers.sql.size_limits import deep_recursion
 from bloomish.readers.sql.table_definitions import Table, split_alter_table, with_added_definitions
 
 if TYPE_CHECKING:

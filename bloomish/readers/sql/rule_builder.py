@@ -11,7 +11,7 @@ from functools import reduce
 from sqlglot import exp
 
 from bloomish import ir
-from bloomish.ir import transform
+from bloomish.ir import expression_rewriting
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import child_expressions, variables_of, walk_expressions
@@ -422,13 +422,18 @@ class RuleBuilder:
 
             columns = {}
             for name, value in zip(relation.names, row.values, strict=True):
-                expr = transform.transform_expr(value.expr, rename_variable)
+                expr = expression_rewriting.transform_expr(value.expr, rename_variable)
                 columns[alias, name] = replace(value, expr=expr)
                 if not isinstance(expr, ir.Const):
                     label = f"{alias}.{name}" if alias.strip("#0123456789") else name
                     self.labels[expr] = "" if name == OTHERS else label
-            body = [transform.transform_literal(literal, rename_variable) for literal in row.body]
-            ids = tuple(transform.transform_expr(row_id, rename_variable) for row_id in row.ids)
+            body = [
+                expression_rewriting.transform_literal(literal, rename_variable)
+                for literal in row.body
+            ]
+            ids = tuple(
+                expression_rewriting.transform_expr(row_id, rename_variable) for row_id in row.ids
+            )
             frames.append(FromScope(body, columns, ids, outer))
         return frames
 

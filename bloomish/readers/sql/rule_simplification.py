@@ -11,7 +11,7 @@ from collections.abc import Set
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.ir import transform
+from bloomish.ir import expression_rewriting
 from bloomish.ir.walk import conjuncts, variables_of, walk_expressions
 
 Args = tuple[ir.HeadArg, ...]
@@ -51,9 +51,11 @@ def simplify_rule(args: Args, body: Body, lookups: Set[str]) -> tuple[Args, Body
                 continue
         kept.append(literal)
     kept = list(
-        dict.fromkeys(transform.transform_literal(literal, rename_variable) for literal in kept)
+        dict.fromkeys(
+            expression_rewriting.transform_literal(literal, rename_variable) for literal in kept
+        )
     )
-    args = tuple(transform.transform_head_arg(arg, rename_variable) for arg in args)
+    args = tuple(expression_rewriting.transform_head_arg(arg, rename_variable) for arg in args)
     return args, tuple(
         _wildcard_singleton_variables(args, _drop_unused_lookups(args, kept, lookups))
     )

@@ -17,7 +17,7 @@ import sqlglot
 from sqlglot import exp
 from sqlglot.errors import ParseError, TokenError
 
-from bloomish.notation.functions import function
+from bloomish.notation.user_functions import function
 
 Compute = Callable[[tuple[Any, ...]], Any]
 

@@ -20,11 +20,11 @@ from bloomish.ir import Span
 from bloomish.ir.errors import BloomishError, ProgramError
 from bloomish.readers.source_positions import sql_refusal as refusal
 from bloomish.readers.sql.clause_positions import TokenizedSql
-from bloomish.readers.sql.code_scanning import replace_dollar_variables
 from bloomish.readers.sql.dbt.rendered_model import DbtModel
-from bloomish.readers.sql.dump_scripts import guess_dialect, keep_only_statements
+from bloomish.readers.sql.dialect_extensions import is_streaming_table
+from bloomish.readers.sql.dump_preprocessing import guess_dialect, keep_only_statements
+from bloomish.readers.sql.literal_and_comment_scanning import replace_dollar_variables
 from bloomish.readers.sql.parsing import defining_query_index, object_kind_index, parse_statement
-from bloomish.readers.sql.streaming_extensions import is_streaming_table
 from bloomish.readers.sql.table_definitions import Table, split_create_table, with_added_definitions
 from bloomish.readers.sql.token_tree import Words, keyword_index, parse_words
 

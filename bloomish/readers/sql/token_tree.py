@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
-from bloomish.readers.sql.code_scanning import non_code_pattern
+from bloomish.readers.sql.literal_and_comment_scanning import non_code_pattern
 
 
 @dataclass(frozen=True)

@@ -6,11 +6,11 @@ from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING, Any
 
 from bloomish.runtime.client.errors import RequestFailed
-from bloomish.runtime.client.requests import USUAL
-from bloomish.runtime.client.service.answers import Ok
+from bloomish.runtime.client.request_lifecycle import USUAL
+from bloomish.runtime.client.service.call_results import Ok
 
 if TYPE_CHECKING:
-    from bloomish.runtime.client.service.caller import ServiceCaller
+    from bloomish.runtime.client.service.service_caller import ServiceCaller
 
 
 def caller_option(name: object) -> dict[str, str]:

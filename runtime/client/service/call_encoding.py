@@ -17,18 +17,25 @@ from bloomish.ir.diagnostics import ProgramWarning
 from bloomish.ir.errors import Message, pluralize
 from bloomish.ir.json_documents import has_json
 from bloomish.ir.operation_signatures import EARLIER, CallVariant, Parameters, SignatureChange
-from bloomish.ir.order import order_key, to_plain_value
-from bloomish.ir.service import ANSWER, REPLY, SERVING, page_input, part_name
+from bloomish.ir.service_structure import ANSWER, REPLY, SERVING, page_input, part_name
 from bloomish.ir.type_compatibility import converts_ints
-from bloomish.lattices.composed_types import has_any
+from bloomish.ir.value_order import order_key, to_plain_value
+from bloomish.lattices.builtin_lattice_types import has_any
 from bloomish.lattices.values import Values, ValueTypeError, truncated_repr
 from bloomish.programs.serving import records
 from bloomish.runtime.client.collection_info import CollectionInfo, omitted_values
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown
-from bloomish.runtime.client.json_arguments import puts_dict_into_any, with_encoded_json
-from bloomish.runtime.client.service.answers import BadCall, Failed, Ok, Page, Refused, SessionLost
+from bloomish.runtime.client.json_argument_conversion import puts_dict_into_any, with_encoded_json
+from bloomish.runtime.client.service.call_results import (
+    BadCall,
+    Failed,
+    Ok,
+    Page,
+    Refused,
+    SessionLost,
+)
 from bloomish.runtime.client.service.page_cursors import PageCursors, PageStart
-from bloomish.runtime.client.service.tokens import NEW, Token
+from bloomish.runtime.client.service.session_tokens import NEW, Token
 from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.evaluate.plan.type_encoding import type_data
 from bloomish.runtime.network.framing import pack

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from bloomish.checks.call_footprints import values_at_route
-from bloomish.ir.service import SERVING
+from bloomish.ir.service_structure import SERVING
 from bloomish.programs.serving.partitions.keys import group_of_key
 
 ROUTES = f"{SERVING}.routes"

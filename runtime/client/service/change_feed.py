@@ -10,19 +10,19 @@ from typing import Any, NamedTuple, Protocol
 
 from bloomish import ir
 from bloomish.ir.json import from_json
-from bloomish.ir.service import GROUPS, REPLY, SERVING, Written
+from bloomish.ir.service_structure import GROUPS, REPLY, SERVING, Written
 from bloomish.lattices.values import truncated_repr
 from bloomish.programs.serving.records import BLOCK
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.errors import QueryTooBig, RequestFailed
-from bloomish.runtime.client.requests import USUAL
-from bloomish.runtime.client.service.answers import CursorExpired, FeedSnapshot, RowChange
-from bloomish.runtime.client.service.caller import ServiceCaller
+from bloomish.runtime.client.request_lifecycle import USUAL
+from bloomish.runtime.client.service.call_results import CursorExpired, FeedSnapshot, RowChange
+from bloomish.runtime.client.service.service_caller import ServiceCaller
 from bloomish.runtime.client.session import Session
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.evaluate.selection import Comparison, Selection
+from bloomish.runtime.evaluate.row_selection import Comparison, Selection
 from bloomish.runtime.network.framing import MalformedMessage, pack, unpack_message
-from bloomish.runtime.store.invariants import require_invariant
+from bloomish.runtime.store.invariant_assertions import require_invariant
 
 FEED = f"{SERVING}.feed"
 CHANGES = f"{SERVING}.changes"

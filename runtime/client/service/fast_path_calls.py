@@ -8,15 +8,15 @@ from functools import partial
 from typing import Any, NamedTuple, Protocol, Self
 
 from bloomish.runtime.client.fast_path import FastPathRequests, Released
-from bloomish.runtime.client.requests import Request
-from bloomish.runtime.client.service.answers import Ok
+from bloomish.runtime.client.request_lifecycle import Request
 from bloomish.runtime.client.service.call_encoding import (
     CallAttempts,
     Signature,
     new_call_ids,
     token_from_reply,
 )
-from bloomish.runtime.client.service.tokens import Token
+from bloomish.runtime.client.service.call_results import Ok
+from bloomish.runtime.client.service.session_tokens import Token
 from bloomish.runtime.network.framing import unpack_value
 
 

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any
 
-from bloomish.ir.service import GROUPS
+from bloomish.ir.service_structure import GROUPS
 from bloomish.runtime.client.dialer import Dialer
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.client.service.call_encoding import CallAttempts

@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 
 from bloomish import ir
 from bloomish.ir.json_documents import with_documents_as_bytes
-from bloomish.ir.service import (
+from bloomish.ir.service_structure import (
     boundary_input,
     page_input,
     sort_positions_and_directions,
@@ -29,7 +29,7 @@ from bloomish.lattices.values import DEPTH, Values, truncated_repr
 from bloomish.programs.serving.functions import compared_places, page_prefix_in_order
 from bloomish.programs.serving.records import Boundary, Prefix
 from bloomish.runtime.client.collection_info import CollectionInfo
-from bloomish.runtime.client.service.answers import BadCall
+from bloomish.runtime.client.service.call_results import BadCall
 from bloomish.runtime.network.framing import MalformedMessage, pack, unpack_message
 
 # The two formats of cursors.

@@ -17,14 +17,14 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.ir.service import RUN, SERVING, part_name, result_input
+from bloomish.ir.service_structure import RUN, SERVING, part_name, result_input
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
-from bloomish.runtime.client.service.answers import Refused
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
-from bloomish.runtime.client.service.caller import LONGEST
-from bloomish.runtime.client.service.tokens import NEW
+from bloomish.runtime.client.service.call_results import Refused
+from bloomish.runtime.client.service.service_caller import LONGEST
+from bloomish.runtime.client.service.session_tokens import NEW
 from bloomish.runtime.client.session import Dial
 
 AT_ONCE = 16

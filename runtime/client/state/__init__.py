@@ -13,8 +13,8 @@ Each class here speaks to one of the programs in `bloomish/programs/state`.
 - `counter.py`: a counter that never waits for other replicas.
 - `set.py`: a set that never waits for other replicas.
 - `leaderboard.py`: the best score of each player.
-- `object_view.py`: reads and follows the rows of one object.
+- `object_row_reader.py`: reads and follows the rows of one object.
 - `key_ranges.py`: ranges of keys.
-- `value_encoding.py`: encodes values, and refuses those that would change their type.
+- `value_validation.py`: encodes values, and refuses those that would change their type.
 - `node_interface.py`: what these objects need of a node, and checks of their arguments.
 """

@@ -5,9 +5,9 @@ from __future__ import annotations
 import sys
 from typing import Any, NamedTuple
 
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.client.errors import RequestFailed
-from bloomish.runtime.client.state.value_encoding import validate_key
+from bloomish.runtime.client.state.value_validation import validate_key
 
 GREATEST_INT = (1 << 63) - 1
 SURROGATES = range(0xD800, 0xE000)

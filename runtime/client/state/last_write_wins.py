@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from bloomish.runtime.client.state.map_base import Entries
-from bloomish.runtime.client.state.value_encoding import validate_key, validate_value
+from bloomish.runtime.client.state.value_validation import validate_key, validate_value
 
 
 class Latest(Entries):

@@ -16,7 +16,7 @@ from bloomish.runtime.client.state.node_interface import (
     require_input,
     validate_object_name,
 )
-from bloomish.runtime.client.state.object_view import ObjectView
+from bloomish.runtime.client.state.object_row_reader import ObjectView
 
 
 class _FencingToken(NamedTuple):

@@ -8,7 +8,7 @@ from typing import Any
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.client.state.map_base import Entries
 from bloomish.runtime.client.state.node_interface import require_input, validate_duration
-from bloomish.runtime.client.state.value_encoding import validate_key, validate_value
+from bloomish.runtime.client.state.value_validation import validate_key, validate_value
 
 
 class Map(Entries):

@@ -12,8 +12,8 @@ from bloomish.runtime.client.state.node_interface import (
     validate_count,
     validate_object_name,
 )
-from bloomish.runtime.client.state.object_view import Changes, ObjectView
-from bloomish.runtime.client.state.value_encoding import decode_value, validate_key
+from bloomish.runtime.client.state.object_row_reader import Changes, ObjectView
+from bloomish.runtime.client.state.value_validation import decode_value, validate_key
 
 
 class Item(NamedTuple):

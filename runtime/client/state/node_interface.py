@@ -7,7 +7,7 @@ from math import inf
 from typing import Any, Protocol
 
 from bloomish.runtime.client.errors import RequestFailed
-from bloomish.runtime.client.watch import Change, Watch
+from bloomish.runtime.client.output_watch import Change, Watch
 from bloomish.runtime.evaluate.evaluator import Row
 
 LONGEST = 1e10

@@ -17,7 +17,7 @@ from bloomish.runtime.client.state.node_interface import (
     validate_duration,
     validate_object_name,
 )
-from bloomish.runtime.client.state.value_encoding import decode_value, validate_value
+from bloomish.runtime.client.state.value_validation import decode_value, validate_value
 
 NO_JOB = 0
 DEAD = "/dead letters"

@@ -14,7 +14,7 @@ from bloomish.runtime.client.state.node_interface import (
     validate_count,
     validate_duration,
 )
-from bloomish.runtime.client.state.value_encoding import validate_key
+from bloomish.runtime.client.state.value_validation import validate_key
 
 
 @dataclass(frozen=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from bloomish.runtime.client.state.node_interface import QueryableNode, validate_object_name
-from bloomish.runtime.client.state.value_encoding import validate_key
+from bloomish.runtime.client.state.value_validation import validate_key
 
 
 class Set:

@@ -13,8 +13,8 @@ from importlib.resources import files
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.service import ANSWER, REFUSE, Written, part_name
-from bloomish.lattices.composed_types import is_optional
+from bloomish.ir.service_structure import ANSWER, REFUSE, Written, part_name
+from bloomish.lattices.builtin_lattice_types import is_optional
 from bloomish.runtime.client.service.call_encoding import unshadowed_option_name
 from bloomish.runtime.evaluate.reference.call_effects import REPEATED
 from bloomish.runtime.input.json_values import json_shape

@@ -16,7 +16,7 @@
 //! | read a question, pack its answer | `node/requests.rs`, `answers.rs` | `runtime/node/clients/pending_questions.py` |
 //! | check the arguments of a call | `python/arguments.rs` | `runtime/client/service/call_encoding.py` |
 //! | read and write frames | `values/wire.rs` | `runtime/evaluate/reference/frame_codec.py` |
-//! | read the lines of a source | `python/source_lines.rs` | `runtime/input/stream_records.py` |
+//! | read the lines of a source | `python/source_lines.rs` | `runtime/input/record_parsing.py` |
 //! | find what is left of a full journal | `store/net_changes.rs` | `runtime/store/net_changes.py` |
 //! | write rows for SQLite, and digests | `store/sql.rs`, `json.rs`, `digest.rs` | `runtime/store/sql_tables.py` |
 //! | read a store | `store/pages.rs` | `sqlite3` |

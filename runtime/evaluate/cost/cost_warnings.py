@@ -7,12 +7,12 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.cost_note import CostNote, sort_notes_by_likelihood
+from bloomish.analysis.rule_cost_note import CostNote, sort_notes_by_likelihood
 from bloomish.analysis.shipped_programs import is_library_file
 from bloomish.analysis.target_loading import LoadedTarget
 from bloomish.checks.ephemeral_collections import SOURCES, ephemeral_collections
-from bloomish.ir.externals import Externals
-from bloomish.ir.service import (
+from bloomish.ir.python_references import Externals
+from bloomish.ir.service_structure import (
     AFTER,
     ANSWER,
     BEFORE,
@@ -37,7 +37,7 @@ from bloomish.runtime.evaluate.cost.rule_locations import source_rule_names
 from bloomish.runtime.evaluate.cost.wasted_reads import WastedRead, find_wasted_reads
 from bloomish.runtime.evaluate.plan.plan_types import AtomStep, RulePlan
 from bloomish.runtime.evaluate.plan.planner import plan_program
-from bloomish.targets.external_lookup import find_externals
+from bloomish.targets.python_reference_lookup import find_externals
 
 _LOOK_UP = "store what it tests in a column, and look that column up"
 _KEEP = "select the rows in a scratch that reads no event"

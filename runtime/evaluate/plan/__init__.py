@@ -4,15 +4,16 @@
 - `plan_types.py`: the types of a plan, which the engine reads.
 - `plan_cache.py`: makes each plan only once.
 - `plan_printer.py`: prints a plan, for `bloomish show --format plan`.
-- `planned_rule.py`: the body, types and registers of the rule that is being planned.
-- `joins.py`: the steps of a rule's joins: in full, from a change, and backward from the head.
+- `rule_planning_context.py`: the body, types and registers of the rule that is being planned.
+- `join_planning.py`: the steps of a rule's joins: in full, from a change, and backward from the
+  head.
 - `join_order.py`: which literal runs next.
 - `range_predicates.py`: which comparisons restrict the rows of an atom.
 - `linear_comparisons.py`: solves a comparison that adds to a value or subtracts from it.
 - `range_scans.py`: turns those comparisons into a scan of an index range.
 - `head_values.py`: the values of a rule's head, and their conversions.
-- `aggregates.py`: the columns of the groups and results of an aggregate.
-- `expressions.py`: compiles expressions for the engine.
+- `aggregate_planning.py`: the columns of the groups and results of an aggregate.
+- `expression_encoding.py`: compiles expressions for the engine.
 - `type_encoding.py`: encodes types for the engine.
 - `python_callbacks.py`: the Python functions that the engine calls.
 - `join_splitting.py`: splits a long recursive join, so that equal partial results count once.

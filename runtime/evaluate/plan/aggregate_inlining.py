@@ -16,7 +16,7 @@ from dataclasses import replace
 from itertools import takewhile
 
 from bloomish import ir
-from bloomish.ir.service import is_aggregate_match_collection
+from bloomish.ir.service_structure import is_aggregate_match_collection
 from bloomish.runtime.evaluate.plan.plan_types import RelationPlan, RelationRule
 
 

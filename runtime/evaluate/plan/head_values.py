@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.ir.service import SUMS
+from bloomish.ir.service_structure import SUMS
 from bloomish.ir.walk import LEAVES
-from bloomish.lattices.composed_types import leaf_types, takes_none
-from bloomish.runtime.evaluate.plan.expressions import ANY
+from bloomish.lattices.builtin_lattice_types import leaf_types, takes_none
+from bloomish.runtime.evaluate.plan.expression_encoding import ANY
 from bloomish.runtime.evaluate.plan.plan_types import HeadValue
-from bloomish.runtime.evaluate.plan.planned_rule import PlannedRule
+from bloomish.runtime.evaluate.plan.rule_planning_context import PlannedRule
 
 
 def head_values(planned: PlannedRule) -> list[HeadValue]:

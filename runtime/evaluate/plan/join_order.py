@@ -29,10 +29,13 @@ from bloomish.ir.variable_binding import (
     possible_assignments,
 )
 from bloomish.ir.walk import conjuncts, variables_of
-from bloomish.runtime.evaluate.plan.expressions import has_exact_equality, is_lookup_argument
+from bloomish.runtime.evaluate.plan.expression_encoding import (
+    has_exact_equality,
+    is_lookup_argument,
+)
 from bloomish.runtime.evaluate.plan.linear_comparisons import REVERSED, ShiftedComparison
-from bloomish.runtime.evaluate.plan.planned_rule import PlannedRule
 from bloomish.runtime.evaluate.plan.range_scans import candidate_ranges, solve_for_variable
+from bloomish.runtime.evaluate.plan.rule_planning_context import PlannedRule
 
 _BEFORE_PARTIAL_KEYS = (2, True)
 """This rank is worse than a lookup by the whole key, and better than any other atom."""

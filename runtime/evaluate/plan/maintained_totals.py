@@ -30,8 +30,8 @@ from bloomish.ir.variable_binding import (
     possible_assignments,
 )
 from bloomish.ir.walk import LEAVES, mentions, variables_of
-from bloomish.runtime.evaluate.plan.aggregates import plan_grouping
-from bloomish.runtime.evaluate.plan.expressions import MOMENTARY, has_exact_equality
+from bloomish.runtime.evaluate.plan.aggregate_planning import plan_grouping
+from bloomish.runtime.evaluate.plan.expression_encoding import MOMENTARY, has_exact_equality
 from bloomish.runtime.evaluate.plan.plan_types import NO_RELATION, RelationPlan, RelationRule
 from bloomish.runtime.evaluate.plan.python_callbacks import CallbackTable
 from bloomish.runtime.evaluate.plan.top_k import group_values

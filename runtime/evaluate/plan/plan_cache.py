@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.result_cache import cached_object
-from bloomish.checks.empty_ticks import events_forcing_tick
-from bloomish.ir.externals import Externals
+from bloomish.checks.empty_tick_detection import events_forcing_tick
 from bloomish.ir.memoization import once_per_key
+from bloomish.ir.python_references import Externals
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluate.plan.expressions import qualified_name
+from bloomish.runtime.evaluate.plan.expression_encoding import qualified_name
 from bloomish.runtime.evaluate.plan.plan_types import Plan
 from bloomish.runtime.evaluate.plan.planner import plan_program
 from bloomish.runtime.evaluate.plan.python_callbacks import CallbackRecipes, CallbackTable, Function

@@ -37,7 +37,7 @@ from bloomish.runtime.evaluate.plan.plan_types import (
     ValueStep,
 )
 from bloomish.runtime.evaluate.plan.planner import plan_program
-from bloomish.targets.roles import Roles, TargetRole
+from bloomish.targets.roles_and_nodes import Roles, TargetRole
 
 Remarks = Callable[[RulePlan], Sequence[str] | None]
 """Returns the lines to print below the head of a rule, or None to leave the rule out."""

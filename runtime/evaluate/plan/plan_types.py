@@ -209,7 +209,7 @@ class AggregatePlan:
     rule: int
     running: bool  # results are updated from changes; a last column counts the group's matches
     cut: int | None = None  # only rows with a lower rank are derived: see `top_k.py`
-    never_fails: bool = False  # a result that fails is a bottom: see `ir.service.SUMS`
+    never_fails: bool = False  # a failed result is a bottom: see `ir.service_structure.SUMS`
 
 
 @dataclass
@@ -243,7 +243,7 @@ class RulePlan:
     reads: list[int]  # the relations of its positive literals
     copies: int | None  # the relation whose rows become head rows unchanged
     calls: list[int]  # the literals that begin with the id of a call with a time limit
-    lenient: bool  # see `runtime/evaluate/lenient_rules.py`
+    lenient: bool  # see `runtime/evaluate/error_tolerant_rules.py`
     counts_changes: bool  # the deltas tell exactly which matches came and went
     is_optional: bool = False  # it keeps the `totals` of another rule, if the engine wants them
     totals: TotalsPlan | None = None

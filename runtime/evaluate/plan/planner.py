@@ -24,26 +24,25 @@ from bloomish import ir
 from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.stratification import strongly_connected_components
-from bloomish.ir.externals import Externals
-from bloomish.ir.schema import Schema
-from bloomish.ir.service import CALL_ID, TIMED
+from bloomish.ir.declaration_lookup import Schema
+from bloomish.ir.python_references import Externals
+from bloomish.ir.service_structure import CALL_ID, TIMED
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.call_budget import service_call_budget
-from bloomish.runtime.evaluate.lenient_rules import lenient_rules
+from bloomish.runtime.evaluate.error_tolerant_rules import lenient_rules
 from bloomish.runtime.evaluate.plan.aggregate_inlining import (
     before_the_call,
     inline_match_scratches,
 )
-from bloomish.runtime.evaluate.plan.aggregates import (
+from bloomish.runtime.evaluate.plan.aggregate_planning import (
     add_missing_group_columns,
     aggregate_plan,
     plan_grouping,
 )
 from bloomish.runtime.evaluate.plan.head_values import head_values
-from bloomish.runtime.evaluate.plan.join_splitting import split_chain
-from bloomish.runtime.evaluate.plan.joins import (
+from bloomish.runtime.evaluate.plan.join_planning import (
     delta_steps,
     full_steps,
     has_exact_deltas,
@@ -51,6 +50,7 @@ from bloomish.runtime.evaluate.plan.joins import (
     head_lookup_plan,
     twin_plan,
 )
+from bloomish.runtime.evaluate.plan.join_splitting import split_chain
 from bloomish.runtime.evaluate.plan.maintained_totals import TOTALS_OF, totals_rules
 from bloomish.runtime.evaluate.plan.plan_types import (
     NO_RELATION,
@@ -70,8 +70,8 @@ from bloomish.runtime.evaluate.plan.plan_types import (
     TablePlan,
     TotalsPlan,
 )
-from bloomish.runtime.evaluate.plan.planned_rule import PlannedRule
 from bloomish.runtime.evaluate.plan.python_callbacks import CallbackTable
+from bloomish.runtime.evaluate.plan.rule_planning_context import PlannedRule
 from bloomish.runtime.evaluate.plan.top_k import top_k_limits
 from bloomish.runtime.evaluate.plan.type_encoding import type_data
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema

@@ -13,8 +13,8 @@ from functools import partial
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.externals import Externals
-from bloomish.ir.service import TIMED
+from bloomish.ir.python_references import Externals
+from bloomish.ir.service_structure import TIMED
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.reference.expressions import (
     EvaluationFailure,

@@ -15,7 +15,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir import transform
+from bloomish.ir import expression_rewriting
 from bloomish.ir.type_compatibility import without_none
 from bloomish.ir.variable_binding import (
     Names,
@@ -24,7 +24,7 @@ from bloomish.ir.variable_binding import (
     possible_assignments,
 )
 from bloomish.ir.walk import LEAVES, mentions, variables_of
-from bloomish.runtime.evaluate.plan.expressions import ANY, MOMENTARY
+from bloomish.runtime.evaluate.plan.expression_encoding import ANY, MOMENTARY
 from bloomish.runtime.evaluate.plan.linear_comparisons import (
     FLOAT,
     INT,
@@ -151,7 +151,9 @@ class PredicateFinder:
         }
         if assigned:
             values: dict[ir.Expr, ir.Expr] = {ir.Var(name): expr for name, expr in assigned.items()}
-            given = given._replace(value=transform.transform_expr(given.value, values.get))
+            given = given._replace(
+                value=expression_rewriting.transform_expr(given.value, values.get)
+            )
         whole = ir.TupleExpr((given.value, given.known))
         if variables_of(given.value).isdisjoint(own) or mentions(whole, ir.Wild, ir.Random):
             return

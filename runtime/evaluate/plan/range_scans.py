@@ -14,15 +14,15 @@ from collections.abc import Container, Sequence
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir import transform
-from bloomish.ir.service import TIMED
+from bloomish.ir import expression_rewriting
+from bloomish.ir.service_structure import TIMED
 from bloomish.ir.variable_binding import Names
 from bloomish.ir.walk import mentions, variables_of
-from bloomish.runtime.evaluate.plan.expressions import MOMENTARY
+from bloomish.runtime.evaluate.plan.expression_encoding import MOMENTARY
 from bloomish.runtime.evaluate.plan.linear_comparisons import ShiftedComparison
 from bloomish.runtime.evaluate.plan.plan_types import ComputedColumn, Data
-from bloomish.runtime.evaluate.plan.planned_rule import PlannedRule
 from bloomish.runtime.evaluate.plan.range_predicates import RangePredicate, variable_columns
+from bloomish.runtime.evaluate.plan.rule_planning_context import PlannedRule
 
 
 class IndexRange(NamedTuple):
@@ -130,7 +130,13 @@ def range_column(planned: PlannedRule, place: int, found: IndexRange) -> tuple[i
     }
     forms = [type_ for _, type_ in values]
     written = repr(
-        (transform.transform_expr(whole, renamed.get), constants, forms, found.is_hashed, is_timed)
+        (
+            expression_rewriting.transform_expr(whole, renamed.get),
+            constants,
+            forms,
+            found.is_hashed,
+            is_timed,
+        )
     )
     if written not in (known := [column.written for column in spec.computed]):
         compiled = planned.expression_compiler(own.__getitem__)

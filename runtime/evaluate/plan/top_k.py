@@ -19,7 +19,7 @@ from collections.abc import Iterator, Mapping
 from bloomish import ir
 from bloomish.ir.variable_binding import generated_variables, is_positive
 from bloomish.ir.walk import atoms_of, conjuncts, mentions, variables_of
-from bloomish.runtime.evaluate.plan.expressions import ANY, MOMENTARY
+from bloomish.runtime.evaluate.plan.expression_encoding import ANY, MOMENTARY
 from bloomish.runtime.evaluate.plan.linear_comparisons import INT, REVERSED
 
 LARGEST_CUT = 1 << 30

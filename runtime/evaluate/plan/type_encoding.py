@@ -6,7 +6,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.scalars import BY_NAME
-from bloomish.lattices.composed_types import ARITY, expand_fully
+from bloomish.lattices.builtin_lattice_types import ARITY, expand_fully
 from bloomish.lattices.values import Values
 
 PLAIN = {

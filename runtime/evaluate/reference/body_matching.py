@@ -12,7 +12,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir import limits
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.ir.variable_binding import (
     Names,
     as_assignment,
@@ -22,7 +22,7 @@ from bloomish.ir.variable_binding import (
     is_positive,
 )
 from bloomish.ir.walk import mentions, variables_of
-from bloomish.lattices.composed_types import has_any
+from bloomish.lattices.builtin_lattice_types import has_any
 from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.expressions import (

@@ -9,8 +9,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from bloomish import ir
-from bloomish.ir.order import order_key
-from bloomish.lattices.composed_types import leaf_types
+from bloomish.ir.value_order import order_key
+from bloomish.lattices.builtin_lattice_types import leaf_types
 from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema

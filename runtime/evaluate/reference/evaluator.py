@@ -21,21 +21,22 @@ from itertools import count, islice
 from typing import Any
 
 from bloomish import ir
-from bloomish.checks.empty_ticks import events_forcing_tick
+from bloomish.checks.empty_tick_detection import events_forcing_tick
 from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.checks.infinite_recursion import endless_rules
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.stratification import compute_strata
 from bloomish.ir import limits
-from bloomish.ir.externals import Externals
-from bloomish.ir.order import order_key
-from bloomish.ir.service import CALL_ID, TIMED
+from bloomish.ir.python_references import Externals
+from bloomish.ir.service_structure import CALL_ID, TIMED
+from bloomish.ir.value_order import order_key
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import LEAVES, walk_expressions
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.call_budget import service_call_budget
 from bloomish.runtime.evaluate.call_timeouts import CallOverdue, CallWatchdog
+from bloomish.runtime.evaluate.error_tolerant_rules import lenient_rules
 from bloomish.runtime.evaluate.evaluator import (
     FRAME_LIMIT,
     Arrival,
@@ -47,7 +48,6 @@ from bloomish.runtime.evaluate.evaluator import (
     Tick,
     TickFailed,
 )
-from bloomish.runtime.evaluate.lenient_rules import lenient_rules
 from bloomish.runtime.evaluate.reference.expressions import (
     ExpressionCompiler,
     TickEnvironment,
@@ -66,7 +66,7 @@ from bloomish.runtime.evaluate.reference.rule_evaluator import (
     too_many_matches_error,
 )
 from bloomish.runtime.evaluate.reference.tick_series import run_series
-from bloomish.runtime.evaluate.selection import SIZE, WORK, Selection, SelectionTooBig
+from bloomish.runtime.evaluate.row_selection import SIZE, WORK, Selection, SelectionTooBig
 
 ARRIVING = ("channel", "input", "periodic")
 SHOWN = ("output", "invariant")

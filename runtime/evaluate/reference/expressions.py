@@ -21,17 +21,22 @@ from bloomish.checks.expression_types import ExpressionChecker, TypeMismatch
 from bloomish.checks.type_relations import ANY, BOOL, plain_type
 from bloomish.ir import limits, scalars
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.externals import Externals
-from bloomish.ir.order import order_key
-from bloomish.ir.service import SCANNING, TIMED
+from bloomish.ir.python_references import Externals
+from bloomish.ir.service_structure import SCANNING, TIMED
 from bloomish.ir.sets import set_of, union
 from bloomish.ir.text import expr_text, type_text
-from bloomish.lattices.composed_types import is_optional
-from bloomish.lattices.methods import method_of
-from bloomish.lattices.plain_methods import PlainMethod, plain_methods
-from bloomish.lattices.records import wrap_with_record_conversion
+from bloomish.ir.value_order import order_key
+from bloomish.lattices.builtin_lattice_types import is_optional
+from bloomish.lattices.lattice_methods import method_of
+from bloomish.lattices.plain_value_methods import PlainMethod, plain_methods
+from bloomish.lattices.records_and_enums import wrap_with_record_conversion
 from bloomish.lattices.values import INT_MAX, INT_MIN, Values, ValueTypeError, truncated_repr
-from bloomish.runtime.evaluate.machine_faults import ERRORS, WATCH, CallUnfinished, FaultCause
+from bloomish.runtime.evaluate.local_fault_classification import (
+    ERRORS,
+    WATCH,
+    CallUnfinished,
+    FaultCause,
+)
 
 Match = tuple[Any, ...]
 Compiled = Callable[[Match], Any]

@@ -7,8 +7,8 @@ from itertools import count
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.order import order_key
-from bloomish.lattices.composed_types import has_any
+from bloomish.ir.value_order import order_key
+from bloomish.lattices.builtin_lattice_types import has_any
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 

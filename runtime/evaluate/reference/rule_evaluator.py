@@ -18,10 +18,10 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir import limits
-from bloomish.ir.order import order_key
-from bloomish.ir.service import SUMS
+from bloomish.ir.service_structure import SUMS
+from bloomish.ir.value_order import order_key
 from bloomish.ir.walk import mentions
-from bloomish.lattices.composed_types import takes_none
+from bloomish.lattices.builtin_lattice_types import takes_none
 from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.evaluate.reference.body_matching import BodyPlan, Lookup, TooManyMatches

@@ -10,13 +10,13 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.order import order_key
-from bloomish.ir.service import SERVING, Written
-from bloomish.lattices.composed_types import has_any
+from bloomish.ir.service_structure import SERVING, Written
+from bloomish.ir.value_order import order_key
+from bloomish.lattices.builtin_lattice_types import has_any
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
-from bloomish.runtime.evaluate.selection import AMONG, Comparison, Selection
+from bloomish.runtime.evaluate.row_selection import AMONG, Comparison, Selection
 
 UNLOGGED = Selection(f"{SERVING}.unlogged")
 """Selects the pending writes.  Each row is (number, (table, kind of write, values...))."""

@@ -22,7 +22,7 @@ from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
 from bloomish.readers.generated_names import unique_name
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.evaluate.selection import Comparison, Selection
+from bloomish.runtime.evaluate.row_selection import Comparison, Selection
 from bloomish.runtime.input.cell_parsing import NumberParser, cell_parser
 from bloomish.runtime.input.json_values import json_value
 from bloomish.runtime.inspect.query.row_source import RowSource

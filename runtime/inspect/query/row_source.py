@@ -9,14 +9,14 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.externals import Externals
 from bloomish.ir.json import from_json
-from bloomish.ir.service import SERVING, Written
+from bloomish.ir.python_references import Externals
+from bloomish.ir.service_structure import SERVING, Written
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.errors import NodeUnavailable, QueryTooBig, RequestFailed
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.evaluate.selection import AMONG, SIZE, Comparison, Selection
+from bloomish.runtime.evaluate.row_selection import AMONG, SIZE, Comparison, Selection
 from bloomish.runtime.inspect.query.pending_writes import (
     UNLOGGED,
     apply_pending_writes,
@@ -25,8 +25,8 @@ from bloomish.runtime.inspect.query.pending_writes import (
     tables_of_free_operations,
 )
 from bloomish.runtime.inspect.query.view_evaluation import ViewPlan
-from bloomish.targets.external_lookup import find_external
-from bloomish.targets.load import Target
+from bloomish.targets.program_loading import Target
+from bloomish.targets.python_reference_lookup import find_external
 
 Read = Callable[[Sequence[Selection]], Awaitable[list[list[Row]]]]
 """Returns the rows of several selections at one moment, each in value order."""

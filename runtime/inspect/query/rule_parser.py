@@ -15,21 +15,28 @@ from itertools import chain, repeat
 from typing import Any
 
 from bloomish import ir
+from bloomish.checks.check_passes import check
 from bloomish.checks.expression_types import TypeMismatch
-from bloomish.checks.passes import check
 from bloomish.checks.range_restriction import order_body
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.size_limits import check_rule_size
+from bloomish.ir.declaration_lookup import Schema
 from bloomish.ir.errors import BloomishError, ProgramError, pluralize
 from bloomish.ir.scalars import BY_NAME, NAMES
-from bloomish.ir.schema import Schema
 from bloomish.ir.walk import walk_expressions
-from bloomish.notation import aggregates, builtins, helper_functions, json_type, or_zero, terms
+from bloomish.notation import (
+    aggregate_defaults,
+    aggregates,
+    builtins,
+    helper_functions,
+    json_type,
+    terms,
+)
+from bloomish.notation.body_literals import Atom, Operand, as_body
 from bloomish.notation.class_body_records import StatedRule
+from bloomish.notation.class_body_scope import Scope
 from bloomish.notation.collections import Collection
 from bloomish.notation.field_access import needs_type_resolution, resolve_field_names
-from bloomish.notation.literals import Atom, Operand, as_body
-from bloomish.notation.scope import Scope
 from bloomish.notation.tuple_patterns import without_patterns
 from bloomish.readers.generated_names import unique_name
 from bloomish.runtime.input.cell_parsing import json_to_typed_value
@@ -45,7 +52,7 @@ WORDS: Mapping[str, Any] = {"abs": abs, "round": round} | {
         (helper_functions, "formatted greatest joined least one_of"),
         (terms, "either not_ when"),
         (json_type, "Json"),
-        (or_zero, "or_zero"),
+        (aggregate_defaults, "or_zero"),
     )
     for name in names.split()
 }
@@ -130,7 +137,7 @@ def _add_parsed_rule(program: ir.Program, tree: ast.expr) -> ir.Program:
     stated = StatedRule(Collection(view), rule.args, "<=", literals, body._uses, ir.Span())
     views = [view]
     rules = [rule]
-    if (more := or_zero.expand_or_zero(stated, reader.collections)) is not None:
+    if (more := aggregate_defaults.expand_or_zero(stated, reader.collections)) is not None:
         views.append(more[0])
         for number, stated_rule in enumerate(more[1:]):
             plain = ir.Rule(

@@ -21,7 +21,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.scalars import BY_NAME
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import MIB, Row
-from bloomish.runtime.evaluate.selection import AMONG, Comparison, Selection
+from bloomish.runtime.evaluate.row_selection import AMONG, Comparison, Selection
 from bloomish.runtime.input.cell_parsing import json_to_typed_value
 from bloomish.runtime.inspect.query import sqlite_decimals
 from bloomish.runtime.inspect.query.decimal_rewriting import rewrite_for_decimals

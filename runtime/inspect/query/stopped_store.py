@@ -9,13 +9,13 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from bloomish import ir
-from bloomish.files import resolve_links
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.externals import Externals
-from bloomish.ir.service import SERVING
+from bloomish.ir.python_references import Externals
+from bloomish.ir.service_structure import SERVING
 from bloomish.lattices.values import Values
+from bloomish.output_files import resolve_links
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.evaluate.selection import Selection
+from bloomish.runtime.evaluate.row_selection import Selection
 from bloomish.runtime.inspect.query.pending_writes import UNLOGGED
 from bloomish.runtime.inspect.query.row_source import RowSource
 from bloomish.runtime.node.clients.incremental_reads import source_form

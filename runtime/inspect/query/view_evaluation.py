@@ -16,14 +16,14 @@ from typing import Any, TypeVar, cast
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import SOURCES
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.externals import Externals
+from bloomish.ir.python_references import Externals
 from bloomish.ir.variable_binding import is_positive
 from bloomish.ir.walk import atoms_of, conjuncts, group_by_columns, walk_expressions
-from bloomish.lattices.composed_types import has_any
+from bloomish.lattices.builtin_lattice_types import has_any
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import MIB, Row, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.evaluate.selection import AMONG, Comparison, Selection
+from bloomish.runtime.evaluate.row_selection import AMONG, Comparison, Selection
 
 Result = TypeVar("Result")
 MIRRORED = {"==": "==", "!=": "!=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}

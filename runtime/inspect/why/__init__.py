@@ -9,10 +9,10 @@ only the rows that they need are fetched.
 | `backward_matching.py` | runs one rule, given a part of its head |
 | `node_state.py` | the rows of all collections at one moment, computed on demand |
 | `derivations.py` | chooses derivations that do not go in a circle |
-| `near_misses.py` | how far a rule gets towards a missing row |
-| `explanation_tree.py`, `explain.py`, `rule_formatting.py` | the tree that people read |
+| `why_not_analysis.py` | how far a rule gets towards a missing row |
+| `explanation_tree.py`, `explanation_builder.py`, `rule_formatting.py` | the printed tree |
 | `call_dry_run.py` | what a call of a service does, and what refuses it |
-| `run_states.py`, `service_history.py` | the states of a recorded run |
-| `question_parsing.py`, `value_parsing.py`, `traced_run.py` | from a question to its answer |
+| `trace_states.py`, `service_trace.py` | the states of a recorded run |
+| `question_parsing.py`, `value_parsing.py`, `trace_questions.py` | from a question to its answer |
 | `trace_derivations.py` | the derivations in the page of a trace |
 """

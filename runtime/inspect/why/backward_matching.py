@@ -16,8 +16,8 @@ from bloomish.checks.ephemeral_collections import SOURCES
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.stratification import compute_strata
 from bloomish.checks.type_relations import TEXTS
-from bloomish.ir.externals import Externals
-from bloomish.ir.order import order_key
+from bloomish.ir.python_references import Externals
+from bloomish.ir.value_order import order_key
 from bloomish.ir.variable_binding import (
     as_assignment,
     binding_patterns,
@@ -26,7 +26,7 @@ from bloomish.ir.variable_binding import (
     ranges_over_rows,
 )
 from bloomish.ir.walk import atoms_of, group_by_columns, mentions, variables_of
-from bloomish.lattices.composed_types import has_any
+from bloomish.lattices.builtin_lattice_types import has_any
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.body_matching import distinct_element_rows

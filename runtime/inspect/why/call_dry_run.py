@@ -10,9 +10,18 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.checks.blind_deletes import blind_delete_body
-from bloomish.ir.order import order_key
-from bloomish.ir.service import ANSWER, DUE, HASHED, ID, REFUSE, SECRET, Written, part_name
+from bloomish.ir.service_structure import (
+    ANSWER,
+    DUE,
+    HASHED,
+    ID,
+    REFUSE,
+    SECRET,
+    Written,
+    part_name,
+)
 from bloomish.ir.text import row_text
+from bloomish.ir.value_order import order_key
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row
@@ -25,7 +34,6 @@ from bloomish.runtime.evaluate.reference.call_effects import (
 from bloomish.runtime.evaluate.reference.relation import KeyConflict, Relation
 from bloomish.runtime.inspect.why.backward_matching import RuleMatcher
 from bloomish.runtime.inspect.why.derivations import Derivation, Fact
-from bloomish.runtime.inspect.why.near_misses import EFFORT
 from bloomish.runtime.inspect.why.node_state import DerivableState, InMemorySource, LostRow, Writer
 from bloomish.runtime.inspect.why.row_patterns import (
     OPEN,
@@ -35,6 +43,7 @@ from bloomish.runtime.inspect.why.row_patterns import (
     pattern_key,
     project_pattern,
 )
+from bloomish.runtime.inspect.why.why_not_analysis import EFFORT
 
 NEW_ID = "a new id"
 EVIDENCE = 3

@@ -11,7 +11,7 @@ from collections.abc import Hashable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import NamedTuple
 
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.ir.variable_binding import is_positive
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.inspect.why.backward_matching import PICKING, Match, RuleMatcher

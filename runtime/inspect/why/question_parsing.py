@@ -10,12 +10,12 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.ir.service import ANSWER, ID, REFUSE, part_name
+from bloomish.ir.service_structure import ANSWER, ID, REFUSE, part_name
 from bloomish.ir.text import type_text
 from bloomish.runtime.input.cell_parsing import json_to_typed_value
 from bloomish.runtime.inspect.why.backward_matching import SourceRules
 from bloomish.runtime.inspect.why.call_dry_run import CallState
-from bloomish.runtime.inspect.why.explain import RowExplainer
+from bloomish.runtime.inspect.why.explanation_builder import RowExplainer
 from bloomish.runtime.inspect.why.explanation_tree import ExplanationNode
 from bloomish.runtime.inspect.why.node_state import DerivableState
 from bloomish.runtime.inspect.why.row_patterns import OPEN, Pattern, matches_pattern

@@ -8,8 +8,8 @@ from typing import Any, Protocol
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.order import order_key
 from bloomish.ir.text import value_text
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.evaluate.evaluator import Row
 
 OPEN: Any = type("Open", (), {"__repr__": lambda self: "_"})()

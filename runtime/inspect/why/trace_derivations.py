@@ -13,8 +13,8 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.inspect.why.explanation_tree import ExplanationNode, render_lines
 from bloomish.runtime.inspect.why.node_state import DerivableState
 from bloomish.runtime.inspect.why.row_patterns import WORK
-from bloomish.runtime.inspect.why.run_states import TickState
-from bloomish.runtime.inspect.why.traced_run import TracedRun
+from bloomish.runtime.inspect.why.trace_questions import TracedRun
+from bloomish.runtime.inspect.why.trace_states import TickState
 from bloomish.runtime.trace.diagram_layout import Diagram, format_cells
 
 STEPS = 10_000

@@ -1,6 +1,6 @@
 """Answers the clients of a node.
 
-- `requests.py`: dispatches each request, and handles inserts and watches.
+- `request_handlers.py`: dispatches each request, and handles inserts and watches.
 - `client_session.py`: what a node keeps for a client across its connections.
 - `program_description.py`: what a node tells a new client about its program.
 - `reply_packing.py`: packs replies and rows into messages.
@@ -9,9 +9,9 @@
 - `watched_queries.py`: tells a client when the answer of a query may have changed.
 - `incremental_reads.py`: answers `select` and `program` in short steps between ticks.
 - `range_requests.py`: reads and follows a range of keys of a shared object.
-- `sorted_rows.py`: the sorted rows from which those ranges are read.
+- `sorted_row_list.py`: the sorted rows from which those ranges are read.
 - `admin_requests.py`: status, checksums, replays and other requests of operators and replicas.
-- `store_copies.py`: serves copies of the node's store.
-- `backup_followers.py`: sends log entries to a continuous backup.
+- `store_copy_requests.py`: serves copies of the node's store.
+- `continuous_backup_requests.py`: sends log entries to a continuous backup.
 - `backup_barrier.py`: holds back all output while a backup copies the stores of all nodes.
 """

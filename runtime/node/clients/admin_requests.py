@@ -23,21 +23,21 @@ from bloomish.runtime.network.node_status import (
     SourceStatus,
     Status,
 )
-from bloomish.runtime.node.clients.backup_followers import BackupFollowers
 from bloomish.runtime.node.clients.client_session import ClientSession
+from bloomish.runtime.node.clients.continuous_backup_requests import BackupFollowers
 from bloomish.runtime.node.clients.incremental_reads import RequestError
 from bloomish.runtime.node.clients.reply_packing import UPDATE_MAXIMUM, send_reply
-from bloomish.runtime.node.clients.requests import ClientRequests, RequestHost
+from bloomish.runtime.node.clients.request_handlers import ClientRequests, RequestHost
+from bloomish.runtime.node.replica.divergence_repair import RepairFiles
 from bloomish.runtime.node.replica.learners import INVITE, KEEP
 from bloomish.runtime.node.replica.peer_requests import why_unreachable
-from bloomish.runtime.node.replica.repairs import RepairFiles
-from bloomish.runtime.node.status.clocks import clock_status
-from bloomish.runtime.node.status.loading_notices import LoadingNotices
+from bloomish.runtime.node.status.clock_status import clock_status
 from bloomish.runtime.node.status.output_dedup_status import accept_gaps, output_dedup_status
 from bloomish.runtime.node.status.service_status import service_status
+from bloomish.runtime.node.status.store_loading_progress import LoadingNotices
 from bloomish.runtime.node.status.stream_frontiers import frontier_statuses, late_row_counts
 from bloomish.runtime.node.status.trace_recorder import NodeTraceRecorder
-from bloomish.runtime.node.step.change_recovery import stale_key_statuses
+from bloomish.runtime.node.step.change_log_failure_recovery import stale_key_statuses
 from bloomish.runtime.node.step.store_maintenance import StoreMaintenance
 from bloomish.runtime.node.step.tick_loop import TickLoop
 from bloomish.runtime.store.errors import StoreError

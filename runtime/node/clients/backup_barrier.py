@@ -15,8 +15,8 @@ from typing import Protocol
 from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.node.clients.incremental_reads import RequestError
 from bloomish.runtime.node.clients.reply_packing import send_reply
-from bloomish.runtime.node.clients.requests import ClientRequests
-from bloomish.runtime.node.clients.store_copies import StoreCopyServer
+from bloomish.runtime.node.clients.request_handlers import ClientRequests
+from bloomish.runtime.node.clients.store_copy_requests import StoreCopyServer
 from bloomish.runtime.node.safety_checks.disk_handshake import DiskHandshake
 from bloomish.runtime.node.step.commit_pipeline import CommitPipeline
 from bloomish.runtime.node.step.commit_schedule import CommitSchedule

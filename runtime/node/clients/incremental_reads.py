@@ -18,10 +18,10 @@ from weakref import WeakKeyDictionary
 from bloomish import ir
 from bloomish.ir.errors import CurableError
 from bloomish.ir.json import to_json
-from bloomish.lattices.composed_types import has_any
+from bloomish.lattices.builtin_lattice_types import has_any
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import MIB, Row
-from bloomish.runtime.evaluate.selection import AMONG, HOLDS, LIMIT, SIZE, Comparison, Selection
+from bloomish.runtime.evaluate.row_selection import AMONG, HOLDS, LIMIT, SIZE, Comparison, Selection
 from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.network.framing import TOO_BIG
 

@@ -15,13 +15,13 @@ from collections.abc import Callable, Container, Iterable, Sequence
 from itertools import repeat
 
 from bloomish import ir
-from bloomish.ir.service import REPLY
+from bloomish.ir.service_structure import REPLY
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, Tick
 from bloomish.runtime.evaluate.evaluators import is_engine_built
 from bloomish.runtime.network.connection_context import Span
 from bloomish.runtime.network.framing import REQUEST, MessageKind, pack
 from bloomish.runtime.node.clients.client_session import LONGEST, ClientSession
-from bloomish.runtime.node.status.latencies import Histogram
+from bloomish.runtime.node.status.latency_histograms import Histogram
 from bloomish.runtime.node.status.traffic_counters import TrafficCounters
 
 _GIVEN_UP = "the client has given up"

@@ -9,7 +9,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.json import encode_value
-from bloomish.ir.service import ANSWER, MAY_TAKE_LONG, boundary_input, page_input
+from bloomish.ir.service_structure import ANSWER, MAY_TAKE_LONG, boundary_input, page_input
 
 
 class ProgramDescription:

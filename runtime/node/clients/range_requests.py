@@ -26,15 +26,15 @@ from secrets import token_hex
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir.order import Key, order_key
+from bloomish.ir.value_order import Key, order_key
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import MIB, Evaluator, Row
-from bloomish.runtime.evaluate.selection import LIMIT, Comparison, Selection
+from bloomish.runtime.evaluate.row_selection import LIMIT, Comparison, Selection
 from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.network.framing import MessageKind, pack
 from bloomish.runtime.node.clients.incremental_reads import AT_ONCE, IncrementalReads, RequestError
 from bloomish.runtime.node.clients.reply_packing import Replies
-from bloomish.runtime.node.clients.sorted_rows import SortedRows
+from bloomish.runtime.node.clients.sorted_row_list import SortedRows
 
 KEPT = 300.0
 """Seconds that changes are kept, and that an object is followed after the last request."""

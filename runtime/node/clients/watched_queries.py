@@ -19,7 +19,7 @@ from bloomish.checks.call_footprints import (
     table_accesses,
     values_at_route,
 )
-from bloomish.ir.service import LAPSED, SERVING, Written
+from bloomish.ir.service_structure import LAPSED, SERVING, Written
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.programs.serving.records import Pending
 from bloomish.runtime.evaluate.changes import join_changes, unpack_changes

@@ -15,10 +15,10 @@ import asyncio
 import time
 from collections.abc import Callable
 
-from bloomish.runtime.network.counters import Counters
+from bloomish.runtime.network.network_counters import Counters
 from bloomish.runtime.node.group.replicated_disk import GroupDisk
 from bloomish.runtime.node.group.storage_program import LogHead
-from bloomish.runtime.node.status.latencies import Histogram
+from bloomish.runtime.node.status.latency_histograms import Histogram
 from bloomish.runtime.node.step.commit_pipeline import CommitPipeline
 from bloomish.runtime.node.step.core import Core
 from bloomish.runtime.node.step.durable_delivery import Frames

@@ -16,7 +16,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import parse_stored_program
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.connection_context import NOT_PRIMARY
-from bloomish.runtime.network.inbound import Inbound
+from bloomish.runtime.network.inbound_connections import Inbound
 from bloomish.runtime.network.node_status import GroupStatus
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.group.fenced_commits import GroupCommits
@@ -46,9 +46,9 @@ from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
-from bloomish.runtime.store.database import PROGRAM
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.schema_compatibility import UpgradeRefused
+from bloomish.runtime.store.sqlite_database import PROGRAM
 from bloomish.runtime.store.upgrade import check_upgrade, saved_program
 
 if TYPE_CHECKING:

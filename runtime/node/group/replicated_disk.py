@@ -15,8 +15,8 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.node.group.row_encoding import NOTES, Cell, CellWrites, HostedState
 from bloomish.runtime.node.group.storage_program import LogHead, machine_independent_text
 from bloomish.runtime.node.replica.program_versions import Version
-from bloomish.runtime.store.database import PROGRAM
-from bloomish.runtime.store.invariants import require_invariant
+from bloomish.runtime.store.invariant_assertions import require_invariant
+from bloomish.runtime.store.sqlite_database import PROGRAM
 from bloomish.runtime.store.upgrade import upgrade_tables
 
 BEGUN = "begun"

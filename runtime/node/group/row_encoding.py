@@ -24,14 +24,14 @@ import msgpack
 
 from bloomish import ir
 from bloomish.ir.json import parse_stored_program
-from bloomish.ir.order import order_key
 from bloomish.ir.scalars import to_extension
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.evaluate.changes import SET, LongValues, unpack_changes
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.store.database import PROGRAM
 from bloomish.runtime.store.net_changes import NetChanges
 from bloomish.runtime.store.sql_tables import stored_table
+from bloomish.runtime.store.sqlite_database import PROGRAM
 
 NOTES = ""
 PART = 1 << 18

@@ -15,10 +15,10 @@ from bloomish.runtime.node.group.row_encoding import HostedState, decode_cells
 from bloomish.runtime.node.group.storage_program import STORED, hosted_program_text
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.store.database import PROGRAM
+from bloomish.runtime.store.sqlite_database import PROGRAM
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import replace_store, saved_note, saved_program
-from bloomish.targets.external_lookup import find_externals
+from bloomish.targets.python_reference_lookup import find_externals
 
 
 def is_member_store(store: Path) -> bool:

@@ -13,15 +13,15 @@ from typing import Any, NamedTuple
 from bloomish import ir
 from bloomish.analysis.result_cache import cached_object
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.externals import Externals
 from bloomish.ir.json import parse_stored_program, serialize_program
+from bloomish.ir.python_references import Externals
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.node.pipes.pipe_rules import add_pipe_rules
 from bloomish.runtime.node.replica.code_digests import short_hash
-from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.program_versions import Version, program_version
-from bloomish.targets.external_lookup import find_external
-from bloomish.targets.roles import Roles, TargetRole
+from bloomish.targets.python_reference_lookup import find_external
+from bloomish.targets.roles_and_nodes import Roles, TargetRole
 
 ROLE = "replica"
 """The role of the members in the storage node's rules."""

@@ -15,7 +15,7 @@ from bloomish.checks.ephemeral_collections import is_ephemeral
 from bloomish.ir.embedding import embedded_program, merge_programs, rename_clashing_columns
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.inserted_waits import LATE, NEXT, ORDER, flatten_name, inserted_paths, is_inserted
-from bloomish.ir.sink_collections import (
+from bloomish.ir.pipe_collection_names import (
     ASIDE,
     BLAME,
     DROP,
@@ -30,11 +30,11 @@ from bloomish.ir.sink_collections import (
 from bloomish.ir.walk import atoms_of
 from bloomish.programs.log.interface import DELIVER, SKIP
 from bloomish.runtime.node.pipes.upsert_rules import with_owned_keys, with_unique_keys
-from bloomish.runtime.node.replica.log_lookup import log_prefixes
-from bloomish.runtime.node.step.change_rules import with_stale_keys_table
-from bloomish.runtime.node.step.tick_recovery import skip_inputs
-from bloomish.targets.load import load
-from bloomish.targets.roles import Roles
+from bloomish.runtime.node.replica.log_discovery import log_prefixes
+from bloomish.runtime.node.step.change_log_failure_rules import with_stale_keys_table
+from bloomish.runtime.node.step.failed_tick_recovery import skip_inputs
+from bloomish.targets.program_loading import load
+from bloomish.targets.roles_and_nodes import Roles
 
 TEMPLATES = "bloomish.analysis.coordination.templates.pipes"
 BEHIND = "late: a client has inserted it behind the watermark, or after the end of the input"

@@ -17,16 +17,16 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.inserted_waits import ORDER
-from bloomish.ir.sink_collections import outbox_path
-from bloomish.runtime.evaluate.selection import Comparison, Selection
+from bloomish.ir.pipe_collection_names import outbox_path
+from bloomish.runtime.evaluate.row_selection import Comparison, Selection
 from bloomish.runtime.network.connection_context import ClientConnection
 from bloomish.runtime.network.framing import pack
 from bloomish.runtime.network.node_status import SinkStatus
 from bloomish.runtime.node.clients.incremental_reads import RequestError
 from bloomish.runtime.node.clients.reply_packing import UPDATE_MAXIMUM, send_reply
-from bloomish.runtime.node.clients.requests import ClientRequests
+from bloomish.runtime.node.clients.request_handlers import ClientRequests
 from bloomish.runtime.node.step.core import Core
-from bloomish.runtime.store.invariants import require_invariant
+from bloomish.runtime.store.invariant_assertions import require_invariant
 
 MOST = 10_000
 """How many results one answer has at most."""

@@ -20,14 +20,21 @@ from functools import cached_property
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.checks.change_logs import declared_change_logs
+from bloomish.checks.change_log_declarations import declared_change_logs
 from bloomish.ir.inserted_waits import PREFIX, flatten_name
-from bloomish.ir.sink_collections import DECLARE_IDLE, IDLE, MOVED, POSITIONS, PUT_ASIDE, UNREADABLE
+from bloomish.ir.pipe_collection_names import (
+    DECLARE_IDLE,
+    IDLE,
+    MOVED,
+    POSITIONS,
+    PUT_ASIDE,
+    UNREADABLE,
+)
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.input.end_of_input import EndInput, end_inputs, time_after_all_windows
 from bloomish.runtime.input.json_fields import find_field_defaults
-from bloomish.runtime.input.source_partitions import (
+from bloomish.runtime.input.source_positions import (
     MOVED_ON,
     PASSED,
     Partition,
@@ -41,7 +48,7 @@ from bloomish.runtime.network.node_status import SourceStatus
 from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.clients.incremental_reads import RequestError
 from bloomish.runtime.node.clients.reply_packing import send_reply
-from bloomish.runtime.node.clients.requests import ClientRequests
+from bloomish.runtime.node.clients.request_handlers import ClientRequests
 from bloomish.runtime.node.status.stream_frontiers import time_text
 from bloomish.runtime.node.step.dropped_rows import Origin
 

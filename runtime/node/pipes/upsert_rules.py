@@ -2,7 +2,7 @@
 
 A sink applies the results in the order of their numbers.  That order means something only between
 ticks, so one tick must not have two results for one key.  A `Key` enforces this.  If several
-windows have the key, `window_recovery.py` then closes them in different ticks.
+windows have the key, `window_failure_recovery.py` then closes them in different ticks.
 
 The results of two nodes have no order at all.  So each node keeps the keys that it has used, and
 the sink refuses a key that two nodes have.
@@ -15,7 +15,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.sink_collections import outbox_path, owned_keys_table
+from bloomish.ir.pipe_collection_names import outbox_path, owned_keys_table
 from bloomish.ir.variable_binding import is_positive
 from bloomish.runtime.input.json_values import json_shape
 

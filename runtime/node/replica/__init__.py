@@ -2,7 +2,7 @@
 
 The log and its members:
 
-- `log_lookup.py`: finds the logs of a program.
+- `log_discovery.py`: finds the logs of a program.
 - `log_state.py`: reads the state of each log.
 - `log_rule_builder.py`: helps to write the rules that a node adds to a log.
 - `peer_requests.py`: sends requests to other nodes.
@@ -18,18 +18,18 @@ Retention and snapshots:
 
 - `log_retention.py`: retains entries for a member that is away for a short time.
 - `command_retention.py`: retains commands until every member has applied them.
-- `log_tail.py`: retains the latest entries until a continuous backup has them.
+- `backup_log_buffer.py`: retains the latest entries until a continuous backup has them.
 - `erasure_tracking.py`: decides when the bytes of deleted rows must be erased.
-- `snapshots.py`: sends a snapshot in blocks, without blocking the sender.
+- `snapshot_sender.py`: sends a snapshot in blocks, without blocking the sender.
 - `file_snapshots.py`: the rules for a snapshot that travels as a copy of the store.
 - `snapshot_transfer.py`: serves, fetches and installs such a copy.
 
 Divergence:
 
 - `table_digests.py`: keeps the digests of tables up to date.
-- `checksums.py`: takes checksums at one position of the log, and compares them.
+- `divergence_checksums.py`: takes checksums at one position of the log, and compares them.
 - `checksum_exchange.py`: asks the other members for their checksums.
-- `repairs.py`: replaces rows that differ from those of a majority.
+- `divergence_repair.py`: replaces rows that differ from those of a majority.
 
 Upgrades:
 
@@ -37,9 +37,9 @@ Upgrades:
 - `code_digests.py`: digests of the Python functions of a version.
 - `legacy_digests.py`: the digests that release 0.1.0 stored.
 - `version_withdrawal.py`: takes back the offer of a version.
-- `receiver_updates.py`: delays an offer until the receivers of new messages can read them.
+- `receiver_version_check.py`: delays an offer until the receivers of new messages can read them.
 - `migration_dry_run.py`: tries the migrations of an offered version.
-- `stored_code.py`: stores the source of a version's functions, for a rollback.
+- `stored_function_source.py`: stores the source of a version's functions, for a rollback.
 - `stored_plan.py`: keeps the coordination that the store was written with.
-- `stored_windows.py`: keeps the windows that the store was written with.
+- `stored_window_plan.py`: keeps the windows that the store was written with.
 """

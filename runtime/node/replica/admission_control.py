@@ -11,7 +11,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.ir.service import ADD, SERVING, Written, part_name
+from bloomish.ir.service_structure import ADD, SERVING, Written, part_name
 from bloomish.programs.serving.records import Call
 from bloomish.runtime.node.replica.log_rule_builder import (
     INT,

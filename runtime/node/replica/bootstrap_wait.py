@@ -24,8 +24,8 @@ from typing import TYPE_CHECKING
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
-from bloomish.runtime.store.disk_files import create_private_file, sync_folder
 from bloomish.runtime.store.online_copy import ENDINGS, install_store, sync_file
+from bloomish.runtime.store.private_files import create_private_file, sync_folder
 
 if TYPE_CHECKING:
     from bloomish.runtime.client.client import RemoteNode

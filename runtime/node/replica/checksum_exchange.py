@@ -1,4 +1,4 @@
-"""Drives `checksums.py` on a real machine: it sums rows, and asks the other members for theirs."""
+"""Drives `divergence_checksums.py` on a real machine: sums rows, and gets the others' sums."""
 
 from __future__ import annotations
 
@@ -11,7 +11,11 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.replica.checksums import LONGEST_PAUSE, PERIOD, differences_text
+from bloomish.runtime.node.replica.divergence_checksums import (
+    LONGEST_PAUSE,
+    PERIOD,
+    differences_text,
+)
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes, connect_to_peers
 
 if TYPE_CHECKING:

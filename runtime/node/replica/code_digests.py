@@ -15,8 +15,8 @@ from hashlib import blake2b
 from itertools import groupby
 from typing import Any
 
+from bloomish.ir.python_source_lookup import package_of, parse_definition
 from bloomish.ir.scalars import BY_CLASS
-from bloomish.ir.source_code import package_of, parse_definition
 
 PREFIX = "ast:"
 """The prefix that distinguishes these digests from the digests of `legacy_digests.py`."""

@@ -17,7 +17,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS
-from bloomish.ir.service import SERVING, Written
+from bloomish.ir.service_structure import SERVING, Written
 from bloomish.runtime.evaluate.evaluator import Evaluator
 
 # The tables that hold each holder's first and next number.  Each of the four kinds of remembered

@@ -3,7 +3,7 @@
 The rules of the log still decide who gives which state, and whether it is installed.  Only the rows
 take another way:
 
-1. When the donor copies its tables for `snapshots.py`, it also opens a copy of its store.
+1. When the donor copies its tables for `snapshot_sender.py`, it also opens a copy of its store.
 2. The receiver asks for no block of rows.  Its driver fetches that copy, and checks it.
 3. The receiver stops, and takes a last tick, in which the rules finish the snapshot.  They get the
    rows of a few small tables.  The *replaced* tables, whose rows the rules would simply overwrite
@@ -41,7 +41,7 @@ from bloomish.programs.log.interface import (
     Reached,
 )
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
-from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.log_rule_builder import (
     BEAT,
     BOOL,
@@ -50,7 +50,7 @@ from bloomish.runtime.node.replica.log_rule_builder import (
     YES,
     LogRuleBuilder,
 )
-from bloomish.runtime.node.replica.snapshots import (
+from bloomish.runtime.node.replica.snapshot_sender import (
     MADE,
     NO_PART,
     collection_and_copies,

@@ -17,7 +17,7 @@ from functools import reduce
 
 from bloomish import ir
 from bloomish.programs.log.interface import CURRENT, HEARD, MEMBERS, SUSPECT, VOTING
-from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.log_rule_builder import (
     ADDRESS,
     BEAT,

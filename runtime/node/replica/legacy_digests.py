@@ -19,7 +19,7 @@ from collections.abc import Iterator
 from itertools import accumulate, islice, permutations, product
 from typing import Any
 
-from bloomish.ir.source_code import package_of, parse_definition
+from bloomish.ir.python_source_lookup import package_of, parse_definition
 from bloomish.runtime.node.replica.code_digests import CONSTANTS, short_hash
 
 log = logging.getLogger("bloomish.store")

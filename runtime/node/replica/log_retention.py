@@ -18,7 +18,7 @@ from bloomish import ir
 from bloomish.programs.log.interface import MEMBERS, SUSPECT, TRUNCATING
 from bloomish.runtime.evaluate.changes import packed_size
 from bloomish.runtime.evaluate.evaluator import Evaluator
-from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.log_discovery import log_prefixes
 
 ROWS_PER_SECOND = 50_000
 """A snapshot transfers about this many rows per second.  A replica with fewer rows than this does

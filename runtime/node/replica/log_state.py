@@ -44,7 +44,7 @@ from bloomish.programs.log.interface import (
 )
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, Tick
 from bloomish.runtime.node.replica.command_retention import KEPT
-from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
 
 LAGS = 1000

@@ -16,7 +16,7 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.ir.walk import mentions, walk_expressions
 from bloomish.programs.log.interface import CONFIGURATION, FOUNDERS, MEMBERS
-from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.log_discovery import log_prefixes
 
 CURRENT = "-replicas"
 """The view that takes the place of the rosters."""

@@ -12,12 +12,12 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.ir.errors import byte_size_text
 from bloomish.ir.migrations import CLOSING, OUTCOME, new_migrations, stored_name
-from bloomish.ir.service import SERVING
+from bloomish.ir.service_structure import SERVING
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, RowRefused
 from bloomish.runtime.network.framing import pack
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.node.status import memory_usage
-from bloomish.runtime.store.lazy_rows import LazyRows
+from bloomish.runtime.store.lazy_table_loading import LazyRows
 from bloomish.runtime.store.migrations import (
     Tables,
     needs_dry_run,

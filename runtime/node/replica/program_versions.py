@@ -5,7 +5,7 @@ slot: see `programs/log/versions.py`.  Until then, a replica that is started wit
 on with the old one.  Its store holds the old program, but not its Python functions.  These
 functions must still exist unchanged, either under the same names or as functions of the new
 version.  Only after a rollback, and under `run --reload`, may they be missing.  The replica then
-loads them with `stored_code.py`.
+loads them with `stored_function_source.py`.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ from typing import Any, cast
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.externals import Externals
 from bloomish.ir.json import parse_stored_program, serialize_program
 from bloomish.ir.memoization import once_per_key
 from bloomish.ir.migrations import service_rules_digest
+from bloomish.ir.python_references import Externals
 from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import CONFIGURATION, NEW_DISK, Configuration
 from bloomish.programs.log.restoring import has_state
@@ -37,15 +37,15 @@ from bloomish.runtime.node.replica.code_digests import (
     short_hash,
 )
 from bloomish.runtime.node.replica.legacy_digests import OUR_FUNCTIONS, matches_legacy_digest
-from bloomish.runtime.node.replica.log_lookup import log_prefixes, membership_inputs
-from bloomish.runtime.node.replica.stored_code import store_code, use_stored_modules
+from bloomish.runtime.node.replica.log_discovery import log_prefixes, membership_inputs
+from bloomish.runtime.node.replica.stored_function_source import store_code, use_stored_modules
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.store.database import NEXT, PROGRAM, RELEASE
 from bloomish.runtime.store.errors import store_error
-from bloomish.runtime.store.lazy_rows import convert_from_memory
+from bloomish.runtime.store.lazy_table_loading import convert_from_memory
 from bloomish.runtime.store.migrations import Tables, migrate_at_switch, run_migrations
 from bloomish.runtime.store.rollback_checks import has_run_before
 from bloomish.runtime.store.schema_compatibility import UpgradeRefused, durable_tables
+from bloomish.runtime.store.sqlite_database import NEXT, PROGRAM, RELEASE
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import (
     OFFERED,
@@ -63,7 +63,7 @@ from bloomish.runtime.store.upgrade import (
     table_converter,
     upgrade_tables,
 )
-from bloomish.targets.external_lookup import find_external
+from bloomish.targets.python_reference_lookup import find_external
 from bloomish.version import __version__
 
 log = logging.getLogger("bloomish.store")
@@ -221,8 +221,8 @@ def _running_version(
 ) -> tuple[Version, BloomishError | None]:
     """Return a stored program with its functions.
 
-    If these functions were found only in the saved source (`stored_code.py`), also return the error
-    of the normal look-up.
+    If these functions were found only in the saved source (`stored_function_source.py`), also
+    return the error of the normal look-up.
     """
     try:
         return saved_version(path, program, newest), None

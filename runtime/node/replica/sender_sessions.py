@@ -23,7 +23,7 @@ from bloomish.programs.log.interface import (
     session_of,
 )
 from bloomish.runtime.evaluate.evaluator import Evaluator
-from bloomish.runtime.node.replica.log_lookup import log_collections_named
+from bloomish.runtime.node.replica.log_discovery import log_collections_named
 
 NEW_SESSION = "-new_session"
 """The input that receives the session before the first tick.  No user's collection can have this

@@ -34,11 +34,11 @@ from bloomish.runtime.node.replica.peer_requests import (
     ask_all_nodes,
     connect_to_peer,
 )
-from bloomish.runtime.node.replica.snapshots import SnapshotProgress
-from bloomish.runtime.node.status import loading_notices
+from bloomish.runtime.node.replica.snapshot_sender import SnapshotProgress
+from bloomish.runtime.node.status import store_loading_progress
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.errors import StoreError
-from bloomish.runtime.store.invariants import require_invariant
+from bloomish.runtime.store.invariant_assertions import require_invariant
 from bloomish.runtime.store.online_copy import install_store, require_self_contained, sync_file
 from bloomish.runtime.store.store import Store
 
@@ -196,8 +196,8 @@ class SnapshotTransfers:
         if node.stopped is None:
             self._files.abandon_file_transfer(by_rows)
             node.loop.tick_now()
-            await loading_notices.announce_loading(
-                node.transport.context, loading_notices.DONE, size
+            await store_loading_progress.announce_loading(
+                node.transport.context, store_loading_progress.DONE, size
             )
 
     async def _fetch_and_stop(self, giver: str, reached: Reached) -> None:
@@ -220,7 +220,9 @@ class SnapshotTransfers:
             node.log.info("taking a snapshot from %s: %s", giver, byte_size_text(progress.total))
             path = Path(mkdtemp(prefix=self._prefix, dir=self._store.path.parent), "copy.sqlite")
             await store_download.fetch_copy(other, copy, path, self._progress_callback(progress))
-        await loading_notices.announce_loading(context, loading_notices.SNAPSHOT, progress.total)
+        await store_loading_progress.announce_loading(
+            context, store_loading_progress.SNAPSHOT, progress.total
+        )
         began = time.monotonic()
         store = await self._open_and_verify(path, giver)
         try:

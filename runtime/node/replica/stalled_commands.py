@@ -21,8 +21,12 @@ from bloomish.ir.errors import location_text
 from bloomish.ir.limits import TOO_MANY_ROWS
 from bloomish.programs.log.interface import APPLIED, BEAT_SECONDS, SKIP, STALL, STALLED
 from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator, TickFailed
-from bloomish.runtime.evaluate.machine_faults import NOTE_BYTES, FaultCause, FunctionMonitor
-from bloomish.runtime.node.replica.log_lookup import log_collections_named
+from bloomish.runtime.evaluate.local_fault_classification import (
+    NOTE_BYTES,
+    FaultCause,
+    FunctionMonitor,
+)
+from bloomish.runtime.node.replica.log_discovery import log_collections_named
 
 FIRST_TRY = 10.0
 """For how many seconds a function may run at first, if there is no time limit."""

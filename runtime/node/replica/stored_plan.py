@@ -22,9 +22,9 @@ from pathlib import Path
 
 from bloomish import ir
 from bloomish.analysis.coordination.stored_plan import StoredPlan
-from bloomish.analysis.load import OPEN_NEED, load_target, load_with_stored_plan
-from bloomish.ir.origins import ATOMIC_COMMIT, ORDER
-from bloomish.ir.sink_collections import PIPES
+from bloomish.analysis.load_with_coordination import OPEN_NEED, load_target, load_with_stored_plan
+from bloomish.ir.pipe_collection_names import PIPES
+from bloomish.ir.rule_origins import ATOMIC_COMMIT, ORDER
 from bloomish.ir.walk import atoms_of, walk_expressions
 from bloomish.programs.log.interface import FOUNDERS, LOCAL_ORDER
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -32,8 +32,8 @@ from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.replica.program_versions import Version, program_version, saved_version
 from bloomish.runtime.store.legacy_format2 import read_format_2
 from bloomish.runtime.store.upgrade import is_format_2, saved_program
-from bloomish.targets.load import load
-from bloomish.targets.roles import target_roles
+from bloomish.targets.program_loading import load
+from bloomish.targets.roles_and_nodes import target_roles
 
 log = logging.getLogger("bloomish.coordination")
 KEPT = "keeps the coordination that its data was written with ({}), unlike a new cluster"

@@ -17,8 +17,8 @@ from sys import maxsize
 
 from bloomish.runtime.evaluate.changes import packed_size
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
-from bloomish.runtime.evaluate.selection import Selection
-from bloomish.runtime.store.change_translation import ChangeTranslator
+from bloomish.runtime.evaluate.row_selection import Selection
+from bloomish.runtime.store.changes_to_sql import ChangeTranslator
 from bloomish.runtime.store.sql_tables import DIGESTS, StoredTable, stored_table
 
 Digests = Mapping[str, str]

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from bloomish import ir
 from bloomish.programs.log.interface import ABLE, MEMBERS, NEWEST
-from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.log_rule_builder import (
     BEAT,
     WILD,

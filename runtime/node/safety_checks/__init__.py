@@ -1,6 +1,7 @@
 """Notices a lost disk and a changed number of nodes, where no log notices them.
 
-- `disk_requirements.py` reads from the rules which disks and which rosters a cluster relies on.
+- `disk_and_roster_requirements.py` reads from the rules which disks and which rosters a cluster
+  relies on.
 - `stored_rosters.py` keeps those rosters beside a store, and refuses a start with other ones.
 - `disk_handshake.py` lets nodes compare their disks and rosters before they exchange rows.
 """

@@ -33,7 +33,7 @@ from bloomish.runtime.network.connection_context import ConnectionContext, Prima
 from bloomish.runtime.network.node_status import GuardsStatus
 from bloomish.runtime.node.replica.bootstrap_wait import BootstrapWait
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
-from bloomish.runtime.node.safety_checks.disk_requirements import Rosters
+from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import Rosters
 from bloomish.runtime.node.safety_checks.stored_rosters import (
     SAME_NODES,
     roster_difference,
@@ -55,7 +55,7 @@ ONE_HISTORY = (
 
 
 class SafetyRequirements(NamedTuple):
-    """What a node relies on: see `disk_requirements.py`."""
+    """What a node relies on: see `disk_and_roster_requirements.py`."""
 
     is_guarded: bool
     rosters: Rosters

@@ -10,9 +10,9 @@ import json
 from pathlib import Path
 
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.runtime.node.safety_checks.disk_requirements import Rosters
-from bloomish.runtime.store.disk_files import sync_folder
+from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import Rosters
 from bloomish.runtime.store.online_copy import sync_file
+from bloomish.runtime.store.private_files import sync_folder
 
 ENDING = ".rosters"
 SAME_NODES = (

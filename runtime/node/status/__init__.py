@@ -9,13 +9,13 @@
 - `pipe_status.py`: the status of sources and sinks, as text.
 - `dropped_rows_text.py`: the rows that a node has dropped, as text.
 - `output_dedup_status.py`: the outboxes of deduplicated output, and the gaps of its receivers.
-- `loading_notices.py`: tells a node that loads a large store from one that hangs.
-- `clocks.py`: the clock of a node, the agreed time, and what is wrong with them.
+- `store_loading_progress.py`: tells a node that loads a large store from one that hangs.
+- `clock_status.py`: the clock of a node, the agreed time, and what is wrong with them.
 - `clock_monitor.py`: compares the clock with those of the replicas.
 - `memory_usage.py`: how close the process is to its memory limit.
 - `memory_monitor.py`: checks that periodically, and tells the members of a shortage.
 - `traffic_counters.py`: counts the calls of each operation, or the rows on each channel.
-- `latencies.py`: histograms of how long the node's work takes.
+- `latency_histograms.py`: histograms of how long the node's work takes.
 - `event_reporter.py`: counts and logs rare events, such as rejected rows and repairs.
 - `trace_recorder.py`: writes the trace of a running node.
 """

@@ -19,7 +19,7 @@ from typing import Self
 from rich.filesize import decimal
 
 from bloomish.ir.errors import HELP, Message, pluralize
-from bloomish.ir.service import SERVING
+from bloomish.ir.service_structure import SERVING
 from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.network.node_directory import role_name
@@ -34,8 +34,8 @@ from bloomish.runtime.network.node_status import (
     Statuses,
 )
 from bloomish.runtime.network.tls import RENEW, expiry_warning
-from bloomish.runtime.node.replica.checksums import differences_text
 from bloomish.runtime.node.replica.command_retention import lost_rows_warning
+from bloomish.runtime.node.replica.divergence_checksums import differences_text
 from bloomish.runtime.node.replica.log_state import SAME_VERSION, STUCK
 from bloomish.runtime.node.safety_checks.disk_handshake import (
     ONE_HISTORY,
@@ -45,7 +45,7 @@ from bloomish.runtime.node.safety_checks.disk_handshake import (
 )
 from bloomish.runtime.node.safety_checks.stored_rosters import SAME_NODES, roster_difference
 from bloomish.runtime.node.status import memory_usage
-from bloomish.runtime.node.status.clocks import (
+from bloomish.runtime.node.status.clock_status import (
     CORRECT_CLOCK,
     agreed_time_warnings,
     clock_skew_warnings,

@@ -30,7 +30,7 @@ from bloomish.runtime.evaluate.cost.rule_locations import source_location, sourc
 from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.network.tls import RENEW, expiry_warning
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.status.latencies import BOUNDS, Latencies
+from bloomish.runtime.node.status.latency_histograms import BOUNDS, Latencies
 from bloomish.runtime.node.status.rolling_restart import RolloutGate
 
 EVENT_LOOP_TIMEOUT = 5.0

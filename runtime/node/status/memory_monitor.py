@@ -10,7 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from bloomish import ir
-from bloomish.ir.service import SERVING, Written
+from bloomish.ir.service_structure import SERVING, Written
 from bloomish.runtime.network.connection_context import ClientConnection, ConnectionContext
 from bloomish.runtime.node.clients.reply_packing import send_reply
 from bloomish.runtime.node.replica.admission_control import DIRE_SHORTAGE, SHORTAGE

@@ -17,7 +17,7 @@ from typing import Any
 from bloomish.deprecated.serving import FORMER_NAMES
 from bloomish.ir.errors import location_text
 from bloomish.ir.rollback_hidden_data import HiddenPart
-from bloomish.ir.service import FAILED, SERVING, part_name
+from bloomish.ir.service_structure import FAILED, SERVING, part_name
 from bloomish.ir.text import row_text, value_text
 from bloomish.runtime.evaluate.evaluator import Evaluator, TickFailed
 from bloomish.runtime.network.node_status import (

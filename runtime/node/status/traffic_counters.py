@@ -15,12 +15,12 @@ from secrets import token_hex
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.service import boundary_input, page_input, result_input
+from bloomish.ir.service_structure import boundary_input, page_input, result_input
 from bloomish.programs.serving import records
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.framing import LENGTH, MalformedMessage, rows_in_frame, unpack_message
 from bloomish.runtime.network.node_status import TrafficStatus
-from bloomish.runtime.node.status.latencies import Histogram, Latencies
+from bloomish.runtime.node.status.latency_histograms import Histogram, Latencies
 from bloomish.version import __version__
 
 LEASE = 30.0

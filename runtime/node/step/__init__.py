@@ -5,13 +5,14 @@ The decisions, without I/O.  The simulator runs these, too:
 - `core.py`: runs ticks, and says what must be on disk before which frames leave.
 - `runtime_rules.py`: the rules that a node adds to its program.
 - `durable_delivery.py`: delivers each message of a durable channel exactly once.
-- `tick_recovery.py`: finds the rows that make a tick fail, and takes the tick without them.
+- `failed_tick_recovery.py`: finds the rows that make a tick fail, and takes the tick without them.
 - `dropped_rows.py`: counts each row that a node drops, and keeps it with its reason.
-- `suspended_views.py`: suspends a view that fails although no row has arrived.
-- `window_recovery.py`: closes fewer windows in a tick, or skips the groups that fail.
-- `window_rules.py`: the rules that it needs for that.
-- `change_recovery.py`: keeps a change from the rules that fail on it, and applies it to the others.
-- `change_rules.py`: the rules that it needs for that.
+- `failed_view_suspension.py`: suspends a view that fails although no row has arrived.
+- `window_failure_recovery.py`: closes fewer windows in a tick, or skips the groups that fail.
+- `window_closing_rules.py`: the rules that it needs for that.
+- `change_log_failure_recovery.py`: keeps a change from the rules that fail on it, and applies it to
+  the others.
+- `change_log_failure_rules.py`: the rules that it needs for that.
 
 The driver on a real machine:
 

@@ -17,11 +17,11 @@ import time
 from collections import deque
 from collections.abc import Callable
 
-from bloomish.runtime.network.counters import Counters
-from bloomish.runtime.node.status.latencies import Histogram
+from bloomish.runtime.network.network_counters import Counters
+from bloomish.runtime.node.status.latency_histograms import Histogram
 from bloomish.runtime.node.step.core import Core
 from bloomish.runtime.node.step.durable_delivery import Frames
-from bloomish.runtime.store.invariants import require_invariant
+from bloomish.runtime.store.invariant_assertions import require_invariant
 from bloomish.runtime.store.store import Store
 
 AHEAD = 1.0

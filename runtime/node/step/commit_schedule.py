@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import traceback
 
-from bloomish.runtime.network.counters import Counters
+from bloomish.runtime.network.network_counters import Counters
 from bloomish.runtime.node.step.commit_pipeline import CommitPipeline
 from bloomish.runtime.node.step.frame_sender import FrameSender
 from bloomish.runtime.node.step.lifecycle import Lifecycle

@@ -14,13 +14,13 @@ from typing import NamedTuple
 
 from bloomish._engine import TlsSession
 from bloomish.runtime.network.framing import FramedConnection, unpack_message
-from bloomish.runtime.network.inbound import InboundConnection
-from bloomish.runtime.network.outbound import OutboundConnection
+from bloomish.runtime.network.inbound_connections import InboundConnection
+from bloomish.runtime.network.outbound_connection import OutboundConnection
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.clients.backpressure import LARGEST_QUOTA
 from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.clients.pending_questions import Asked
-from bloomish.runtime.node.clients.requests import ClientRequests
+from bloomish.runtime.node.clients.request_handlers import ClientRequests
 from bloomish.runtime.node.step.core import Core
 
 Question = tuple[int, int, float]

@@ -48,24 +48,24 @@ from bloomish.runtime.evaluate.evaluator import (
     Series,
     TickFailed,
 )
-from bloomish.runtime.evaluate.machine_faults import WATCH
+from bloomish.runtime.evaluate.local_fault_classification import WATCH
 from bloomish.runtime.evaluate.reference.tick_series import (
     SERIES_TICKS,
     concatenate_series,
     single_tick_series,
 )
 from bloomish.runtime.network.framing import channels_in_frame, frame_of_rows, pack
-from bloomish.runtime.node.replica.checksums import Checksums, Sums
+from bloomish.runtime.node.replica.backup_log_buffer import LogTail
+from bloomish.runtime.node.replica.divergence_checksums import Checksums, Sums
+from bloomish.runtime.node.replica.divergence_repair import RepairResult, Repairs, agreeing_majority
 from bloomish.runtime.node.replica.erasure_tracking import ErasureTracker
 from bloomish.runtime.node.replica.log_retention import LogRetention
 from bloomish.runtime.node.replica.log_state import LogStateReader
-from bloomish.runtime.node.replica.log_tail import LogTail
 from bloomish.runtime.node.replica.migration_dry_run import MigrationDryRun
-from bloomish.runtime.node.replica.repairs import RepairResult, Repairs, agreeing_majority
-from bloomish.runtime.node.replica.snapshots import Snapshots
+from bloomish.runtime.node.replica.snapshot_sender import Snapshots
 from bloomish.runtime.node.replica.stalled_commands import Stalls
-from bloomish.runtime.node.status.clocks import ClockJumpDetector
-from bloomish.runtime.node.step.change_recovery import omission_rows
+from bloomish.runtime.node.status.clock_status import ClockJumpDetector
+from bloomish.runtime.node.step.change_log_failure_recovery import omission_rows
 from bloomish.runtime.node.step.dropped_rows import DroppedRows
 from bloomish.runtime.node.step.durable_delivery import (
     LARGEST,
@@ -74,14 +74,14 @@ from bloomish.runtime.node.step.durable_delivery import (
     durable_channels,
     fifo_channels,
 )
-from bloomish.runtime.node.step.suspended_views import SuspendedViews
-from bloomish.runtime.node.step.tick_recovery import (
+from bloomish.runtime.node.step.failed_tick_recovery import (
     RecoveredTick,
     RejectedRows,
     recover_failed_tick,
     skip_inputs,
 )
-from bloomish.runtime.node.step.window_recovery import WindowRecovery
+from bloomish.runtime.node.step.failed_view_suspension import SuspendedViews
+from bloomish.runtime.node.step.window_failure_recovery import WindowRecovery
 
 if TYPE_CHECKING:
     from bloomish.runtime.node.step.native_delivery import NativeDelivery
@@ -176,8 +176,9 @@ class Core:
 
     `nodes` are those of the cluster, and `stream` is a name that no earlier start has had.  `timer`
     measures how long ticks take.  Without one, time never ends a series.  A core that is `stepwise`
-    takes one tick at a time.  `note` is memory that outlives the process: see `machine_faults.py`.
-    If the core `is_lent` to the native loop, the engine keeps the state of its durable channels.
+    takes one tick at a time.  `note` is memory that outlives the process: see
+    `local_fault_classification.py`.  If the core `is_lent` to the native loop, the engine keeps the
+    state of its durable channels.
     """
 
     def __init__(

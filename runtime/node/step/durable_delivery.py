@@ -48,7 +48,7 @@ from bloomish.runtime.network.framing import (
     rows_in_frame,
     unpack_message,
 )
-from bloomish.runtime.store.invariants import require_invariant
+from bloomish.runtime.store.invariant_assertions import require_invariant
 
 WINDOW = 1024
 """How many unacknowledged messages a sender repeats, or sends ahead, to one receiver."""

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from bloomish import _engine, ir
 from bloomish.runtime.evaluate.evaluator import Series, TickFailed
-from bloomish.runtime.evaluate.machine_faults import WATCH
+from bloomish.runtime.evaluate.local_fault_classification import WATCH
 from bloomish.runtime.evaluate.native_evaluator import NativeEvaluator
 from bloomish.runtime.node.step.core import (
     Core,

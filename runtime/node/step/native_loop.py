@@ -23,10 +23,10 @@ from typing import Any, NamedTuple
 
 from bloomish import _engine
 from bloomish.runtime.evaluate.evaluator import Row, Series, TickFailed
-from bloomish.runtime.evaluate.machine_faults import WATCH
+from bloomish.runtime.evaluate.local_fault_classification import WATCH
 from bloomish.runtime.evaluate.native_evaluator import NativeEvaluator
 from bloomish.runtime.network.transport import Transport
-from bloomish.runtime.node.clients.requests import ClientExpectations
+from bloomish.runtime.node.clients.request_handlers import ClientExpectations
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.status.traffic_counters import Counted
 from bloomish.runtime.node.step import commit_schedule

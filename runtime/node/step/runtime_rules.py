@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from bloomish import ir
 from bloomish.runtime.node.replica.admission_control import add_admission_rules
-from bloomish.runtime.node.replica.checksums import add_pause_rules
 from bloomish.runtime.node.replica.command_retention import retain_commands
+from bloomish.runtime.node.replica.divergence_checksums import add_pause_rules
 from bloomish.runtime.node.replica.file_snapshots import add_file_snapshot_rules
 from bloomish.runtime.node.replica.learners import add_learner_rules
 from bloomish.runtime.node.replica.log_retention import add_retention_rules
 from bloomish.runtime.node.replica.member_rosters import bind_rosters_to_members
 from bloomish.runtime.node.replica.sender_sessions import add_session_inputs, add_stale_disk_rules
-from bloomish.runtime.node.replica.snapshots import send_snapshots_in_blocks
+from bloomish.runtime.node.replica.snapshot_sender import send_snapshots_in_blocks
 from bloomish.runtime.node.replica.version_withdrawal import add_withdrawal_rules
-from bloomish.runtime.node.step.change_rules import add_change_rules
-from bloomish.runtime.node.step.suspended_views import SuspendedViews, add_suspension_rules
+from bloomish.runtime.node.step.change_log_failure_rules import add_change_rules
+from bloomish.runtime.node.step.failed_view_suspension import SuspendedViews, add_suspension_rules
 
 
 def add_runtime_rules(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:

@@ -10,8 +10,8 @@ from contextlib import suppress
 from bloomish import ir
 from bloomish.runtime.node.replica.erasure_tracking import ErasureTracker
 from bloomish.runtime.node.step.lifecycle import Lifecycle
-from bloomish.runtime.store.disk_files import create_private_file
 from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.private_files import create_private_file
 from bloomish.runtime.store.store import Store
 
 ERASE_DELAY = 300.0

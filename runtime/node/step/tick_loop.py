@@ -28,18 +28,18 @@ from typing import Protocol
 from bloomish.runtime.evaluate.evaluator import Refusal, RejectedRow, Row, Series, Tick, TickFailed
 from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.framing import START_OF_DURABLE, START_OF_ROWS, channels_in_frame
-from bloomish.runtime.node.status.clocks import TrustedClock, uptime
+from bloomish.runtime.node.status.clock_status import TrustedClock, uptime
 from bloomish.runtime.node.status.event_reporter import EventReporter
-from bloomish.runtime.node.status.latencies import Histogram
+from bloomish.runtime.node.status.latency_histograms import Histogram
 from bloomish.runtime.node.step.commit_schedule import CommitSchedule
 from bloomish.runtime.node.step.core import Core, SyncPolicy
 from bloomish.runtime.node.step.dropped_rows import DroppedRow
 from bloomish.runtime.node.step.durable_delivery import Frames
+from bloomish.runtime.node.step.failed_tick_recovery import UnrecoverableTick
+from bloomish.runtime.node.step.failed_view_suspension import RETRY
 from bloomish.runtime.node.step.frame_sender import FrameSender
 from bloomish.runtime.node.step.lifecycle import Lifecycle
 from bloomish.runtime.node.step.retransmission import Retransmitter
-from bloomish.runtime.node.step.suspended_views import RETRY
-from bloomish.runtime.node.step.tick_recovery import UnrecoverableTick
 from bloomish.runtime.store.errors import StoreError
 
 FEW_NODES = 5

@@ -20,9 +20,13 @@ from itertools import product
 from pathlib import Path
 from typing import Any, Literal
 
-from bloomish.analysis.load import CannotBeCoordinated, load_target, missing_coordination_warning
-from bloomish.deprecated.files import DirectoryFile
-from bloomish.files import resolve_links
+from bloomish.analysis.load_with_coordination import (
+    CannotBeCoordinated,
+    load_target,
+    missing_coordination_warning,
+)
+from bloomish.deprecated.cluster_file_formats import DirectoryFile
+from bloomish.output_files import resolve_links
 from bloomish.programs.log.interface import ADD, DISK
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
 from bloomish.runtime.network.cluster_file import ClusterFile, absolute_target
@@ -31,7 +35,7 @@ from bloomish.runtime.network.node_status import Status
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.node.group.storage_program import LOG
 from bloomish.runtime.node.plan_validation import load_validated_target
-from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.status.group_status import hosted_nodes, primary_by_node
 from bloomish.runtime.operate.cluster.errors import StartFailed
 from bloomish.runtime.operate.cluster.launcher import (
@@ -49,9 +53,9 @@ from bloomish.runtime.trace.table_changes import (
     user_inputs,
 )
 from bloomish.runtime.trace.trace import RunRecord, TraceFile
-from bloomish.targets.load import load
-from bloomish.targets.roles import Roles, target_roles
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import load
+from bloomish.targets.roles_and_nodes import Roles, target_roles
+from bloomish.targets.target_spec import TargetSpec
 
 log = logging.getLogger("bloomish.cluster")
 

@@ -15,7 +15,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING
 
-from bloomish.deprecated.running import former_launch
+from bloomish.deprecated.launch_arguments import former_launch
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.cluster import Cluster
 from bloomish.notation.program import ProgramMeta
@@ -23,7 +23,7 @@ from bloomish.notation.program import ProgramMeta
 if TYPE_CHECKING:
     from bloomish.runtime.operate.cluster.cluster import Restart, Routes, RunningCluster
     from bloomish.runtime.operate.cluster.launcher import Launcher
-    from bloomish.targets.roles import Roles
+    from bloomish.targets.roles_and_nodes import Roles
 
 log = logging.getLogger("bloomish.cluster")
 
@@ -70,15 +70,15 @@ class launch:
         routes: Routes = lambda node, directory: directory,
         log_rows: bool = False,
     ) -> None:
-        from bloomish.deprecated.files import DirectoryFile
+        from bloomish.deprecated.cluster_file_formats import DirectoryFile
         from bloomish.runtime.operate.cluster.cluster import (
             LaunchSettings,
             RunningCluster,
             roles_to_launch,
         )
         from bloomish.runtime.operate.cluster.launcher import LocalProcesses
-        from bloomish.targets.roles import Roles
-        from bloomish.targets.spec import TargetSpec
+        from bloomish.targets.roles_and_nodes import Roles
+        from bloomish.targets.target_spec import TargetSpec
 
         if isinstance(target, (Cluster, ProgramMeta)):
             raise BloomishError(

@@ -132,7 +132,7 @@ def _add_peer_reports(name: str, statuses: Statuses) -> Status | str:
 
 
 def _loading_notice(name: str, statuses: Statuses) -> Loading | None:
-    """Return the latest notice of a node that another one has; see `status/loading_notices.py`."""
+    """Return the latest notice of a node that another one has; see `store_loading_progress.py`."""
     known = (
         status.get("loading", {}) for status in statuses.values() if not isinstance(status, str)
     )

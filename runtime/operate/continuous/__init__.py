@@ -3,7 +3,7 @@
 | file | what it does |
 |---|---|
 | `backup_folder.py` | keeps the files of a backup and their index, and prunes them |
-| `log_events.py` | finds the edits and upgrades among the entries |
+| `log_entry_parsing.py` | finds the edits and upgrades among the entries |
 | `backup_follower.py` | decides, without I/O, what to ask the replicas and when to copy all rows |
 | `follow_loop.py` | connects the follower to a running cluster |
 | `restore_points.py` | chooses the full copy and the entries that lead to a moment |

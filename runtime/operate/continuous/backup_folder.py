@@ -31,9 +31,9 @@ from zlib import crc32
 import msgpack
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.node.replica.log_tail import LogChunk
-from bloomish.runtime.store.disk_files import create_private_file, sync_folder
+from bloomish.runtime.node.replica.backup_log_buffer import LogChunk
 from bloomish.runtime.store.online_copy import PIECE, sync_file
+from bloomish.runtime.store.private_files import create_private_file, sync_folder
 
 INDEX = "index.json"
 FORMAT = 1

@@ -18,8 +18,8 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.node.clients.backup_followers import BackupReport, BackupRequest
-from bloomish.runtime.node.replica.log_tail import LogChunk
+from bloomish.runtime.node.clients.continuous_backup_requests import BackupReport, BackupRequest
+from bloomish.runtime.node.replica.backup_log_buffer import LogChunk
 from bloomish.runtime.operate.continuous.backup_folder import (
     BackupDamaged,
     BackupEvent,
@@ -27,7 +27,7 @@ from bloomish.runtime.operate.continuous.backup_folder import (
     FullCopy,
     Segment,
 )
-from bloomish.runtime.operate.continuous.log_events import find_log_events
+from bloomish.runtime.operate.continuous.log_entry_parsing import find_log_events
 from bloomish.runtime.operate.continuous.restore_points import time_text
 
 MISSING_ENTRY_TIMEOUT = 2.0

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.node.replica.log_tail import LogChunk, batch_of_entry
+from bloomish.runtime.node.replica.backup_log_buffer import LogChunk, batch_of_entry
 from bloomish.runtime.operate.continuous.backup_folder import (
     COPY,
     BackupDamaged,
@@ -21,7 +21,7 @@ from bloomish.runtime.operate.continuous.backup_folder import (
     BackupIndex,
     Segment,
 )
-from bloomish.runtime.operate.continuous.log_events import INSTANT, batch_rounds
+from bloomish.runtime.operate.continuous.log_entry_parsing import INSTANT, batch_rounds
 from bloomish.runtime.operate.continuous.restore_points import RestorePoint, time_text
 
 Tell = Callable[[str], None]

@@ -11,14 +11,14 @@ from pathlib import Path
 from rich.filesize import decimal
 
 from bloomish.ir.errors import HELP, BloomishError, Message
-from bloomish.ir.service import SERVING
+from bloomish.ir.service_structure import SERVING
 from bloomish.programs.serving.records import OK, Result
 from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
 from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
-from bloomish.runtime.evaluate.selection import Comparison, Selection
+from bloomish.runtime.evaluate.row_selection import Comparison, Selection
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.clients.backup_followers import BackupReport
-from bloomish.runtime.node.replica.log_tail import LogChunk
+from bloomish.runtime.node.clients.continuous_backup_requests import BackupReport
+from bloomish.runtime.node.replica.backup_log_buffer import LogChunk
 from bloomish.runtime.operate.backup import BackupReplicas, take_backup
 from bloomish.runtime.operate.continuous.backup_folder import (
     COPY,

@@ -19,34 +19,34 @@ from typing import Any, cast
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, Message
 from bloomish.ir.json import parse_stored_program
-from bloomish.ir.service import PENDING_CALLS, SERVING
+from bloomish.ir.service_structure import PENDING_CALLS, SERVING
 from bloomish.programs.log.interface import CONFIGURATION, CURRENT, OFFERS, RUNS, Configuration
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluator import Row, Series, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.evaluate.machine_faults import WATCH
+from bloomish.runtime.evaluate.local_fault_classification import WATCH
 from bloomish.runtime.evaluate.reference.tick_series import SERIES_TICKS, single_tick_series
 from bloomish.runtime.network.node_directory import role_name
+from bloomish.runtime.node.replica.backup_log_buffer import ENTRIES, GIVEN_UP, backed_up_log
 from bloomish.runtime.node.replica.code_digests import short_hash
 from bloomish.runtime.node.replica.log_rule_builder import INT, LogRuleBuilder, make_comparison
-from bloomish.runtime.node.replica.log_tail import ENTRIES, GIVEN_UP, backed_up_log
 from bloomish.runtime.node.replica.program_versions import Version, saved_version
 from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
 from bloomish.runtime.node.replica.stalled_commands import Stalls
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
-from bloomish.runtime.node.step.tick_recovery import (
+from bloomish.runtime.node.step.failed_tick_recovery import (
     RejectedRows,
     UnrecoverableTick,
     recover_failed_tick,
     skip_inputs,
 )
+from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 from bloomish.runtime.operate.backup_files import suppress_marker_warning
-from bloomish.runtime.operate.continuous.log_events import new_epoch_version
+from bloomish.runtime.operate.continuous.log_entry_parsing import new_epoch_version
 from bloomish.runtime.operate.continuous.restore_points import ReplayEntry, RestorePoint
-from bloomish.runtime.store.database import META, PROGRAM
 from bloomish.runtime.store.schema_compatibility import durable_tables
 from bloomish.runtime.store.sql_tables import quote_identifier
+from bloomish.runtime.store.sqlite_database import META, PROGRAM
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import open_store, saved_note, saved_program
 

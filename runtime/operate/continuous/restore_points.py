@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.serving.records import SET_BACK, Setback
-from bloomish.runtime.node.replica.log_tail import batch_of_entry
+from bloomish.runtime.node.replica.backup_log_buffer import batch_of_entry
 from bloomish.runtime.operate.continuous.backup_folder import (
     BackupDamaged,
     BackupEvent,
@@ -24,7 +24,7 @@ from bloomish.runtime.operate.continuous.backup_folder import (
     BackupIndex,
     FullCopy,
 )
-from bloomish.runtime.operate.continuous.log_events import batch_rounds
+from bloomish.runtime.operate.continuous.log_entry_parsing import batch_rounds
 
 
 class ReplayEntry(NamedTuple):

@@ -6,5 +6,5 @@
 | `bulk_load.py` | reads files, and loads their rows step by step |
 | `refusal_blame.py` | finds the lines of a file for which an edit was refused |
 | `edit_draft.py` | the rows that `exec` is about to change |
-| `sql_statements.py`, `write_rules.py` | turn SQL, and rules, into such rows |
+| `sql_statements.py`, `rule_statements.py` | turn SQL, and rules, into such rows |
 """

@@ -23,12 +23,12 @@ from typing import Any, NamedTuple, cast
 from bloomish import ir
 from bloomish.checks.stratification import strongly_connected_components
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.ir.order import order_key
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.ir.text import row_text
+from bloomish.ir.value_order import order_key
 from bloomish.programs.serving.partitions.keys import group_of_key
 from bloomish.readers.text_decoding import open_maybe_gzipped
-from bloomish.runtime.client.service.answers import Refused
+from bloomish.runtime.client.service.call_results import Refused
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.postgresql_reader import read_dump_batches
 from bloomish.runtime.input.row_reader import RowBatch, RowReader, format_of

@@ -6,13 +6,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from hashlib import blake2b
 
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.ir.order import order_key
 from bloomish.ir.rollback_hidden_data import ANEW
 from bloomish.ir.text import row_text
+from bloomish.ir.value_order import order_key
 from bloomish.lattices.values import ValueTypeError
 from bloomish.programs.serving.records import TableChange
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.evaluate.selection import Comparison, Selection
+from bloomish.runtime.evaluate.row_selection import Comparison, Selection
 from bloomish.runtime.network.framing import pack
 from bloomish.runtime.operate.edits.edit_sender import Editor
 

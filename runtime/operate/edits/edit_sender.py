@@ -16,7 +16,7 @@ import msgpack
 
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.rollback_hidden_data import ANEW, HIDDEN_SHAPES
-from bloomish.ir.service import REPLY, VERSION, Written
+from bloomish.ir.service_structure import REPLY, VERSION, Written
 from bloomish.ir.text import row_text
 from bloomish.programs.serving.records import (
     CHANGED,
@@ -29,8 +29,8 @@ from bloomish.programs.serving.records import (
     TableChange,
 )
 from bloomish.runtime.client.client import RemoteNode
-from bloomish.runtime.client.requests import QUESTION_MAXIMUM
-from bloomish.runtime.client.service.answers import Refused
+from bloomish.runtime.client.request_lifecycle import QUESTION_MAXIMUM
+from bloomish.runtime.client.service.call_results import Refused
 from bloomish.runtime.inspect.query.row_source import RowSource
 from bloomish.runtime.network.framing import make_packer
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.ir.walk import atoms_of
 
 Pattern = Mapping[int, Any]

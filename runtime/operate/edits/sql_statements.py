@@ -18,8 +18,8 @@ from sqlglot import exp
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.ir.order import to_plain_value
 from bloomish.ir.text import value_text
+from bloomish.ir.value_order import to_plain_value
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.cell_parsing import (
     NumberParser,

@@ -10,12 +10,12 @@ from pathlib import Path
 from secrets import token_hex
 from tempfile import TemporaryDirectory
 
-from bloomish.analysis.services.plan import lock_files_of_services
+from bloomish.analysis.services.operation_classes import lock_files_of_services
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.text_decoding import read_text
 from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.tls import Credentials
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 
 
 def program_files(target: str) -> tuple[str, dict[str, str]]:

@@ -14,11 +14,11 @@ from dataclasses import dataclass, field, replace
 from hashlib import blake2b
 from pathlib import Path
 
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.group.storage_program import expand_groups
-from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.operate.backup import BackupReplicas
 from bloomish.runtime.operate.export.auxiliary_pods import (
     API,
@@ -39,7 +39,7 @@ from bloomish.runtime.operate.export.deployment_files import (
 )
 from bloomish.runtime.operate.export.template_filling import fill_template
 from bloomish.runtime.operate.export.wheel import build_wheel
-from bloomish.targets.roles import Roles, TargetRole, service_roles, target_roles
+from bloomish.targets.roles_and_nodes import Roles, TargetRole, service_roles, target_roles
 
 PORT = 7000
 ROLE = re.compile(

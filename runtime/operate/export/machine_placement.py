@@ -13,8 +13,8 @@ from math import ceil
 
 from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.runtime.network.node_directory import HostPort
-from bloomish.runtime.node.replica.log_lookup import log_prefixes
-from bloomish.targets.roles import Roles
+from bloomish.runtime.node.replica.log_discovery import log_prefixes
+from bloomish.targets.roles_and_nodes import Roles
 
 FIRST_PORT = 7000
 HOST = re.compile(r"\w[\w.-]*|[0-9a-fA-F:]*:[0-9a-fA-F]*:[0-9a-fA-F]+", re.ASCII)

@@ -2,7 +2,7 @@
 
 | file | what it does |
 |---|---|
-| `interface.py` | what a source and a sink must do; `bloomish.pipes` offers these names |
+| `source_sink_interface.py` | what a source and a sink must do; `bloomish.pipes` exports it |
 | `source_runner.py` | runs a source: inserts its rows together with its position |
 | `source_inputs.py` | finds the inputs of a source, and checks its options against them |
 | `record_decoding.py`, `avro_decoding.py` | run a user's decoder; decode Avro |

@@ -11,8 +11,8 @@ from confluent_kafka.schema_registry.avro import AvroDeserializer
 from confluent_kafka.schema_registry.error import SchemaRegistryError
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.input.stream_records import UnreadableRecord
-from bloomish.runtime.operate.pipes.interface import Unreachable
+from bloomish.runtime.input.record_parsing import UnreadableRecord
+from bloomish.runtime.operate.pipes.source_sink_interface import Unreachable
 
 TIMEOUT = 30.0
 """Seconds that a request may take."""

@@ -16,15 +16,15 @@ from hashlib import blake2b
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.checks.change_logs import DELETE, OPERATION, SEQUENCE
+from bloomish.checks.change_log_declarations import DELETE, OPERATION, SEQUENCE
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.scalars import EPOCH, EXACT
 from bloomish.runtime.input.csv_layout import normalize_name
 from bloomish.runtime.input.json_values import json_shape
-from bloomish.runtime.input.stream_records import RecordReader, UnreadableRecord, parse_record
+from bloomish.runtime.input.record_parsing import RecordReader, UnreadableRecord, parse_record
 from bloomish.runtime.input.time_parsing import UNITS
-from bloomish.runtime.input.zero_values import zero_of
-from bloomish.runtime.operate.pipes.interface import Record
+from bloomish.runtime.input.tombstone_defaults import zero_of
+from bloomish.runtime.operate.pipes.source_sink_interface import Record
 
 PLACEHOLDER = "__debezium_unavailable_value"
 """What Debezium writes for a large value of PostgreSQL that an update has not changed."""

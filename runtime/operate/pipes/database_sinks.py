@@ -36,7 +36,7 @@ from bloomish.runtime.operate.pipes.driver_errors import (
     translate,
 )
 from bloomish.runtime.operate.pipes.file_sink import has_name
-from bloomish.runtime.operate.pipes.interface import (
+from bloomish.runtime.operate.pipes.source_sink_interface import (
     Cursor,
     Incomplete,
     Refused,

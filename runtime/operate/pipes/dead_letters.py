@@ -11,8 +11,8 @@ from pathlib import Path
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.operate.pipes.file_sink import json_objects
-from bloomish.runtime.operate.pipes.interface import Results
-from bloomish.runtime.store.disk_files import sync_folder
+from bloomish.runtime.operate.pipes.source_sink_interface import Results
+from bloomish.runtime.store.private_files import sync_folder
 
 
 def read_dead_letter_numbers(path: Path) -> set[tuple[str, int]]:

@@ -11,7 +11,7 @@ from enum import Enum
 from typing import Any
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.operate.pipes.interface import Refused, Unreachable
+from bloomish.runtime.operate.pipes.source_sink_interface import Refused, Unreachable
 
 
 class Transient(Unreachable):

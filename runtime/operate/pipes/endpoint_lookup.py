@@ -8,8 +8,8 @@ from typing import Any
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.operate.pipes.file_pipes import FileSink, FileSource
-from bloomish.runtime.operate.pipes.interface import Sink, Source
 from bloomish.runtime.operate.pipes.record_decoding import Decoder
+from bloomish.runtime.operate.pipes.source_sink_interface import Sink, Source
 from bloomish.targets.module_loading import run_file
 
 OWN = re.compile(r"(.+\.py):(\w+)")

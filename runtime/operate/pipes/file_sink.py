@@ -12,18 +12,18 @@ from pathlib import Path
 from typing import Any, BinaryIO
 
 from bloomish import ir
-from bloomish.files import replace_file
 from bloomish.ir.errors import BloomishError
+from bloomish.output_files import replace_file
 from bloomish.runtime.input.json_values import json_value
 from bloomish.runtime.operate.overwrite_guard import file_prefix_test, require_replaceable
 from bloomish.runtime.operate.pipes.file_source import bytes_before, short_hash
-from bloomish.runtime.operate.pipes.interface import (
+from bloomish.runtime.operate.pipes.source_sink_interface import (
     Cursor,
     Results,
     Sink,
     Unreachable,
 )
-from bloomish.runtime.store.disk_files import sync_folder
+from bloomish.runtime.store.private_files import sync_folder
 
 OWN = ("_node", "_identity", "_number")
 """The keys that the sink adds to each line."""

@@ -9,9 +9,9 @@ from hashlib import blake2b
 from typing import Any, BinaryIO
 
 from bloomish.ir.errors import BloomishError
+from bloomish.runtime.input.record_parsing import LONGEST
 from bloomish.runtime.input.row_reader import format_of
-from bloomish.runtime.input.stream_records import LONGEST
-from bloomish.runtime.operate.pipes.interface import (
+from bloomish.runtime.operate.pipes.source_sink_interface import (
     Chunk,
     Source,
 )

@@ -36,8 +36,13 @@ from bloomish.runtime.operate.pipes.driver_errors import (
     is_permanent,
 )
 from bloomish.runtime.operate.pipes.file_sink import json_objects
-from bloomish.runtime.operate.pipes.interface import Cursor, Replaced, Results, Unreachable
 from bloomish.runtime.operate.pipes.kafka_topic import PATIENCE, TopicConfig, stops_a_consumer
+from bloomish.runtime.operate.pipes.source_sink_interface import (
+    Cursor,
+    Replaced,
+    Results,
+    Unreachable,
+)
 from bloomish.runtime.operate.pipes.upserts import UpsertingSink
 
 TOPIC_ID = "topic_id"

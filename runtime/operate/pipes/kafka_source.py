@@ -35,15 +35,15 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
 
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.scalars import EPOCH
-from bloomish.runtime.input.stream_records import LONGEST, UnreadableRecord
+from bloomish.runtime.input.record_parsing import LONGEST, UnreadableRecord
 from bloomish.runtime.operate.pipes import kafka_settings
-from bloomish.runtime.operate.pipes.interface import (
+from bloomish.runtime.operate.pipes.kafka_topic import PATIENCE, TopicConfig, stops_a_consumer
+from bloomish.runtime.operate.pipes.source_sink_interface import (
     Chunk,
     Record,
     Source,
     Unreachable,
 )
-from bloomish.runtime.operate.pipes.kafka_topic import PATIENCE, TopicConfig, stops_a_consumer
 
 WAIT = 0.2
 """Seconds that a read waits for records."""

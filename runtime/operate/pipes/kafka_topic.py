@@ -19,7 +19,7 @@ from confluent_kafka.admin import AdminClient
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.operate.pipes.driver_errors import KAFKA, is_permanent, translate
-from bloomish.runtime.operate.pipes.interface import Unreachable
+from bloomish.runtime.operate.pipes.source_sink_interface import Unreachable
 
 PATIENCE = 30.0
 """Seconds that a request may take."""

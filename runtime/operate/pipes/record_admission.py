@@ -20,14 +20,14 @@ from typing import Any, NamedTuple
 from zlib import crc32
 
 from bloomish import ir
-from bloomish.checks.change_logs import SEQUENCE
+from bloomish.checks.change_log_declarations import SEQUENCE
 from bloomish.ir.text import value_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.end_of_input import is_beyond_any_watermark
 from bloomish.runtime.input.json_fields import FieldDefaults
-from bloomish.runtime.input.lateness import LatenessTracker
-from bloomish.runtime.input.source_partitions import Partition, Span, partition_name, source_name
-from bloomish.runtime.input.stream_records import FEW, RecordReader, UnreadableRecord
+from bloomish.runtime.input.late_row_detection import LatenessTracker
+from bloomish.runtime.input.record_parsing import FEW, RecordReader, UnreadableRecord
+from bloomish.runtime.input.source_positions import Partition, Span, partition_name, source_name
 from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.input.timestamp_outliers import (
     HeldRow,
@@ -41,9 +41,9 @@ from bloomish.runtime.operate.pipes.change_events import (
     Tombstone,
     may_be_tombstone,
 )
-from bloomish.runtime.operate.pipes.interface import Chunk, Source
 from bloomish.runtime.operate.pipes.record_decoding import DecodedRow
 from bloomish.runtime.operate.pipes.source_batch import PackedBatchRows, RejectedRecord, SourceBatch
+from bloomish.runtime.operate.pipes.source_sink_interface import Chunk, Source
 
 SHOWN = 1_000
 """How many characters of an unreadable record are kept."""

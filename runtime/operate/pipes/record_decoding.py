@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from bloomish.lattices.values import truncated_repr
-from bloomish.runtime.input.stream_records import UnreadableRecord
-from bloomish.runtime.operate.pipes.interface import Chunk, Record, Unreachable
+from bloomish.runtime.input.record_parsing import UnreadableRecord
+from bloomish.runtime.operate.pipes.source_sink_interface import Chunk, Record, Unreachable
 
 Decoder = Callable[[Record], Any]
 

@@ -24,7 +24,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.ir.sink_collections import outbox_path, owned_keys_table
+from bloomish.ir.pipe_collection_names import outbox_path, owned_keys_table
 from bloomish.ir.text import row_text
 from bloomish.runtime.client.client import NodeUnavailable, RemoteNode, RequestFailed
 from bloomish.runtime.input.cell_parsing import NumberParser, cell_parser
@@ -36,7 +36,14 @@ from bloomish.runtime.operate.pipes.dead_letters import append_dead_letter, read
 from bloomish.runtime.operate.pipes.driver_errors import Transient
 from bloomish.runtime.operate.pipes.dropped_row_notices import DROPPED, DropWatch
 from bloomish.runtime.operate.pipes.file_pipes import FileSink
-from bloomish.runtime.operate.pipes.interface import (
+from bloomish.runtime.operate.pipes.node_connections import (
+    RETRY,
+    NodeConnections,
+    Say,
+    WaitReporter,
+    WorkerThread,
+)
+from bloomish.runtime.operate.pipes.source_sink_interface import (
     Cursor,
     Incomplete,
     Refused,
@@ -44,13 +51,6 @@ from bloomish.runtime.operate.pipes.interface import (
     Results,
     Sink,
     Unreachable,
-)
-from bloomish.runtime.operate.pipes.node_connections import (
-    RETRY,
-    NodeConnections,
-    Say,
-    WaitReporter,
-    WorkerThread,
 )
 from bloomish.runtime.operate.pipes.upserts import KeyOwners, Upsert, UpsertingSink
 

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from msgpack import Packer
 
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.input.source_partitions import Span
+from bloomish.runtime.input.source_positions import Span
 from bloomish.runtime.network.framing import pack
 
 

@@ -6,11 +6,11 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 
 from bloomish import ir
-from bloomish.checks.change_logs import declared_change_logs
+from bloomish.checks.change_log_declarations import declared_change_logs
 from bloomish.checks.watermark_declarations import declared_watermarks
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import from_json
-from bloomish.lattices.composed_types import leaf_types
+from bloomish.lattices.builtin_lattice_types import leaf_types
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.store_download import UnknownRequest, request_if_supported
 from bloomish.runtime.input.json_fields import FieldDefaults

@@ -15,10 +15,10 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from bloomish.ir.errors import BloomishError, pluralize
-from bloomish.ir.sink_collections import DROP, KEPT, UNREADABLE
+from bloomish.ir.pipe_collection_names import DROP, KEPT, UNREADABLE
 from bloomish.ir.text import row_text
 from bloomish.runtime.client.client import NodeUnavailable, RequestFailed
-from bloomish.runtime.input.source_partitions import (
+from bloomish.runtime.input.source_positions import (
     MOVED_ON,
     PASSED,
     Partition,
@@ -30,7 +30,6 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.status.dropped_rows_text import DropKey
 from bloomish.runtime.operate.pipes.driver_errors import Transient
 from bloomish.runtime.operate.pipes.dropped_row_notices import DropWatch
-from bloomish.runtime.operate.pipes.interface import Chunk, Record, Source, Unreachable
 from bloomish.runtime.operate.pipes.node_connections import (
     RETRY,
     NodeConnections,
@@ -46,7 +45,8 @@ from bloomish.runtime.operate.pipes.source_inputs import (
     find_ignored_options,
     find_inputs,
 )
-from bloomish.runtime.store.invariants import require_invariant
+from bloomish.runtime.operate.pipes.source_sink_interface import Chunk, Record, Source, Unreachable
+from bloomish.runtime.store.invariant_assertions import require_invariant
 
 MESSAGES = 64
 """A source waits while a node has more messages than this for a peer that has not taken them."""

@@ -8,7 +8,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.text import value_text
-from bloomish.runtime.operate.pipes.interface import Incomplete, Sink
+from bloomish.runtime.operate.pipes.source_sink_interface import Incomplete, Sink
 
 Row = tuple[Any, ...]
 

@@ -7,15 +7,15 @@ from dataclasses import replace
 from functools import lru_cache
 from typing import NamedTuple
 
-from bloomish.analysis.induction.result import Tables
+from bloomish.analysis.induction.proof_result import Tables
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.lattices.values import Values
 from bloomish.notation.claims import CompiledClaims, ObservedCollection
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema, Relation
-from bloomish.runtime.simulation.claims.observing_evaluator import (
+from bloomish.runtime.simulation.claims.recording_evaluator import (
     ObservedCrash,
     ObservedTick,
     ObservingEvaluator,

@@ -14,8 +14,8 @@ from bloomish.ir.json_documents import EXAMPLES
 from bloomish.ir.scalars import TABLE
 from bloomish.ir.text import value_text
 from bloomish.ir.walk import atoms_of
-from bloomish.lattices.composed_types import expand_named_lattice
-from bloomish.lattices.records import wrap_with_record_conversion
+from bloomish.lattices.builtin_lattice_types import expand_named_lattice
+from bloomish.lattices.records_and_enums import wrap_with_record_conversion
 from bloomish.lattices.values import Values
 from bloomish.notation.claims import CompiledClaims
 from bloomish.notation.prover_hints import ContractedFunction

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from bloomish.analysis.induction.lemmas import LemmaProver
+from bloomish.analysis.induction.lemma_proofs import LemmaProver
+from bloomish.analysis.induction.proof_result import CounterexampleCandidate, ReplayResult, Tables
 from bloomish.analysis.induction.prover import InductionProver
-from bloomish.analysis.induction.result import CounterexampleCandidate, ReplayResult, Tables
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.evaluator import RowRefused, TickFailed
@@ -19,8 +19,8 @@ from bloomish.runtime.simulation.claims.claim_checker import (
     make_tables_durable,
 )
 from bloomish.runtime.simulation.claims.function_contracts import check_contracts
-from bloomish.runtime.simulation.claims.observing_evaluator import ObservedCrash, ObservingEvaluator
-from bloomish.targets.load import Target
+from bloomish.runtime.simulation.claims.recording_evaluator import ObservedCrash, ObservingEvaluator
+from bloomish.targets.program_loading import Target
 
 
 def claims_prover(

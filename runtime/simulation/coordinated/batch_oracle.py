@@ -21,12 +21,12 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import is_ephemeral, is_volatile
-from bloomish.ir.externals import Externals
 from bloomish.ir.inserted_waits import ORDER, PREFIX, flatten_name, inserted_paths, reclaimed_tables
+from bloomish.ir.python_references import Externals
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
+from bloomish.runtime.evaluate.error_tolerant_rules import LENIENT
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
-from bloomish.runtime.evaluate.lenient_rules import LENIENT
 from bloomish.runtime.simulation.coordinated.judge.observations import wire_name
 from bloomish.runtime.simulation.coordinated.original_program import (
     Promises,

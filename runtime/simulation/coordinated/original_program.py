@@ -19,11 +19,11 @@ from bloomish.checks.ephemeral_collections import (
     is_ephemeral,
     is_volatile,
 )
-from bloomish.ir.externals import Externals
+from bloomish.ir.python_references import Externals
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.programs.log.interface import DELIVER, DUE
-from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.node.replica.sender_sessions import sender_prefixes
 from bloomish.runtime.simulation.coordinated.judge.author_intent import AuthorIntent
 from bloomish.runtime.simulation.coordinated.judge.observations import wire_name

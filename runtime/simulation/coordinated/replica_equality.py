@@ -8,7 +8,10 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.coordinated.judge.observations import Deviation
 from bloomish.runtime.simulation.coordinated.original_program import ChangedRole
 from bloomish.runtime.simulation.coordinated.shadow_node import ShadowNode
-from bloomish.runtime.simulation.world.convergence import ConvergedCollection, find_disagreement
+from bloomish.runtime.simulation.world.convergence_check import (
+    ConvergedCollection,
+    find_disagreement,
+)
 
 EQUAL = ("monotone", "eventual", "convergent", "ordered")
 """The verdicts that promise equal replicas, unless `per node` stands beside them."""

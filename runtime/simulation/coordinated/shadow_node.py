@@ -14,8 +14,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.ir.externals import Externals
-from bloomish.ir.order import order_key
+from bloomish.ir.python_references import Externals
+from bloomish.ir.value_order import order_key
 from bloomish.programs.log.interface import DELIVER, DUE, INSTALLED
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tick, TickFailed
 from bloomish.runtime.simulation.coordinated.judge.observations import (

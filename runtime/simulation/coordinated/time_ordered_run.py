@@ -16,7 +16,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import ephemeral_collections, is_ephemeral
 from bloomish.ir.inserted_waits import ORDER, outermost_path
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
 from bloomish.runtime.simulation.coordinated.judge.observations import wire_name

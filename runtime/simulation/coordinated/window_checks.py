@@ -18,8 +18,8 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import ephemeral_collections
-from bloomish.ir.externals import Externals
 from bloomish.ir.inserted_waits import LATE, PREFIX, flatten_name, inserted_paths
+from bloomish.ir.python_references import Externals
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row
 from bloomish.runtime.input.end_of_input import CENTURY, FAR, EndInput, end_inputs
 from bloomish.runtime.simulation.coordinated.batch_oracle import (

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from itertools import chain
 
 from bloomish import ir
+from bloomish.analysis.services.coordination_freedom_prover import Condition
 from bloomish.analysis.services.counterexamples import ConflictExample, Invocation, Row
-from bloomish.analysis.services.prover import Condition
 from bloomish.ir.text import value_text
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import ValueTypeError

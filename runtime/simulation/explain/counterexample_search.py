@@ -16,7 +16,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.analysis.services.counterexamples import ROWS, ConflictExample, Invocation, Row
 from bloomish.ir.walk import walk_expressions
-from bloomish.lattices.composed_types import list_item_type
+from bloomish.lattices.builtin_lattice_types import list_item_type
 from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.reference.relation import KeyConflict
 from bloomish.runtime.simulation.explain.reachable_states import rows_by_table
@@ -26,7 +26,7 @@ from bloomish.runtime.simulation.services.reference_machine import (
     MachineCall,
     MachineState,
 )
-from bloomish.runtime.simulation.world.value_names import ValueNames
+from bloomish.runtime.simulation.world.generated_value_names import ValueNames
 
 REPEATS = 200
 """Calls are repeated to reach a limit in the rules only if that limit is at most this large."""

@@ -14,7 +14,7 @@ from itertools import product
 
 from bloomish import ir
 from bloomish.analysis.services.counterexamples import ConflictExample, Invocation, Row
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.simulation.services.call_generator import plain_values
 from bloomish.runtime.simulation.services.reference_machine import (
@@ -23,14 +23,14 @@ from bloomish.runtime.simulation.services.reference_machine import (
     MachineCall,
     MachineState,
 )
-from bloomish.runtime.simulation.world.compared_constants import Constants, Place
+from bloomish.runtime.simulation.world.constants_for_inputs import Constants, Place
+from bloomish.runtime.simulation.world.generated_value_names import ValueNames
 from bloomish.runtime.simulation.world.value_generation import (
     PlainValues,
     constants_of_type,
     generate_value,
     values_near_constants,
 )
-from bloomish.runtime.simulation.world.value_names import ValueNames
 
 ROUNDS = 3
 """How often each operation gets its turn."""

@@ -10,23 +10,28 @@ from functools import cache, cached_property, partial
 from itertools import chain, islice
 
 from bloomish import ir
+from bloomish.analysis.check_progress import iterate_with_progress
 from bloomish.analysis.function_fingerprints import fingerprint_functions
-from bloomish.analysis.progress import iterate_with_progress
 from bloomish.analysis.services.compiler.pagination_warnings import skipped_tie_warnings
 from bloomish.analysis.services.conflict_causes import find_conflict_cause
+from bloomish.analysis.services.coordination_freedom_prover import PairQuestion, Prover
 from bloomish.analysis.services.counterexamples import ConflictExample
 from bloomish.analysis.services.escrow_bounds import escrow_counters
+from bloomish.analysis.services.operation_classes import (
+    BREAKS,
+    ServicePlan,
+    classify_operation,
+    plan_service,
+)
 from bloomish.analysis.services.operation_fixes import COST, OperationFixes
 from bloomish.analysis.services.partitioned_plan import explain_operations
-from bloomish.analysis.services.plan import BREAKS, ServicePlan, classify_operation, plan_service
-from bloomish.analysis.services.prover import PairQuestion, Prover
 from bloomish.analysis.services.report_data import ConflictWitness, Explained, OperationExplanation
 from bloomish.analysis.services.solver_budget import OutOfSteps, SolverBudget
 from bloomish.analysis.services.stale_reads import revocation_warnings, stale_writes
-from bloomish.analysis.services.task_keys import unstable_key_warnings
-from bloomish.checks.lattice_elements import ElementGenerator
+from bloomish.analysis.services.task_key_warnings import unstable_key_warnings
+from bloomish.checks.lattice_test_values import ElementGenerator
 from bloomish.ir.diagnostics import filter_ignored_warnings
-from bloomish.ir.service import REFUSE, Written, part_name
+from bloomish.ir.service_structure import REFUSE, Written, part_name
 from bloomish.ir.walk import mentions
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.cost.cost_warnings import notes_on_program
@@ -37,7 +42,7 @@ from bloomish.runtime.simulation.explain.counterexample_search import (
 )
 from bloomish.runtime.simulation.explain.reachable_states import StateTour
 from bloomish.runtime.simulation.services.reference_machine import Machine
-from bloomish.runtime.simulation.world.value_names import ValueNames
+from bloomish.runtime.simulation.world.generated_value_names import ValueNames
 
 QUESTIONS = 3
 """For each operation, counterexamples are sought for at most this many prover questions."""

@@ -6,21 +6,21 @@ The exhaustive search of `bloomish explore`:
 - `node_states.py`: the states of each node, and its ticks, computed once.
 - `fifo_queues.py`: the messages in transit on FIFO channels.
 - `explorer.py`: tries every schedule within some bounds.
-- `message_footprints.py`: which node can send to which, for partial-order reduction.
-- `trusted_verdicts.py`: explores fewer schedules by believing the verdicts.
-- `outcomes.py`: the states in which runs end.
-- `summary.py`: the report.
+- `observed_message_routes.py`: which node can send to which, for partial-order reduction.
+- `verdict_based_pruning.py`: explores fewer schedules by believing the verdicts.
+- `final_states.py`: the states in which runs end.
+- `exploration_report.py`: the report.
 
 The counterexamples of `bloomish check`:
 
-- `verdict_testing.py`: tries to show each flagged verdict, and to refute the others.
+- `check_with_counterexamples.py`: tries to show each flagged verdict, and to refute the others.
 - `verdict_evidence.py`: backs every verdict of a report with an exploration.
 - `plan_refutation.py`: refuses a plan of coordination that some runs contradict.
 - `assumption_checks.py`: whether a run keeps the assumptions on which verdicts rest.
 - `counterexamples.py`: two schedules of the same messages that end differently.
 - `counterexample_page.py`: draws them as an HTML page.
-- `schedule_walks.py`: follows single schedules until all nodes are quiescent.
-- `races.py`: searches for two such runs after which a flagged collection differs.
+- `single_schedule_runs.py`: follows single schedules until all nodes are quiescent.
+- `race_search.py`: searches for two such runs after which a flagged collection differs.
 - `scripted_runs.py`: runs the requests of a scenario serially, concurrently, or with one fault.
 - `anomalies.py`: what can be wrong with those runs.
 - `anomaly_search.py`: searches scenarios for such anomalies.

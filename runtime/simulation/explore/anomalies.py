@@ -12,11 +12,11 @@ from dataclasses import dataclass
 from functools import partial
 from itertools import combinations
 
-from bloomish.analysis.result import HarmKind
-from bloomish.ir.order import order_key
+from bloomish.analysis.check_result import HarmKind
 from bloomish.ir.text import row_text, value_text
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.simulation.explore.outcomes import Content
+from bloomish.runtime.simulation.explore.final_states import Content
 from bloomish.runtime.simulation.explore.schedule_replay import ReplayedRun
 from bloomish.runtime.simulation.explore.schedule_shrinking import Unit, message_as_unit
 from bloomish.runtime.simulation.explore.scripted_runs import Delivery, ScriptedRun

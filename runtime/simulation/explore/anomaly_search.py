@@ -15,10 +15,7 @@ from itertools import combinations
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.coordination.commit.proposed_lines import why_together_is_refused
-from bloomish.analysis.coordination.declared_intent import assume_line_text, source_name_of
-from bloomish.analysis.order_findings import CHOOSING, PointKind
-from bloomish.analysis.result import (
+from bloomish.analysis.check_result import (
     HARMS,
     Counterexample,
     Fix,
@@ -27,8 +24,11 @@ from bloomish.analysis.result import (
     RunDescription,
     Schedule,
 )
+from bloomish.analysis.coordination.commit.assumption_validation import why_together_is_refused
+from bloomish.analysis.coordination.declared_intent import assume_line_text, source_name_of
+from bloomish.analysis.points_of_order import CHOOSING, PointKind
 from bloomish.checks.ephemeral_collections import is_ephemeral
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.simulation.explore import anomalies
 from bloomish.runtime.simulation.explore.anomalies import Anomaly, ComparisonView
 from bloomish.runtime.simulation.explore.assumption_checks import (
@@ -38,9 +38,9 @@ from bloomish.runtime.simulation.explore.assumption_checks import (
     keeps_assumptions,
 )
 from bloomish.runtime.simulation.explore.counterexamples import TickSchedule, schedule_of
-from bloomish.runtime.simulation.explore.outcomes import state_contents
+from bloomish.runtime.simulation.explore.final_states import state_contents
 from bloomish.runtime.simulation.explore.race_diagnosis import confirmed_warning
-from bloomish.runtime.simulation.explore.races import (
+from bloomish.runtime.simulation.explore.race_search import (
     DELIVERY,
     Race,
     RaceSearch,
@@ -59,7 +59,7 @@ from bloomish.runtime.simulation.explore.scripted_runs import (
     ScriptWalker,
 )
 from bloomish.runtime.simulation.world.program_slicing import Dependencies, NodeCollection
-from bloomish.runtime.simulation.world.scenarios import Scenario, generate_scenarios
+from bloomish.runtime.simulation.world.typical_input_scenarios import Scenario, generate_scenarios
 from bloomish.runtime.simulation.world.workload import Insert
 
 AT_ONCE = (Script("interleaved"), Script("crossed"), Script("overtaken"), Script("batched"))

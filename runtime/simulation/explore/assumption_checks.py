@@ -10,10 +10,10 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.simulation.explore.final_states import ExploredOutcome
 from bloomish.runtime.simulation.explore.node_states import FAILING, REJECTED
-from bloomish.runtime.simulation.explore.outcomes import ExploredOutcome
 from bloomish.runtime.simulation.explore.state_space import StateSpace
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.workload import (

@@ -14,18 +14,18 @@ from functools import partial
 from typing import Any
 
 from bloomish.ir.errors import pluralize
-from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.node_states import ObservedKeyConflict, explored_nodes
-from bloomish.runtime.simulation.explore.outcomes import (
+from bloomish.runtime.simulation.explore.final_states import (
     Content,
     ExploredOutcome,
     count_faults_before,
     group_by_decided_log,
     outcomes,
 )
+from bloomish.runtime.simulation.explore.node_states import ObservedKeyConflict, explored_nodes
 from bloomish.runtime.simulation.explore.state_space import (
     ExplorationLimits,
     ExplorerMove,

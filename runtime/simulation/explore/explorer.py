@@ -13,8 +13,8 @@ States that are equal are visited once.  Tick numbers do not count as a differen
 program reads them.  So a program that retries for ever has finitely many states too.
 
 Many schedules differ only in the order of ticks that have nothing to do with each other.  Where
-possible, one order stands for all of them: see `message_footprints.py`.  `trusted_verdicts.py`
-leaves out more, if asked to.
+possible, one order stands for all of them: see `observed_message_routes.py`.
+`verdict_based_pruning.py` leaves out more, if asked to.
 
 The search is breadth first, so the path to each state is a shortest one.
 """
@@ -27,20 +27,15 @@ from itertools import combinations
 from typing import cast
 
 from bloomish import ir
-from bloomish.analysis.progress import show_progress
-from bloomish.ir.order import order_key
+from bloomish.analysis.check_progress import show_progress
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.input.end_of_input import end_inputs
-from bloomish.runtime.simulation.claims.observing_evaluator import ObservedCrash, ObservedTick
+from bloomish.runtime.simulation.claims.recording_evaluator import ObservedCrash, ObservedTick
 from bloomish.runtime.simulation.explore.fifo_queues import (
     FifoBatch,
     batch_messages,
     enqueue,
     queue_heads,
-)
-from bloomish.runtime.simulation.explore.message_footprints import (
-    Cause,
-    MessageFootprints,
-    idle_tick_cause,
 )
 from bloomish.runtime.simulation.explore.node_states import (
     FAILING,
@@ -50,6 +45,11 @@ from bloomish.runtime.simulation.explore.node_states import (
     ReachedViolation,
     cluster_timers,
     explored_nodes,
+)
+from bloomish.runtime.simulation.explore.observed_message_routes import (
+    Cause,
+    MessageFootprints,
+    idle_tick_cause,
 )
 from bloomish.runtime.simulation.explore.state_space import (
     ExplorationLimits,
@@ -369,8 +369,8 @@ class Explorer:
     def _group_by_receiver(self, repeated: tuple[int, ...]) -> Sequence[frozenset[int]]:
         """Split the timers and standing sends in `repeated` by the node that receives them."""
         if repeated not in self._repeated_to:
-            # A trusted message (see `trusted_verdicts.py`) was already sent once.  A repetition of
-            # it changes nothing.
+            # A trusted message (see `verdict_based_pruning.py`) was already sent once.  A
+            # repetition of it changes nothing.
             wanted = [
                 number
                 for number in repeated

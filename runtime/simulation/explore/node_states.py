@@ -18,7 +18,7 @@ from itertools import chain, repeat
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import frame_persisted_collections
+from bloomish.analysis.dependency_graph_queries import frame_persisted_collections
 from bloomish.checks.ephemeral_collections import (
     ephemeral_collections,
     has_standing_sends,
@@ -26,19 +26,19 @@ from bloomish.checks.ephemeral_collections import (
     output_views,
 )
 from bloomish.ir.limits import TOO_MANY_ROUNDS, TOO_MANY_ROWS
-from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
+from bloomish.ir.value_order import order_key
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Arrival, Row, Tick, TickFailed
 from bloomish.runtime.node.step.durable_delivery import fifo_channels
-from bloomish.runtime.node.step.tick_recovery import (
+from bloomish.runtime.node.step.failed_tick_recovery import (
     RejectedRows,
     UnrecoverableTick,
     recover_failed_tick,
     skip_inputs,
 )
-from bloomish.runtime.simulation.claims.observing_evaluator import (
+from bloomish.runtime.simulation.claims.recording_evaluator import (
     ObservedCrash,
     ObservedTick,
     observed_ticks,

@@ -7,22 +7,25 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.checking import Checkable, check, load_for_analysis
-from bloomish.analysis.compiled_services import target_for_cluster
+from bloomish.analysis.check_pipeline import Checkable, check, load_for_analysis
+from bloomish.analysis.check_result import Report
+from bloomish.analysis.compile_target_services import target_for_cluster
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.plan import InsertionRefusal
-from bloomish.analysis.result import Report
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.ir.inserted_waits import reclaimed_tables
 from bloomish.ir.text import row_text
 from bloomish.runtime.network.node_directory import role_name
-from bloomish.runtime.simulation.explore.verdict_testing import FLAGGED, drop_refuted_verdicts
+from bloomish.runtime.simulation.explore.check_with_counterexamples import (
+    FLAGGED,
+    drop_refuted_verdicts,
+)
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.workload import random_inserts
 from bloomish.runtime.simulation.world.world import World
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 
 CONTRADICTED = "no flagged rule is left to settle, but {}: see `bloomish check --coordinate`"
 NOT_FINAL = "it is declared `final=True`, but a simulated run hands out {}, and then takes it back"

@@ -11,12 +11,12 @@ from itertools import combinations, pairwise
 from typing import Literal, NamedTuple
 
 from bloomish import ir
-from bloomish.analysis.inference_rules.body import STAMPED
-from bloomish.analysis.inference_rules.head import LAST_WINS, REJECTING
-from bloomish.analysis.order_findings import CHOOSING, PointKind
-from bloomish.analysis.result import Point, RunDescription
-from bloomish.ir.order import Key, order_key
+from bloomish.analysis.check_result import Point, RunDescription
+from bloomish.analysis.inference_rules.body_transfer_rules import STAMPED
+from bloomish.analysis.inference_rules.head_transfer_rules import LAST_WINS, REJECTING
+from bloomish.analysis.points_of_order import CHOOSING, PointKind
 from bloomish.ir.text import row_text
+from bloomish.ir.value_order import Key, order_key
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.explore.counterexamples import TickSchedule
 from bloomish.runtime.simulation.explore.schedule_replay import ReplayedRun

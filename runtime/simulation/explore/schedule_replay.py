@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.simulation.explore.counterexamples import ScheduledTick, TickSchedule
 from bloomish.runtime.simulation.explore.fifo_queues import batch_messages

@@ -11,7 +11,7 @@ from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.explore.counterexamples import ScheduledTick, TickSchedule
 from bloomish.runtime.simulation.explore.node_states import ExploredNodes, cluster_timers

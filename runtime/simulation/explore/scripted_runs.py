@@ -14,16 +14,20 @@ from functools import cache
 from itertools import filterfalse
 from typing import Literal, NamedTuple
 
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.simulation.explore.explorer import Parcels, receive_move
 from bloomish.runtime.simulation.explore.fifo_queues import FifoBatch
+from bloomish.runtime.simulation.explore.final_states import (
+    Content,
+    ExploredOutcome,
+    state_contents,
+)
 from bloomish.runtime.simulation.explore.node_states import (
     ExploredNodes,
     NumberedMessage,
     ReachedViolation,
 )
-from bloomish.runtime.simulation.explore.outcomes import Content, ExploredOutcome, state_contents
-from bloomish.runtime.simulation.explore.schedule_walks import (
+from bloomish.runtime.simulation.explore.single_schedule_runs import (
     LONGEST_DELAY,
     MOVES,
     NO_FAULTS,

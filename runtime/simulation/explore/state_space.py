@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
 from bloomish.runtime.simulation.claims.claim_checker import State
-from bloomish.runtime.simulation.claims.observing_evaluator import ObservedCrash, ObservedTick
+from bloomish.runtime.simulation.claims.recording_evaluator import ObservedCrash, ObservedTick
 from bloomish.runtime.simulation.explore.fifo_queues import (
     FifoBatch,
     Queues,
@@ -51,7 +51,7 @@ class ExplorationLimits:
     trusted: frozenset[tuple[str, str]] = frozenset()
     """(node, collection) pairs whose messages need one order only, if verdicts are right.
 
-    See `trusted_verdicts.py`.
+    See `verdict_based_pruning.py`.
     """
 
 

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from bloomish.analysis.result import Counterexample, Fix, Harm, HarmKind, Schedule
+from bloomish.analysis.check_result import Counterexample, Fix, Harm, HarmKind, Schedule
 from bloomish.ir.errors import Message
 from bloomish.ir.limits import tick_limit
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.simulation.explore.assumption_checks import keeps_assumptions
 from bloomish.runtime.simulation.explore.counterexamples import schedule_of
+from bloomish.runtime.simulation.explore.final_states import ExploredOutcome
 from bloomish.runtime.simulation.explore.node_states import explored_nodes, is_endless_tick_failure
-from bloomish.runtime.simulation.explore.outcomes import ExploredOutcome
 from bloomish.runtime.simulation.explore.schedule_replay import ReplayedRun, replay_schedule
 from bloomish.runtime.simulation.explore.schedule_shrinking import shrink_schedules
 from bloomish.runtime.simulation.explore.state_space import StateSpace

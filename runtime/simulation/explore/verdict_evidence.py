@@ -10,17 +10,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from bloomish.analysis.order_findings import PointKind
-from bloomish.analysis.result import Report, Verdict
+from bloomish.analysis.check_result import Report, Verdict
+from bloomish.analysis.points_of_order import PointKind
 from bloomish.runtime.simulation.explore.counterexamples import (
     CounterexampleSearchResult,
     find_counterexample,
 )
 from bloomish.runtime.simulation.explore.node_states import FAILING, REJECTED
-from bloomish.runtime.simulation.explore.races import Race
+from bloomish.runtime.simulation.explore.race_search import Race
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
-from bloomish.targets.load import Target
+from bloomish.targets.program_loading import Target
 
 FLAGGED = "needs coordination"
 BY_DESIGN = ("snapshot", "convergent", FLAGGED)

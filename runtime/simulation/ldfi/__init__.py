@@ -1,11 +1,11 @@
 """Lineage-driven fault injection: which faults break a result, and why?
 
-`search.py` explains the method.  In the order of the work:
+`fault_search.py` explains the method.  In the order of the work:
 
-- `global_program.py` turns a Python cluster into one Dedalus program, as `.ded` files are.
+- `cluster_to_dedalus.py` turns a Python cluster into one Dedalus program, as `.ded` files are.
 - `rule_compiler.py` and `compiled_program.py` compile the rules, and `execution.py` runs them.
 - `symbolic_execution.py` runs them under all faults at once.  Each row gets a formula over the
-  faults, which `boolean_circuit.py` builds.  `search.py` solves these formulas.
+  faults, which `boolean_circuit.py` builds.  `fault_search.py` solves these formulas.
 - `pre_post_conditions.py` judges a run.  `lineage.py` says why a row exists.
   `report.py`, `explanation.py` and `formatting.py` describe the run.
 - `fault_sweep.py` tries all faults, for programs without a lineage that can be followed.

@@ -19,10 +19,10 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.evaluate.reference.evaluator import NAIVE_ROUNDS
 from bloomish.runtime.simulation.ldfi.compiled_program import CompiledProgram, derived_collection
-from bloomish.runtime.simulation.ldfi.faults import (
+from bloomish.runtime.simulation.ldfi.fault_model import (
     NEVER,
     NO_FAULTS,
     Crash,
@@ -32,9 +32,9 @@ from bloomish.runtime.simulation.ldfi.faults import (
     crash_times,
     loss_triples,
 )
+from bloomish.runtime.simulation.ldfi.indexed_tick_rows import TickContent
 from bloomish.runtime.simulation.ldfi.rule_compiler import CompiledRule, Row, RowLookup, RuleMatch
 from bloomish.runtime.simulation.ldfi.semi_naive import run_to_fixpoint
-from bloomish.runtime.simulation.ldfi.tick_content import TickContent
 
 Rows = dict[Row, None]
 """A set of rows that keeps the order of derivation, so that each run gives the same result."""

@@ -1,9 +1,9 @@
 """Tries all faults within the bounds, for programs whose rows have no lineage that can be followed.
 
-`search.py` asks why a result holds, and tries only the faults that could change it.  That does not
-work if a program uses lattices, calls Python functions or takes tuples apart: then a row does not
-say which messages it needs.  Here all nodes tick together, and every choice of losses and crashes
-is tried.
+`fault_search.py` asks why a result holds, and tries only the faults that could change it.  That
+does not work if a program uses lattices, calls Python functions or takes tuples apart: then a row
+does not say which messages it needs.  Here all nodes tick together, and every choice of losses and
+crashes is tried.
 
 The choices are far too many to run one by one, but most of them have the same effect as others:
 
@@ -31,7 +31,7 @@ from itertools import combinations, product
 
 from bloomish import ir
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.node.step.tick_recovery import UnrecoverableTick
+from bloomish.runtime.node.step.failed_tick_recovery import UnrecoverableTick
 from bloomish.runtime.simulation.coverage import Coverage, compute_coverage, fired_rules
 from bloomish.runtime.simulation.explore.fifo_queues import (
     FifoBatch,
@@ -49,7 +49,7 @@ from bloomish.runtime.simulation.explore.node_states import (
     cluster_timers,
     explored_nodes,
 )
-from bloomish.runtime.simulation.ldfi.faults import (
+from bloomish.runtime.simulation.ldfi.fault_model import (
     Crash,
     FaultBounds,
     FaultSet,

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from bloomish import ir
 from bloomish.ir.text import aligned_table_lines
 from bloomish.runtime.simulation.ldfi.execution import RecordedRun
-from bloomish.runtime.simulation.ldfi.faults import NEVER, CrashMode, FaultBounds, crash_times
+from bloomish.runtime.simulation.ldfi.fault_model import NEVER, CrashMode, FaultBounds, crash_times
 from bloomish.runtime.simulation.ldfi.lineage import DerivedFact
 from bloomish.runtime.simulation.ldfi.rule_compiler import Row
 

@@ -8,9 +8,10 @@ from typing import Any
 from bloomish.deprecated import json_keys
 from bloomish.ir.errors import pluralize
 from bloomish.runtime.simulation.coverage_report import idle_rule_lines, idle_rules_data
-from bloomish.runtime.simulation.ldfi.exhaustive import count_fault_sets
+from bloomish.runtime.simulation.ldfi.exhaustive_search import count_fault_sets
 from bloomish.runtime.simulation.ldfi.explanation import Explanation, ExplanationLine
-from bloomish.runtime.simulation.ldfi.faults import FaultBounds, faults_as_json, sort_faults
+from bloomish.runtime.simulation.ldfi.fault_model import FaultBounds, faults_as_json, sort_faults
+from bloomish.runtime.simulation.ldfi.fault_search import FaultSearchResult
 from bloomish.runtime.simulation.ldfi.formatting import (
     format_fact,
     message_diagram,
@@ -19,7 +20,6 @@ from bloomish.runtime.simulation.ldfi.formatting import (
     show_row,
 )
 from bloomish.runtime.simulation.ldfi.lineage import DerivedFact, RunLineage, matched_body_facts
-from bloomish.runtime.simulation.ldfi.search import FaultSearchResult
 from bloomish.runtime.simulation.world.property_collections import POST
 
 CERTIFIED = "certified"

@@ -12,6 +12,7 @@ from bloomish.checks.infinite_recursion import endless_rules
 from bloomish.ir import limits
 from bloomish.runtime.evaluate.reference.evaluator import NAIVE_ROUNDS, computes_new_values
 from bloomish.runtime.simulation.ldfi.compiled_program import Stratum
+from bloomish.runtime.simulation.ldfi.indexed_tick_rows import Mark, TickContent
 from bloomish.runtime.simulation.ldfi.rule_compiler import (
     CompiledRule,
     Row,
@@ -20,7 +21,6 @@ from bloomish.runtime.simulation.ldfi.rule_compiler import (
     max_matches,
     too_many_matches_error,
 )
-from bloomish.runtime.simulation.ldfi.tick_content import Mark, TickContent
 
 
 @dataclass(frozen=True)

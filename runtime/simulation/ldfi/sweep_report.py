@@ -9,8 +9,8 @@ from bloomish.deprecated import json_keys
 from bloomish.ir.errors import pluralize
 from bloomish.ir.text import row_text
 from bloomish.runtime.simulation.coverage_report import coverage_data, coverage_lines
+from bloomish.runtime.simulation.ldfi.fault_model import faults_as_json, sort_faults
 from bloomish.runtime.simulation.ldfi.fault_sweep import SweepResult
-from bloomish.runtime.simulation.ldfi.faults import faults_as_json, sort_faults
 from bloomish.runtime.simulation.ldfi.report import (
     CERTIFIED,
     COUNTEREXAMPLE,

@@ -26,7 +26,7 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.evaluate.reference.evaluator import NAIVE_ROUNDS
 from bloomish.runtime.simulation.ldfi.boolean_circuit import FALSE, TRUE, Circuit
 from bloomish.runtime.simulation.ldfi.compiled_program import (
@@ -35,7 +35,7 @@ from bloomish.runtime.simulation.ldfi.compiled_program import (
     derived_collection,
 )
 from bloomish.runtime.simulation.ldfi.execution import LOST, arithmetic_error
-from bloomish.runtime.simulation.ldfi.faults import (
+from bloomish.runtime.simulation.ldfi.fault_model import (
     NEVER,
     Crash,
     FaultBounds,
@@ -45,9 +45,9 @@ from bloomish.runtime.simulation.ldfi.faults import (
     crash_times,
     ignore_progress,
 )
+from bloomish.runtime.simulation.ldfi.indexed_tick_rows import TickContent
 from bloomish.runtime.simulation.ldfi.rule_compiler import CompiledRule, Row, RowLookup, RuleMatch
 from bloomish.runtime.simulation.ldfi.semi_naive import run_to_fixpoint
-from bloomish.runtime.simulation.ldfi.tick_content import TickContent
 
 Fact = tuple[str, Row]
 Tick = TickContent[int]

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from bloomish import ir
 from bloomish.ir.text import row_text
 from bloomish.runtime.simulation.ldfi.execution import RecordedRun
-from bloomish.runtime.simulation.ldfi.faults import FaultBounds, crash_times
+from bloomish.runtime.simulation.ldfi.fault_model import FaultBounds, crash_times
 from bloomish.runtime.simulation.ldfi.formatting import is_down, messages_between_nodes
 from bloomish.runtime.simulation.ldfi.rule_compiler import Row
 from bloomish.runtime.simulation.world.property_collections import POST

@@ -13,7 +13,7 @@ from itertools import chain
 from typing import Any
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.simulation.linearizability.edn import InvalidEdn, read_edn
+from bloomish.runtime.simulation.linearizability.edn_parser import InvalidEdn, read_edn
 
 _SPACE = re.compile(r"[\s,]*")
 _JSON = re.compile(r'\s*\[\s*(\{\s*["}]|\])')

@@ -13,7 +13,7 @@ from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.replica.log_state import log_states
-from bloomish.runtime.simulation.maelstrom.clients import MaelstromClients
+from bloomish.runtime.simulation.maelstrom.client_adapter import MaelstromClients
 from bloomish.runtime.simulation.maelstrom.message_bodies import BodyCodec
 from bloomish.runtime.simulation.maelstrom.transport import MaelstromTransport
 

@@ -12,7 +12,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.lattices.composed_types import ARITY, expand_named_lattice
+from bloomish.lattices.builtin_lattice_types import ARITY, expand_named_lattice
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.cell_parsing import from_json
 from bloomish.runtime.trace.trace import plain_value

@@ -16,14 +16,14 @@ from pathlib import Path
 import psutil
 
 from bloomish import ir
-from bloomish.analysis.load import load_coordinated
+from bloomish.analysis.load_with_coordination import load_coordinated
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import from_json, to_json
 from bloomish.notation.elaborate import Compiled
-from bloomish.targets.external_lookup import find_externals
-from bloomish.targets.load import Target, load
-from bloomish.targets.roles import target_roles
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target, load
+from bloomish.targets.python_reference_lookup import find_externals
+from bloomish.targets.roles_and_nodes import target_roles
+from bloomish.targets.target_spec import TargetSpec
 
 SEVERAL = 3
 """Size of the cluster for which a program without a cluster is coordinated.  Any other number

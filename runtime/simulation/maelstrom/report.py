@@ -9,8 +9,8 @@ from statistics import median
 from typing import Any
 
 from bloomish.runtime.simulation.linearizability.history import ClientOperation
-from bloomish.runtime.simulation.maelstrom.run import RunRecording
 from bloomish.runtime.simulation.maelstrom.workload_checks import check_each_kind_succeeds
+from bloomish.runtime.simulation.maelstrom.workload_run import RunRecording
 from bloomish.runtime.simulation.maelstrom.workloads import Workload
 
 

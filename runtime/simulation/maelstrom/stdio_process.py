@@ -14,7 +14,7 @@ import psutil
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.maelstrom.maelstrom_node import MaelstromNode, Message
 from bloomish.runtime.simulation.maelstrom.program_loading import load_program
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 
 STDIN = 0
 READY_WITHIN = 8.0

@@ -19,7 +19,7 @@ from bloomish.runtime.simulation.linearizability.models import (
     json_text,
 )
 from bloomish.runtime.simulation.linearizability.report import report_lines
-from bloomish.runtime.simulation.maelstrom.run import RunRecording
+from bloomish.runtime.simulation.maelstrom.workload_run import RunRecording
 
 Check = Callable[[RunRecording], Iterator[str]]
 

@@ -8,9 +8,9 @@ from dataclasses import dataclass, replace
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.maelstrom import workload_checks
-from bloomish.runtime.simulation.maelstrom.network import Message
-from bloomish.runtime.simulation.maelstrom.run import ClientBehavior
+from bloomish.runtime.simulation.maelstrom.simulated_network import Message
 from bloomish.runtime.simulation.maelstrom.workload_checks import Check
+from bloomish.runtime.simulation.maelstrom.workload_run import ClientBehavior
 
 READ = {"type": "read"}
 

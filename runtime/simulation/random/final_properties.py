@@ -9,8 +9,8 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from bloomish.runtime.simulation.coordinated.liveness_checks import SPINNING, user_state
-from bloomish.runtime.simulation.random.pre_post import PromisedRows
-from bloomish.runtime.simulation.world.convergence import (
+from bloomish.runtime.simulation.random.pre_post_conditions import PromisedRows
+from bloomish.runtime.simulation.world.convergence_check import (
     ConvergedCollection,
     Disagreement,
     converged_collections,

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from bloomish.runtime.simulation.coordinated.checked_world import JudgedWorld
+from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
 from bloomish.runtime.simulation.coverage import Fired, fired_rules
 from bloomish.runtime.simulation.livelock import busy_rules, changing_collections
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults
@@ -17,7 +17,7 @@ from bloomish.runtime.simulation.random.final_properties import (
     final_violations,
     run_until_quiet,
 )
-from bloomish.runtime.simulation.random.pre_post import promised_rows
+from bloomish.runtime.simulation.random.pre_post_conditions import promised_rows
 from bloomish.runtime.simulation.services.history_checker import HistoryVerdict
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, FaultSchedule, ScheduledFault
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster

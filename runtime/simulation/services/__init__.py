@@ -7,15 +7,15 @@ The judge shares no code with the compiler or the prover of services.
 - `call_history.py`: the calls of a run, their answers, and the log.
 - `history_checker.py`: checks a history against the promises of its service.
 - `serializability.py`: checks the history of a partitioned service for strict serializability.
-- `world.py`: a simulated cluster with services.
+- `service_simulation.py`: a simulated cluster with services.
 - `clients.py`: its clients, and the runners of its tasks.
-- `operator_edits.py`: the edits of its operator.
+- `operator_edit_generator.py`: the edits of its operator.
 - `replica_observer.py`: records what its replicas do.
-- `partition_groups.py`: the same for a partitioned service.
+- `partition_log_merging.py`: the same for a partitioned service.
 - `torture_run.py`: a torture run of a service on real processes.
-- `call_journal.py`: lets real replicas report what they run.
+- `real_replica_journal.py`: lets real replicas report what they run.
 - `real_clients.py`: the clients of such a run.
 - `real_partitioned_clients.py`: the same for a partitioned service.
 - `call_permutations.py`: runs some calls on one machine in every order.
-- `call_pairs.py`: tries two calls in both orders, to refute that an operation is free.
+- `commutativity_tests.py`: tries two calls in both orders, to refute that an operation is free.
 """

@@ -13,8 +13,8 @@ from dataclasses import replace
 from functools import cache, partial
 
 from bloomish import ir
-from bloomish.ir.order import order_key
 from bloomish.ir.scalars import BY_CLASS, offset_value
+from bloomish.ir.value_order import order_key
 from bloomish.ir.walk import walk_expressions
 from bloomish.lattices.values import INT_MAX, INT_MIN, ValueTypeError
 from bloomish.runtime.evaluate.evaluator import Row

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
-from bloomish.ir.order import order_key
-from bloomish.ir.service import REFUSED_STATUS
+from bloomish.ir.service_structure import REFUSED_STATUS
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.reference.call_effects import wire_form
 from bloomish.runtime.simulation.services.reference_machine import (

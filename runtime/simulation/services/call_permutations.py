@@ -12,11 +12,11 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from bloomish.ir.service import FAILED, is_timer_or_task, part_name
+from bloomish.ir.service_structure import FAILED, is_timer_or_task, part_name
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.simulation.coverage import Coverage, add_operation_properties
 from bloomish.runtime.simulation.services.call_generator import CallGenerator
-from bloomish.runtime.simulation.services.call_pairs import CallPairTester
+from bloomish.runtime.simulation.services.commutativity_tests import CallPairTester
 from bloomish.runtime.simulation.services.reference_machine import (
     Machine,
     MachineCall,

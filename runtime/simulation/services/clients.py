@@ -13,19 +13,19 @@ from itertools import count
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.service import REPLY, SERVING, VERSION, result_input
+from bloomish.ir.service_structure import REPLY, SERVING, VERSION, result_input
 from bloomish.lattices.values import ValueTypeError
 from bloomish.programs.serving.records import EDIT, WRITE, DatedEdit, Edit, Note, TableChange
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
-from bloomish.runtime.client.service.answers import Failed, Ok, Refused, SessionLost
 from bloomish.runtime.client.service.call_encoding import (
     CALLER,
     CallAttempts,
     Signature,
     callable_inputs,
 )
-from bloomish.runtime.client.service.tokens import NEW, Token
+from bloomish.runtime.client.service.call_results import Failed, Ok, Refused, SessionLost
+from bloomish.runtime.client.service.session_tokens import NEW, Token
 from bloomish.runtime.operate.edits.edit_sender import PackedChange
 from bloomish.runtime.simulation.services.call_generator import CallGenerator
 from bloomish.runtime.simulation.services.call_history import (

@@ -19,7 +19,7 @@ from dataclasses import dataclass, replace
 from itertools import chain, pairwise, zip_longest
 from typing import NamedTuple
 
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.evaluate.reference.relation import KeyConflict
 from bloomish.runtime.simulation.linearizability.history import ClientOperation, OperationOutcome
 from bloomish.runtime.simulation.linearizability.linearizable import OrderSearch, SearchBudget

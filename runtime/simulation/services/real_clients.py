@@ -11,14 +11,14 @@ from dataclasses import replace
 from itertools import count
 from typing import Any
 
-from bloomish.ir.service import SERVING
+from bloomish.ir.service_structure import SERVING
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
-from bloomish.runtime.client.service.answers import Failed, Ok, Refused, SessionLost
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
-from bloomish.runtime.client.service.tokens import NEW, Token
+from bloomish.runtime.client.service.call_results import Failed, Ok, Refused, SessionLost
+from bloomish.runtime.client.service.session_tokens import NEW, Token
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
-from bloomish.runtime.simulation.services import call_journal
+from bloomish.runtime.simulation.services import real_replica_journal
 from bloomish.runtime.simulation.services.call_generator import CallGenerator
 from bloomish.runtime.simulation.services.call_history import (
     ClientCall,
@@ -30,7 +30,7 @@ from bloomish.runtime.simulation.services.history_checker import HistoryVerdict,
 from bloomish.runtime.simulation.services.reference_machine import Machine, MachineCall
 from bloomish.runtime.simulation.services.replica_observer import pending_call, round_entries
 from bloomish.runtime.simulation.torture.run import TortureSettings
-from bloomish.targets.roles import TargetRole
+from bloomish.targets.roles_and_nodes import TargetRole
 
 FIRST = 2
 """The log position after the log's first turn.  A complete journal begins there."""
@@ -84,9 +84,9 @@ class RealServiceClients:
         """Connect to each replica, and read its journal from now on."""
         for name in self._names:
             node = self._nodes[name] = await stack.enter_async_context(self._cluster.connect(name))
-            if call_journal.needs_journal(self.machine):
+            if real_replica_journal.needs_journal(self.machine):
                 reading = asyncio.create_task(
-                    self._read_journal(name, await node.watch(call_journal.JOURNAL))
+                    self._read_journal(name, await node.watch(real_replica_journal.JOURNAL))
                 )
                 stack.callback(reading.cancel)
 
@@ -96,26 +96,26 @@ class RealServiceClients:
                 async for row in watch:
                     self._record_journal_row(name, *row)
             await asyncio.sleep(PAUSE)
-            watch = self._nodes[name].watch(call_journal.JOURNAL)
+            watch = self._nodes[name].watch(real_replica_journal.JOURNAL)
 
     async def _read_remaining_journals(self) -> None:
         # Read the journals directly, because their watches may lag behind.
         for name in self._running_replicas():
-            rows: list[Any] = await self._nodes[name].contents(call_journal.JOURNAL)
+            rows: list[Any] = await self._nodes[name].contents(real_replica_journal.JOURNAL)
             for row in rows:
                 self._record_journal_row(name, *row)
 
     def _record_journal_row(
         self, node: str, position: int, now: float, kind: str, row: Any
     ) -> None:
-        if kind == call_journal.VIEWED:
+        if kind == real_replica_journal.VIEWED:
             self._viewed[row] = position, now
-        elif kind == call_journal.PENDING:
+        elif kind == real_replica_journal.PENDING:
             self._pending.setdefault(row[0], set()).add(row[1])
         else:
             self._history.reached.setdefault(position, next(self._events))
             rows = self._turns.setdefault(position, (now, {}))[1].setdefault(kind, set())
-            if kind == call_journal.RAN and row not in rows and row[0] not in self._asked:
+            if kind == real_replica_journal.RAN and row not in rows and row[0] not in self._asked:
                 for entry in round_entries(
                     self.machine, {}, now, (), [row], ()
                 ):  # a timer or a task
@@ -217,10 +217,10 @@ class RealServiceClients:
             return None
         for position, (agreed, rows) in self._turns.items():
             kinds = (
-                call_journal.BUNDLED,
-                call_journal.RAN,
-                call_journal.SKIPPED,
-                call_journal.RESULT,
+                real_replica_journal.BUNDLED,
+                real_replica_journal.RAN,
+                real_replica_journal.SKIPPED,
+                real_replica_journal.RESULT,
             )
             found = (sorted(rows.get(kind, ()), key=lambda row: row[0]) for kind in kinds)
             history.log[position] = round_entries(self.machine, self._asked, agreed, *found)

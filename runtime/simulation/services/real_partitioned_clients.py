@@ -13,12 +13,12 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Any
 
-from bloomish.ir.service import SERVING
+from bloomish.ir.service_structure import SERVING
 from bloomish.runtime.client.errors import NodeUnavailable
-from bloomish.runtime.client.service.answers import Ok
-from bloomish.runtime.client.service.caller import LONGEST
+from bloomish.runtime.client.service.call_results import Ok
+from bloomish.runtime.client.service.service_caller import LONGEST
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
-from bloomish.runtime.simulation.services import call_journal
+from bloomish.runtime.simulation.services import real_replica_journal
 from bloomish.runtime.simulation.services.call_history import (
     ClientCall,
     LoggedCall,
@@ -26,7 +26,7 @@ from bloomish.runtime.simulation.services.call_history import (
     Tables,
 )
 from bloomish.runtime.simulation.services.history_checker import HistoryVerdict, make_verdict
-from bloomish.runtime.simulation.services.partition_groups import (
+from bloomish.runtime.simulation.services.partition_log_merging import (
     UNFINISHED,
     call_from_row,
     merged_replica_tables,
@@ -39,7 +39,7 @@ from bloomish.runtime.simulation.services.real_clients import (
     RealServiceClients,
 )
 from bloomish.runtime.simulation.services.serializability import check_strict_serializability
-from bloomish.targets.roles import TargetRole
+from bloomish.targets.roles_and_nodes import TargetRole
 
 MICROSECONDS = 1_000_000
 
@@ -69,7 +69,7 @@ class RealPartitionedClients(RealServiceClients):
     ) -> None:
         history = self._history
         group = self._group_of[node]
-        if kind == call_journal.TURN:
+        if kind == real_replica_journal.TURN:
             self._positions.setdefault(group, set()).add(position)
         elif (call := call_from_row(self.machine, row, now)) is None:
             return
@@ -120,14 +120,14 @@ class RealPartitionedClients(RealServiceClients):
         while not history.bases:
             with suppress(NodeUnavailable):
                 history.rested, tables = next(self._events), await self._settled_group_tables()
-                if call_journal.needs_journal(self.machine):
+                if real_replica_journal.needs_journal(self.machine):
                     await self._read_remaining_journals()
                 if tables is not None and tables == await self._settled_group_tables():
                     history.bases += (
                         (node, 0, rows) for node, rows in merged_replica_tables(tables)
                     )
             await asyncio.sleep(0 if history.bases else PAUSE)
-        history.has_whole_log = call_journal.needs_journal(self.machine)
+        history.has_whole_log = real_replica_journal.needs_journal(self.machine)
         has_gap = any(len(seen) != max(seen) - FIRST + 1 for seen in self._positions.values())
         return None if has_gap else history
 

@@ -18,10 +18,10 @@ from bloomish import ir
 from bloomish.checks.blind_deletes import is_valid_key_only_head
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.stratification import compute_strata
-from bloomish.ir.externals import Externals
-from bloomish.ir.order import order_key
-from bloomish.ir.service import HASHED, REFUSED_STATUS
+from bloomish.ir.python_references import Externals
+from bloomish.ir.service_structure import HASHED, REFUSED_STATUS
 from bloomish.ir.text import row_text
+from bloomish.ir.value_order import order_key
 from bloomish.ir.walk import mentions, walk_expressions
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.programs.serving.functions import edited_rows
@@ -38,7 +38,7 @@ from bloomish.runtime.evaluate.reference.call_effects import (
 from bloomish.runtime.evaluate.reference.expressions import ExpressionCompiler, TickEnvironment
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema, KeyConflict, Relation
 from bloomish.runtime.evaluate.reference.rule_evaluator import LenientRule, RuleEvaluator
-from bloomish.runtime.trace.secret_keys import TEST_KEY
+from bloomish.runtime.trace.secret_key_redaction import TEST_KEY
 
 
 @dataclass(frozen=True)

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from bloomish.ir.service import SERVING
+from bloomish.ir.service_structure import SERVING
 from bloomish.programs.log.interface import ADD, REMOVE
 from bloomish.programs.serving import records
 from bloomish.runtime.simulation.services.call_history import (

@@ -10,17 +10,17 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.runtime.network.cluster_file import absolute_target
-from bloomish.runtime.simulation.services import call_journal
+from bloomish.runtime.simulation.services import real_replica_journal
 from bloomish.runtime.simulation.services.call_history import ServiceHistory
 from bloomish.runtime.simulation.services.real_clients import RealServiceClients
 from bloomish.runtime.simulation.services.real_partitioned_clients import RealPartitionedClients
 from bloomish.runtime.simulation.services.reference_machine import Machine
 from bloomish.runtime.simulation.torture.process_faults import FaultableCluster, inject_faults
 from bloomish.runtime.simulation.torture.run import TortureResult, TortureSettings, run_torture
-from bloomish.targets.roles import TargetRole, target_roles
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.roles_and_nodes import TargetRole, target_roles
+from bloomish.targets.target_spec import TargetSpec
 
 
 async def torture_services(settings: TortureSettings, seed: int) -> TortureResult:
@@ -30,13 +30,14 @@ async def torture_services(settings: TortureSettings, seed: int) -> TortureResul
     services = (
         Machine(role.program, role.externals) for role in declared.roles if role.program.service
     )
-    if not any(map(call_journal.needs_journal, services)):
+    if not any(map(real_replica_journal.needs_journal, services)):
         return await run_torture(settings, seed, work)
     with tempfile.TemporaryDirectory(prefix="bloomish-journal-") as folder:
         file = Path(folder) / "journaled_cluster.py"
         text = absolute_target(declared.spec.text, Path.cwd())
         file.write_text(
-            f"from {call_journal.__name__} import journaled\n\ncluster = journaled({text!r})\n"
+            f"from {real_replica_journal.__name__} import journaled\n\n"
+            f"cluster = journaled({text!r})\n"
         )
         journaled = target_roles(load_target(TargetSpec(str(file))), declared.nodes)
         return await run_torture(replace(settings, declared=journaled), seed, work)

@@ -15,7 +15,7 @@ from bloomish.runtime.simulation.random.final_properties import (
     final_violations,
     run_until_quiet,
 )
-from bloomish.runtime.simulation.random.pre_post import promised_rows
+from bloomish.runtime.simulation.random.pre_post_conditions import promised_rows
 from bloomish.runtime.simulation.random.seeded_run import FAULTY_TIME, TICKS, SimulationSettings
 from bloomish.runtime.simulation.story.story import Story, StoryLine
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, MessageFault

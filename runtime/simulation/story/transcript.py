@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from bloomish import ir
 from bloomish.ir.text import row_text
-from bloomish.lattices.growth import retracted_rows
+from bloomish.lattices.row_growth_detection import retracted_rows
 from bloomish.lattices.values import Values
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
 from bloomish.runtime.trace.trace import Record, Rows, RunRecord, TickRecord

@@ -47,7 +47,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.readers.text_decoding import read_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.linearizability.models import MODELS
-from bloomish.targets.roles import Roles, TargetRole
+from bloomish.targets.roles_and_nodes import Roles, TargetRole
 
 NAMES = ("process", "number", "id", "node", "key", "value", "old", "new", "owner")
 ANSWER = "answer"

@@ -34,7 +34,7 @@ from bloomish.runtime.simulation.world.fault_schedule import (
     NodeFault,
     ScheduledFault,
 )
-from bloomish.targets.roles import Roles
+from bloomish.targets.roles_and_nodes import Roles
 
 KINDS = ("restart", "pause", "partition", "oneway")
 SHORTEST, LONGEST = 0.2, 2.5

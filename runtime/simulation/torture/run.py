@@ -19,7 +19,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
-from bloomish.files import replace_file
+from bloomish.output_files import replace_file
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.operate.cluster.errors import StartFailed
 from bloomish.runtime.operate.overwrite_guard import file_prefix_test, require_replaceable
@@ -45,7 +45,7 @@ from bloomish.runtime.simulation.torture.process_faults import (
     launch_behind_proxies,
 )
 from bloomish.runtime.simulation.world.fault_schedule import FaultSchedule, format_schedule
-from bloomish.targets.roles import NoSuchRole, Roles, TargetRole
+from bloomish.targets.roles_and_nodes import NoSuchRole, Roles, TargetRole
 
 UNDER_FAULTS = 0.75
 """The share of a run in which faults happen."""

@@ -16,7 +16,7 @@ One run:
 Properties:
 
 - `property_collections.py`: the collections that state properties.
-- `convergence.py`: whether all replicas hold the same rows at quiescence.
+- `convergence_check.py`: whether all replicas hold the same rows at quiescence.
 - `coverage_probes.py`: rules that show whether a run has tested an invariant.
 - `determinism_check.py`: detects a function that gives two results for the same arguments.
 - `program_slicing.py`: the part of a cluster that some collections depend on.
@@ -25,9 +25,9 @@ Generated input:
 
 - `workload.py`: what clients insert in a run.
 - `value_generation.py`: values of every column type.
-- `compared_constants.py`: the constants that a program compares its rows with.
-- `value_names.py`: names generated values after their columns.
-- `event_times.py`: event times and watermarks for streams.
-- `scenarios.py`: inputs that look like ordinary use.
-- `input_variations.py`: inputs for rules behind a limit, a quorum or a window.
+- `constants_for_inputs.py`: the constants that a program compares its rows with.
+- `generated_value_names.py`: names generated values after their columns.
+- `event_time_generation.py`: event times and watermarks for streams.
+- `typical_input_scenarios.py`: inputs that look like ordinary use.
+- `rare_rule_inputs.py`: inputs for rules behind a limit, a quorum or a window.
 """

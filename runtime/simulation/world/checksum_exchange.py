@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
-from bloomish.runtime.node.replica.checksums import PERIOD
+from bloomish.runtime.node.replica.divergence_checksums import PERIOD
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
 

@@ -12,7 +12,7 @@ from functools import update_wrapper
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.externals import Externals
+from bloomish.ir.python_references import Externals
 from bloomish.runtime.node.replica.program_versions import OURS
 
 MOST_CALLS = 100_000

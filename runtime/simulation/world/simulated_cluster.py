@@ -8,25 +8,25 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 from bloomish import ir
-from bloomish.analysis.compiled_services import with_compiled_services
+from bloomish.analysis.compile_target_services import with_compiled_services
 from bloomish.analysis.coordination.plan import LogKind
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.externals import Externals
 from bloomish.ir.memoization import once_per_program
+from bloomish.ir.python_references import Externals
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.evaluate.plan.plan_cache import PlanCache
 from bloomish.runtime.node.group.storage_program import require_replicable
 from bloomish.runtime.node.replica.sender_sessions import add_session_inputs
+from bloomish.runtime.node.step.failed_view_suspension import SuspendedViews
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
-from bloomish.runtime.node.step.suspended_views import SuspendedViews
 from bloomish.runtime.simulation.claims.claim_checker import ClaimChecker
-from bloomish.runtime.simulation.claims.observing_evaluator import ObservingEvaluator
+from bloomish.runtime.simulation.claims.recording_evaluator import ObservingEvaluator
 from bloomish.runtime.simulation.coordinated.batch_oracle import BatchOracle
 from bloomish.runtime.simulation.coordinated.original_program import OriginalCluster
-from bloomish.runtime.simulation.world.compared_constants import Constants
+from bloomish.runtime.simulation.world.constants_for_inputs import Constants
 from bloomish.runtime.simulation.world.coverage_probes import add_probes
 from bloomish.runtime.simulation.world.dedalus_node import (
     check_nodes,
@@ -34,10 +34,10 @@ from bloomish.runtime.simulation.world.dedalus_node import (
     program_at_node,
 )
 from bloomish.runtime.simulation.world.determinism_check import DeterminismChecker
-from bloomish.runtime.simulation.world.value_names import ValueNames
-from bloomish.targets.load import Target
-from bloomish.targets.roles import Roles, target_roles
-from bloomish.targets.spec import TargetSpec
+from bloomish.runtime.simulation.world.generated_value_names import ValueNames
+from bloomish.targets.program_loading import Target
+from bloomish.targets.roles_and_nodes import Roles, target_roles
+from bloomish.targets.target_spec import TargetSpec
 
 DEDALUS_ROLE = "node"
 EPOCH = 1_700_000_000.0

@@ -10,17 +10,17 @@ from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass, field, replace
 
 from bloomish.checks.ephemeral_collections import has_standing_sends, multi_tick_command_collections
-from bloomish.ir.service import DRAWN_KEY
+from bloomish.ir.service_structure import DRAWN_KEY
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tick, TickFailed
 from bloomish.runtime.network.framing import START_OF_DURABLE
 from bloomish.runtime.node.step.core import Core, SyncPolicy
 from bloomish.runtime.node.step.durable_delivery import Frames
-from bloomish.runtime.node.step.suspended_views import SuspendedViews
-from bloomish.runtime.node.step.tick_recovery import RejectedRows
+from bloomish.runtime.node.step.failed_tick_recovery import RejectedRows
+from bloomish.runtime.node.step.failed_view_suspension import SuspendedViews
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import EPOCH, ClusterMember
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk, Tables
-from bloomish.runtime.trace.secret_keys import TEST_KEY
+from bloomish.runtime.trace.secret_key_redaction import TEST_KEY
 
 
 def core_class(evaluator: Evaluator) -> Callable[..., Core]:

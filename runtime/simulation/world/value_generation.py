@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from bloomish import ir
 from bloomish.ir.json_documents import DOCUMENT, EXAMPLES, encode
 from bloomish.ir.scalars import BY_NAME, TABLE
-from bloomish.lattices.composed_types import expand_named_lattice
+from bloomish.lattices.builtin_lattice_types import expand_named_lattice
 
 STRINGS = ("x", "y", "z")
 """The texts of a value that belongs to no column."""
@@ -75,7 +75,7 @@ def _generate_document(turn: int, plain: PlainValues) -> object:
 
 
 def sample_texts(noun: str) -> Sequence[str]:
-    """Return a few texts for a column: see `value_names.py`."""
+    """Return a few texts for a column: see `generated_value_names.py`."""
     return [f"{noun} {number}" for number in range(1, len(STRINGS) + 1)] if noun else STRINGS
 
 

@@ -3,12 +3,13 @@
 Inputs get rows.  So do channels on which no simulated node sends, because their rows come from
 outside: this lets you simulate one role without its peers.  Only few different values are used.
 Otherwise the rows would seldom share a key or match in a join, and few rules would have work.
-Texts are named after their columns, and each request has an id of its own: see `value_names.py`.
+Texts are named after their columns, and each request has an id of its own: see
+`generated_value_names.py`.
 
 There are three ways to make up rows.  `random_inserts` draws them from a seed, for `bloomish sim`.
 `overlapping_inserts` makes them agree in as many columns as possible, for searches that try every
 schedule and can afford a few rows only.  `colliding_inserts` draws a few rows from very few
-values, for searches that try many inputs.  `input_variations.py` builds inputs for rules that these
+values, for searches that try many inputs.  `rare_rule_inputs.py` builds inputs for rules that these
 miss.
 """
 
@@ -27,10 +28,10 @@ from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.programs.log.interface import INPUTS
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.end_of_input import EndOfInput, end_inputs
-from bloomish.runtime.node.replica.log_lookup import membership_inputs
+from bloomish.runtime.node.replica.log_discovery import membership_inputs
 from bloomish.runtime.node.status.output_dedup_status import gap_acceptance_inputs
-from bloomish.runtime.node.step.tick_recovery import skip_inputs
-from bloomish.runtime.simulation.world.event_times import ROWS, EventTimeGenerator
+from bloomish.runtime.node.step.failed_tick_recovery import skip_inputs
+from bloomish.runtime.simulation.world.event_time_generation import ROWS, EventTimeGenerator
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
 from bloomish.runtime.simulation.world.value_generation import (
     PlainValues,

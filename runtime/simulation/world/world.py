@@ -32,14 +32,14 @@ from bloomish.programs.log.interface import NEW_DISK, NEWEST, OFFERS, RUNS, SWIT
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, RejectedRow, Row, Tick
 from bloomish.runtime.evaluate.reference.tick_series import SERIES_TICKS
 from bloomish.runtime.network.framing import START_OF_DURABLE
-from bloomish.runtime.node.replica.checksums import differences_text
-from bloomish.runtime.node.replica.log_lookup import membership_inputs
+from bloomish.runtime.node.replica.divergence_checksums import differences_text
+from bloomish.runtime.node.replica.log_discovery import membership_inputs
 from bloomish.runtime.node.replica.log_state import demanded_version
 from bloomish.runtime.node.replica.sender_sessions import NEW_SESSION, session_tables
-from bloomish.runtime.node.step.suspended_views import RETRY
-from bloomish.runtime.node.step.tick_recovery import UnrecoverableTick
+from bloomish.runtime.node.step.failed_tick_recovery import UnrecoverableTick
+from bloomish.runtime.node.step.failed_view_suspension import RETRY
 from bloomish.runtime.simulation.claims.claim_checker import State
-from bloomish.runtime.simulation.claims.observing_evaluator import (
+from bloomish.runtime.simulation.claims.recording_evaluator import (
     ObservedCrash,
     ObservedTick,
     observed_ticks,

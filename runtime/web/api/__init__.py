@@ -6,9 +6,9 @@
 - `service_connection.py`: the connection of the application to its service.
 - `authorization.py`: decides who may call.
 - `token.py`: an `authorize` function that admits whoever knows one token.
-- `strict_request.py`: reads a request, and refuses what is malformed.
+- `request_validation.py`: reads a request, and refuses what is malformed.
 - `call_schemas.py`: the arguments and answers of operations and queries, as JSON.
-- `watches.py`: sends the answer of a query whenever it has changed.
+- `watch_streams.py`: sends the answer of a query whenever it has changed.
 - `server_sent_events.py`: streams of server-sent events.
 - `error_responses.py`: the status code and the body of each error.
 - `error_redaction.py`: keeps stored values out of the errors that end users get.

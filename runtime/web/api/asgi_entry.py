@@ -12,7 +12,7 @@ from bloomish.ir.errors import BloomishError
 if TYPE_CHECKING:
     from bloomish.notation.program import Service
     from bloomish.runtime.client.client import RemoteNode
-    from bloomish.runtime.client.context_manager import Opening
+    from bloomish.runtime.client.connect_context_manager import Opening
     from bloomish.runtime.web.api.authorization import Authorize, Identify
     from bloomish.runtime.web.api.routes import Api
 

@@ -9,11 +9,11 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import Message
-from bloomish.lattices.composed_types import is_optional
+from bloomish.lattices.builtin_lattice_types import is_optional
 from bloomish.lattices.values import truncated_repr
 from bloomish.runtime.client.collection_info import CollectionInfo
-from bloomish.runtime.client.service.answers import Ok
 from bloomish.runtime.client.service.call_encoding import Signature, callable_inputs
+from bloomish.runtime.client.service.call_results import Ok
 from bloomish.runtime.input.cell_parsing import json_to_typed_value, parse_json
 from bloomish.runtime.input.json_values import json_schema, json_value
 from bloomish.runtime.web.api.error_responses import Problem

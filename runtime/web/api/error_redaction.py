@@ -14,7 +14,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import from_json
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.errors import OutcomeUnknown, RequestFailed
-from bloomish.runtime.client.service.answers import BadCall, Failed, Refused, SessionLost
+from bloomish.runtime.client.service.call_results import BadCall, Failed, Refused, SessionLost
 from bloomish.runtime.web.api.error_responses import ERRORS, Problem
 
 log = logging.getLogger("bloomish.api")

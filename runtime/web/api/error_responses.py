@@ -9,11 +9,11 @@ from typing import Any
 from starlette.responses import Response
 
 from bloomish.ir.errors import BloomishError, Message
-from bloomish.ir.service import REFUSED_STATUS
+from bloomish.ir.service_structure import REFUSED_STATUS
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
-from bloomish.runtime.client.service.answers import Failed, Refused, SessionLost
+from bloomish.runtime.client.service.call_results import Failed, Refused, SessionLost
 from bloomish.runtime.input.json_values import json_value
-from bloomish.runtime.trace.secret_keys import redact_keys
+from bloomish.runtime.trace.secret_key_redaction import redact_keys
 
 SESSION = "Bloomish-Session"
 """The header with the session token, in both directions."""

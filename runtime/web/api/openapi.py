@@ -7,11 +7,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.service import REFUSE, part_name
+from bloomish.ir.service_structure import REFUSE, part_name
 from bloomish.runtime.input.json_values import json_schema
 from bloomish.runtime.web.api.call_schemas import ApiCall, Parameter
 from bloomish.runtime.web.api.error_responses import ERRORS, KEY, SESSION
-from bloomish.runtime.web.api.strict_request import KEY_LENGTH
+from bloomish.runtime.web.api.request_validation import KEY_LENGTH
 from bloomish.version import __version__
 
 Json = dict[str, Any]

@@ -27,13 +27,14 @@ from bloomish.lattices.values import truncated_repr
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.service.call_encoding import CALLER, REPEATED, SORTED, has_callers
-from bloomish.runtime.client.service.caller import LONGEST
+from bloomish.runtime.client.service.service_caller import LONGEST
 from bloomish.runtime.web.api.asgi_base import Application, Reply, path_below_root, require_method
 from bloomish.runtime.web.api.authorization import Authorizer, check_tls
 from bloomish.runtime.web.api.call_schemas import ApiCall, callable_operations, sort_json_keys
 from bloomish.runtime.web.api.error_redaction import ErrorRedactor, unavailable_problem
 from bloomish.runtime.web.api.error_responses import SESSION, Problem, json_response
 from bloomish.runtime.web.api.openapi import openapi_document
+from bloomish.runtime.web.api.request_validation import StrictRequest
 from bloomish.runtime.web.api.server_sent_events import (
     Emit,
     Stream,
@@ -41,8 +42,12 @@ from bloomish.runtime.web.api.server_sent_events import (
     run_until_one_ends,
 )
 from bloomish.runtime.web.api.service_connection import ServiceConnection
-from bloomish.runtime.web.api.strict_request import StrictRequest
-from bloomish.runtime.web.api.watches import EventOutlet, OpenWatches, QueryWatch, watch_subrequests
+from bloomish.runtime.web.api.watch_streams import (
+    EventOutlet,
+    OpenWatches,
+    QueryWatch,
+    watch_subrequests,
+)
 
 SHARED = "watch.events"
 """The route of a stream with several watches.  No query can have this name."""

@@ -10,12 +10,12 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcon
 from pathlib import Path
 
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.service import REPLY
+from bloomish.ir.service_structure import REPLY
 from bloomish.notation.program import Service
 from bloomish.runtime.client.client import RemoteNode, connect
-from bloomish.runtime.client.context_manager import Opening
+from bloomish.runtime.client.connect_context_manager import Opening
 from bloomish.runtime.operate.cluster.launch_entry import launch
-from bloomish.targets.roles import service_roles
+from bloomish.targets.roles_and_nodes import service_roles
 
 log = logging.getLogger("bloomish.api")
 

@@ -15,7 +15,7 @@ from contextlib import suppress
 from typing import Any
 
 from bloomish.ir.errors import BloomishError
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 
 
 class CheckRunner:

@@ -9,7 +9,7 @@ from bloomish.ir.errors import pluralize
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import host_port_text, role_name
 from bloomish.runtime.network.node_status import Status, Statuses
-from bloomish.runtime.node.status.clocks import NOTICED
+from bloomish.runtime.node.status.clock_status import NOTICED
 from bloomish.runtime.node.status.group_status import hosted_nodes, primary_by_node
 from bloomish.runtime.node.status.health import (
     BEHIND,

@@ -23,7 +23,7 @@ from bloomish.runtime.web.api.service_connection import ServiceConnection
 from bloomish.runtime.web.api.standalone_server import with_readiness_route
 from bloomish.runtime.web.console.authorization import ConsoleAuthorizer, FormAuthorizer
 from bloomish.runtime.web.console.routes import Console
-from bloomish.targets.roles import TargetRole, service_roles
+from bloomish.targets.roles_and_nodes import TargetRole, service_roles
 
 PAUSE = 2.0
 """Seconds between two polls of the nodes by `status --web`, also while no page is open."""

@@ -11,21 +11,21 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.externals import Externals
+from bloomish.ir.python_references import Externals
 from bloomish.ir.text import value_text
 from bloomish.runtime.client.client import NodeUnavailable, connect
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.evaluate.selection import LIMIT, Selection
+from bloomish.runtime.evaluate.row_selection import LIMIT, Selection
 from bloomish.runtime.input.json_values import json_value
 from bloomish.runtime.inspect.query.prepared_query import parse_comparison
 from bloomish.runtime.inspect.query.row_source import RowSource, target_externals
-from bloomish.runtime.inspect.why.explain import RowExplainer
+from bloomish.runtime.inspect.why.explanation_builder import RowExplainer
 from bloomish.runtime.inspect.why.explanation_tree import render_lines
 from bloomish.runtime.inspect.why.live_state import read_live_state
 from bloomish.runtime.inspect.why.question_parsing import answer_question, parse_question
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.cluster.status_polling import Notice
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 
 ROWS = 50
 """How many rows of a table are shown at once."""

@@ -35,8 +35,8 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.web.api.asgi_base import Application, Reply, path_below_root, require_method
 from bloomish.runtime.web.api.error_responses import HEADERS, Problem, json_response
+from bloomish.runtime.web.api.request_validation import StrictRequest
 from bloomish.runtime.web.api.server_sent_events import Emit, Stream, run_until_one_ends
-from bloomish.runtime.web.api.strict_request import StrictRequest
 from bloomish.runtime.web.console import table_stream
 from bloomish.runtime.web.console.authorization import ConsoleAuthorizer
 from bloomish.runtime.web.console.check_runner import CheckRunner
@@ -44,7 +44,7 @@ from bloomish.runtime.web.console.node_reader import NodeReader
 from bloomish.runtime.web.console.program_description import describe_program
 from bloomish.runtime.web.console.status_poller import StatusPoller
 from bloomish.runtime.web.console.traffic_history import reported_versions, traffic_counts
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 
 MAX_BODY = 1_000_000
 _STATIC = {file.name: file for file in (files("bloomish.runtime.web.console") / "static").iterdir()}

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Sequence
 
 from bloomish.ir.errors import BloomishError, Message
-from bloomish.runtime.evaluate.selection import Selection
+from bloomish.runtime.evaluate.row_selection import Selection
 from bloomish.runtime.web.api.server_sent_events import Emit, format_event
 from bloomish.runtime.web.console.node_reader import NodeReader, format_cells
 

@@ -10,7 +10,7 @@ from typing import Any, Literal
 from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.network.node_status import CallCounts, Status, Statuses, TrafficStatus
-from bloomish.runtime.node.status.latencies import BOUNDS
+from bloomish.runtime.node.status.latency_histograms import BOUNDS
 from bloomish.runtime.node.status.traffic_counters import LEASE
 from bloomish.runtime.operate.cluster.status_polling import node_state_label
 

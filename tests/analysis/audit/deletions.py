@@ -12,7 +12,7 @@ import sys
 from dataclasses import replace
 
 from bloomish.analysis.audit.plan_audit import audit
-from bloomish.analysis.checking import as_deployment
+from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.coordinate import coordinate, make_request, plan_data
 from tests.ordinary.test_batches import NAMES, program
 

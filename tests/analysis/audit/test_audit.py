@@ -11,15 +11,19 @@ import pytest
 
 from bloomish import coordinate, ir
 from bloomish.analysis import audit as package
-from bloomish.analysis.audit import messages
+from bloomish.analysis.audit import message_trees
 from bloomish.analysis.audit.mechanisms import Claim, PlanData
-from bloomish.analysis.checking import as_deployment
+from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.coordination.stored_plan import StoredPlan
-from bloomish.analysis.load import load_target, load_with_stored_plan, missing_coordination_warning
+from bloomish.analysis.load_with_coordination import (
+    load_target,
+    load_with_stored_plan,
+    missing_coordination_warning,
+)
 from bloomish.analysis.report.plan_report import as_data
 from bloomish.cli.main import run
 from bloomish.runtime.node.replica.stored_plan import plan_like_stored
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.audit import programs
 from tests.analysis.audit.deletions import SURVIVORS, open_needs, planned, survivors
 from tests.analysis.audit.programs import CURED, OPEN, bank, cluster
@@ -253,7 +257,7 @@ def test_an_unknown_mechanism_is_an_open_need():
 
 
 def test_too_many_messages_are_an_open_need(monkeypatch):
-    monkeypatch.setattr(messages, "MOST_MESSAGES", 1)
+    monkeypatch.setattr(message_trees, "MOST_MESSAGES", 1)
     assert "must be able to follow all messages" in objections(unplanned(bank()))
 
 

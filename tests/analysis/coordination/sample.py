@@ -10,14 +10,14 @@ from zlib import crc32
 import pytest
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.checking import as_deployment
-from bloomish.analysis.compiled_services import target_for_cluster
+from bloomish.analysis.check_pipeline import as_deployment
+from bloomish.analysis.compile_target_services import target_for_cluster
 from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.program_editing import role_of, with_role
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 
 
 def sampled(

@@ -14,7 +14,7 @@ from bloomish.programs.protocols.draws import agreed_draw
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.analysis.coordination.case_files import Case
 from tests.analysis.coordination.sample import simulated
 

@@ -24,12 +24,12 @@ from bloomish import (
     variables,
 )
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import group_by_decided_log, outcomes
+from bloomish.runtime.simulation.explore.final_states import group_by_decided_log, outcomes
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.workload import Insert
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 
 item, other, owner = variables("item other owner")
 

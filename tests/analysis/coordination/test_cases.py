@@ -10,7 +10,6 @@ from functools import cached_property
 import pytest
 
 from bloomish import coordinate, ir
-from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordinate import Coordinated, as_deployment
 from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.commit.message_effects import MessageEffects
@@ -21,7 +20,8 @@ from bloomish.analysis.coordination.log.sharding_analysis import key_columns
 from bloomish.analysis.coordination.log_placement import RowRateEstimator, minimum_cut
 from bloomish.analysis.coordination.program_editing import role_of
 from bloomish.analysis.coordination.same_tick_joins import events_joined_by_chance
-from bloomish.analysis.mode_inference import infer_modes
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.analysis.monotonicity_inference import infer_modes
 from bloomish.ir.text import TextWriter
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World

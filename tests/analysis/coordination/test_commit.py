@@ -25,19 +25,19 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordination.commit.fan_out import fan_outs, reaches_several_nodes
 from bloomish.analysis.coordination.commit.message_effects import MessageEffects
 from bloomish.analysis.coordination.program_editing import role_of
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.notation.program import compile
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import group_by_decided_log, outcomes
+from bloomish.runtime.simulation.explore.final_states import group_by_decided_log, outcomes
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.runtime.simulation.world.world import World
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 
 key, node, number, old, value = variables("key node number old value")
 

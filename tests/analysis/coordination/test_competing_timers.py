@@ -3,11 +3,11 @@
 import pytest
 
 from bloomish import coordinate, simulate
-from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.checking import as_deployment
+from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.report.plan_report import render
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 
 DISPATCHERS = """
 from bloomish import *

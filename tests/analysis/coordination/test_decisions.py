@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from bloomish import coordinate
-from bloomish.analysis.checking import load_for_analysis
+from bloomish.analysis.check_pipeline import load_for_analysis
+from bloomish.analysis.check_result import Fix
 from bloomish.analysis.coordination.plan import InsertionRefusal
-from bloomish.analysis.order_findings import OrderFinding, RetractionOrigin
-from bloomish.analysis.result import Fix
-from bloomish.ir.service import is_uncompiled_service
+from bloomish.analysis.points_of_order import OrderFinding, RetractionOrigin
+from bloomish.ir.service_structure import is_uncompiled_service
 from tests.analysis.coordination.sample import sampled
 from tests.programs.decisions import decisions, golden, target, targets
 

@@ -6,15 +6,15 @@ import pytest
 from click.testing import CliRunner
 
 from bloomish import BloomishError, coordinate
-from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.checking import as_deployment
+from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.commit.transaction_detection import TransactionAnalysis
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.report.plan_report import render
 from bloomish.cli.coordinate import coordinate as command
 from bloomish.cli.show import as_source_text
 from bloomish.runtime.node.replica.program_versions import program_version
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.analysis.coordination.case_files import Case
 
 RANKED = "    at = scratch(n=Key(int), x=Address); at(index(x), x) <= servers(x)\n"

@@ -3,7 +3,7 @@
 import pytest
 
 from bloomish import coordinate, simulate
-from bloomish.analysis.coordination.plan_attempt import analyse_deployment
+from bloomish.analysis.coordination.plan_in_progress import analyse_deployment
 from bloomish.analysis.coordination.program_editing import role_of
 from bloomish.cli.show import as_source_text
 from bloomish.programs.log.sieve import BEAT
@@ -13,7 +13,7 @@ from bloomish.runtime.node.status.output_dedup_status import accept_gaps, output
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, LinkFault, NodeFault
 from bloomish.runtime.simulation.world.world import World
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.analysis.coordination.case_files import Case
 from tests.analysis.coordination.sample import simulated, with_limit
 from tests.runtime.node.status.test_health import status as status_of

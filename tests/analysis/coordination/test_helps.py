@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from bloomish import coordinate
+from bloomish.analysis.check_result import Report
 from bloomish.analysis.coordinate import Coordinated
-from bloomish.analysis.result import Report
 from tests.analysis.coordination.sample import sampled
 from tests.analysis.mutants import mutant
 

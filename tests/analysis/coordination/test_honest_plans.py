@@ -7,16 +7,19 @@ from dataclasses import replace
 import pytest
 
 from bloomish import Cluster, coordinate
-from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.convergence.local_inputs import local_input_warnings
+from bloomish.analysis.check_result import Counterexample
+from bloomish.analysis.convergence.unreplicated_inputs import local_input_warnings
 from bloomish.analysis.coordinate import as_deployment
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.report.plan_report import as_data, render
-from bloomish.analysis.result import Counterexample
 from bloomish.cli.main import run
-from bloomish.runtime.simulation.world.convergence import converged_collections, with_converged
+from bloomish.runtime.simulation.world.convergence_check import (
+    converged_collections,
+    with_converged,
+)
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.trace.table_changes import replicated_tables
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.analysis.coordination.case_files import Case
 
 LOCAL = "  server * 3:\n    value(k, v) <+- put(k, v)\n"

@@ -9,8 +9,8 @@ from bloomish import coordinate
 from bloomish.analysis.coordination.log import log_insertion
 from bloomish.runtime.node.replica import stored_plan
 from bloomish.runtime.node.replica.program_versions import program_version
-from bloomish.targets.load import load
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import load
+from bloomish.targets.target_spec import TargetSpec
 
 PROGRAM = """
 from bloomish import *

@@ -8,7 +8,7 @@ from bloomish import coordinate, simulate
 from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.report.plan_report import render
 from bloomish.programs import backups, chain, sharded_names
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 
 PROGRAM = """
 from bloomish import *

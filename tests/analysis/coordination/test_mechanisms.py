@@ -12,7 +12,7 @@ import pytest
 from bloomish import Cluster, coordinate, replicated
 from bloomish.analysis.coordination import planner
 from bloomish.analysis.coordination.mechanisms.base import Mechanism
-from bloomish.analysis.coordination.mechanisms.rewrite import Rewrite
+from bloomish.analysis.coordination.mechanisms.channel_rewrite import Rewrite
 from bloomish.analysis.coordination.plan import InsertionResult, Price
 from bloomish.analysis.coordination.program_editing import row_label, with_fifo
 from bloomish.analysis.report.plan_report import as_data, render

@@ -43,14 +43,14 @@ from bloomish import (
     use,
     variables,
 )
-from bloomish.analysis.analysis_graph import AnalysisGraph
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.log.sharding_analysis import key_columns
 from bloomish.analysis.coordination.log_placement import minimum_cut
 from bloomish.analysis.coordination.program_editing import role_of, unused_module_path
-from bloomish.analysis.mode_inference import infer_modes
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.analysis.monotonicity_inference import infer_modes
 from bloomish.analysis.report.plan_report import render as rendered
-from bloomish.analysis.report.text import render
+from bloomish.analysis.report.text_report import render
 from bloomish.cli.main import run
 from bloomish.cli.show import as_source_text
 from bloomish.ir.errors import BloomishError
@@ -59,12 +59,12 @@ from bloomish.programs.protocols.sharding import shard_of
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import group_by_decided_log, outcomes
+from bloomish.runtime.simulation.explore.final_states import group_by_decided_log, outcomes
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target, load_cluster
 from bloomish.runtime.simulation.world.workload import Insert
-from bloomish.targets.load import Target, load
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target, load
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.coordination.sample import as_copies, sampled, settling
 from tests.programs.micro import racing, shapes
 

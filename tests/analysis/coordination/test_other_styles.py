@@ -36,7 +36,7 @@ from bloomish import (
 )
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import (
+from bloomish.runtime.simulation.explore.final_states import (
     ExploredOutcome,
     group_by_decided_log,
     outcomes,
@@ -44,8 +44,8 @@ from bloomish.runtime.simulation.explore.outcomes import (
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.workload import Insert, end_of_input_inserts
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.coordination.sample import as_copies, settling
 
 account, at, card, deal, have, n, place, source, target, topic, who, x, y = variables(

@@ -6,16 +6,16 @@ import re
 import pytest
 
 from bloomish import coordinate
-from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.checking import as_deployment
+from bloomish.analysis.check_pipeline import as_deployment
+from bloomish.analysis.coordination.message_cost_estimates import count_rows_per_operation
 from bloomish.analysis.coordination.message_paths.path_tracing import MessagePaths
-from bloomish.analysis.coordination.row_counts import count_rows_per_operation
 from bloomish.analysis.coordination.rule_locations import RuleLocations
-from bloomish.analysis.load import CannotBeCoordinated, load_target
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.analysis.load_with_coordination import CannotBeCoordinated, load_target
 from bloomish.analysis.report.plan_report import as_data, render
 from bloomish.analysis.report.text_formatting import count_screen_lines
 from bloomish.cli.main import run
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.coordination.case_files import Case
 
 RULE_ID = re.compile(r"\b[a-z]\w*_\d+\b")

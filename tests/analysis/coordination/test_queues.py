@@ -7,18 +7,18 @@ from pathlib import Path
 import pytest
 
 from bloomish import coordinate
-from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.checking import as_deployment
+from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.coordination.message_paths.path_tracing import MessagePaths
-from bloomish.analysis.load import deployment_and_warnings
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.analysis.load_with_coordination import deployment_and_warnings
 from bloomish.analysis.proofs import log_steps
 from bloomish.analysis.proofs.prover import Prover
 from bloomish.analysis.report.plan_report import render
-from bloomish.analysis.verdicts.judge import QUEUED
+from bloomish.analysis.verdicts.verdict_assignment import QUEUED
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
 from bloomish.runtime.simulation.world.world import World
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.coordination.case_files import Case
 from tests.analysis.coordination.sample import simulated
 

@@ -24,11 +24,11 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.coordination.seal import seal_rewriting as seal_splice
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.cli.show import as_source_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import outcomes
+from bloomish.runtime.simulation.explore.final_states import outcomes
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.random.fault_rates import draw_faults
 from bloomish.runtime.simulation.random.seeded_run import FAULTY_TIME
@@ -36,7 +36,7 @@ from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.runtime.simulation.world.workload import Insert, end_of_input_inserts
 from bloomish.runtime.simulation.world.world import World
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.programs.campaigns import FAULTS
 
 ROOT = Path(__file__).parents[3]

@@ -21,8 +21,8 @@ from bloomish.analysis.coordinate import Coordinated
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.world import World
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.coordination.sample import settling
 from tests.programs.micro import racing
 

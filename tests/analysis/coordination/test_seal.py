@@ -34,12 +34,12 @@ from bloomish import (
 )
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.seal import seal_rewriting as seal_splice
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.cli.show import as_source_text
 from bloomish.ir.json import from_json, to_json
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import outcomes
+from bloomish.runtime.simulation.explore.final_states import outcomes
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits, StateSpace
 from bloomish.runtime.simulation.random.fault_rates import draw_faults
 from bloomish.runtime.simulation.random.seeded_run import FAULTY_TIME
@@ -51,8 +51,8 @@ from bloomish.runtime.simulation.world.simulated_cluster import (
 )
 from bloomish.runtime.simulation.world.workload import overlapping_inserts
 from bloomish.runtime.simulation.world.world import World
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.coordination.sample import sampled
 from tests.programs.campaigns import FAULTS
 from tests.programs.micro import asking

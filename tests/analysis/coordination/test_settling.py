@@ -33,13 +33,13 @@ from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.program_editing import role_of, with_role
 from bloomish.programs.log.contract import AgreedPeer
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import group_by_decided_log, outcomes
+from bloomish.runtime.simulation.explore.final_states import group_by_decided_log, outcomes
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.runtime.simulation.world.world import World
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.coordination.sample import as_copies
 
 at, k, n, other, s, to, x = variables("at k n other s to x")

@@ -31,11 +31,11 @@ from bloomish import (
     tick_number,
     variables,
 )
-from bloomish.analysis.checking import Checkable
+from bloomish.analysis.check_pipeline import Checkable
 from bloomish.analysis.report.plan_report import render as rendered
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import TextWriter
-from bloomish.runtime.node.step.tick_recovery import UnrecoverableTick
+from bloomish.runtime.node.step.failed_tick_recovery import UnrecoverableTick
 from tests.analysis.coordination.sample import sampled
 from tests.analysis.coordination.turns import (
     TOUCHED,

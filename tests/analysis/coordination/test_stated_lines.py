@@ -3,10 +3,10 @@
 import pytest
 
 from bloomish import coordinate, simulate
-from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.checking import as_deployment
+from bloomish.analysis.check_pipeline import as_deployment
 from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
 from bloomish.analysis.coordination.commit.transaction_detection import TransactionAnalysis
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from tests.analysis.coordination.case_files import Case
 
 FAULTS = "loss=0.1,duplicate=0.2,reorder=0.3"

@@ -26,11 +26,11 @@ from bloomish import (
 from bloomish.analysis.coordination.log.log_insertion import _LogInserter
 from bloomish.analysis.report.plan_report import render
 from bloomish.cli.show import as_source_text
-from bloomish.runtime.simulation.coordinated.checked_world import JudgedWorld
-from bloomish.runtime.simulation.coordinated.load import attach_original, verdicts_of
+from bloomish.runtime.simulation.coordinated.load_with_original import attach_original, verdicts_of
+from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
-from bloomish.targets.load import load
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import load
+from bloomish.targets.target_spec import TargetSpec
 from tests.runtime.simulation.coordinated import planted
 
 name, node, number = variables("name node number")

@@ -8,13 +8,17 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from bloomish import ir
-from bloomish.analysis.checking import Checkable
+from bloomish.analysis.check_pipeline import Checkable
 from bloomish.analysis.coordinate import as_deployment, coordinate
 from bloomish.analysis.coordination.program_editing import role_of, row_label
-from bloomish.ir.externals import Externals
+from bloomish.ir.python_references import Externals
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.evaluate.native_evaluator import NativeEvaluator
-from bloomish.runtime.node.step.tick_recovery import RejectedRows, recover_failed_tick, skip_inputs
+from bloomish.runtime.node.step.failed_tick_recovery import (
+    RejectedRows,
+    recover_failed_tick,
+    skip_inputs,
+)
 from tests.analysis.mutants import some_value
 
 NODE = "node-0"

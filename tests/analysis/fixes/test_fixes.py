@@ -21,20 +21,20 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.checking import load_for_analysis
+from bloomish.analysis.check_pipeline import load_for_analysis
+from bloomish.analysis.check_result import Fix
 from bloomish.analysis.fixes.assumption_fixes import ONLY_A_PROMISE
 from bloomish.analysis.fixes.edit_application import apply_edits
-from bloomish.analysis.result import Fix
-from bloomish.ir.externals import Externals
+from bloomish.ir.python_references import Externals
 from bloomish.notation.elaborate import Compiled
 from bloomish.programs import first_come_lock, promotion
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import outcomes
+from bloomish.runtime.simulation.explore.final_states import outcomes
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.runtime.simulation.world.workload import Insert, overlapping_inserts
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.fixes import fixable
 from tests.programs.micro import racing, unsettled
 from tests.programs.micro.expected import EXPECTED

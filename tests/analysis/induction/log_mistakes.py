@@ -13,11 +13,11 @@ from typing import NamedTuple
 from unittest.mock import patch
 
 from bloomish import ProgramError
-from bloomish.analysis.induction.lemmas import LemmaProver
+from bloomish.analysis.induction.lemma_proofs import LemmaProver
+from bloomish.analysis.induction.proof_result import InductionResult
 from bloomish.analysis.induction.report import report_text_lines
-from bloomish.analysis.induction.result import InductionResult
 from bloomish.runtime.simulation.claims.function_contracts import check_contracts
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.programs.planted import Bug, texts_with
 from tests.programs.planted.multipaxos import AMNESIA, BUGS, READING_BUGS
 

@@ -26,10 +26,10 @@ import networkx as nx
 
 from bloomish import ProgramError, ir
 from bloomish.analysis.induction.cluster_model import ClusterModel
-from bloomish.analysis.induction.lemmas import LEMMA_ATTEMPTS, lemma_premise_formulas
-from bloomish.analysis.induction.result import StepKind
+from bloomish.analysis.induction.lemma_proofs import LEMMA_ATTEMPTS, lemma_premise_formulas
+from bloomish.analysis.induction.proof_result import StepKind
 from bloomish.analysis.induction.sort_inference import Untranslatable
-from bloomish.analysis.induction.transitions import (
+from bloomish.analysis.induction.transition_relation import (
     InvariantGoal,
     Transition,
     infer_sorts,
@@ -37,14 +37,14 @@ from bloomish.analysis.induction.transitions import (
 )
 from bloomish.analysis.logic.induction_solver import check_satisfiability
 from bloomish.analysis.logic.smt_formulas import FALSE, Term
-from bloomish.checks.passes import check
+from bloomish.checks.check_passes import check
 from bloomish.checks.recoverable_tables import regained_tables
 from bloomish.ir.text import rule_text
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.elaborate import compiled
 from bloomish.programs.log.paxos import Reads
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.analysis.mutants import drop_literal, other_condition, other_variable
 from tests.programs.campaigns import world
 from tests.programs.test_multipaxos import WORLDS, campaign, moving, reading, replacing, upgrading

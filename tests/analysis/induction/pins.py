@@ -5,9 +5,9 @@ from __future__ import annotations
 from itertools import pairwise
 
 from bloomish.analysis.induction.quantifiers import universal_formula
-from bloomish.analysis.induction.value_terms import encode_constant, flatten_terms
+from bloomish.analysis.induction.value_translation import encode_constant, flatten_terms
 from bloomish.analysis.logic.smt_formulas import Term, all_equal, equal, numeral, or_
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 
 
 class Pins:

@@ -7,7 +7,7 @@ from itertools import count
 from pathlib import Path
 
 from bloomish.runtime.simulation.claims.prover_replay import claims_prover
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 
 PROGRAMS = Path(__file__).parents[3] / "programs"
 _numbers = count()

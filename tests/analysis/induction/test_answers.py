@@ -14,7 +14,7 @@ from bloomish import ProgramError
 from bloomish.analysis.logic import induction_solver
 from bloomish.cli.main import run
 from bloomish.runtime.simulation.claims.prover_replay import claims_prover
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.analysis.induction.subjects import PROGRAMS, changed, subject, words
 
 KEEPS = """

@@ -6,10 +6,10 @@ from typing import NamedTuple
 
 import pytest
 
-from bloomish.analysis.induction.lemmas import LemmaProver
-from bloomish.analysis.induction.result import CounterexampleCandidate, StepKind
+from bloomish.analysis.induction.lemma_proofs import LemmaProver
+from bloomish.analysis.induction.proof_result import CounterexampleCandidate, StepKind
 from bloomish.runtime.simulation.claims.prover_replay import replay_candidate
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.analysis.induction.subjects import subject
 from tests.analysis.induction.test_guidance import short_attempts as short_attempts
 

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from bloomish import ProgramError
-from bloomish.analysis.induction import lemmas as lemma_prover
+from bloomish.analysis.induction import lemma_proofs as lemma_prover
 from bloomish.analysis.induction.prover import ATTEMPTS, EffortStage, SolverAttempt
 from bloomish.cli.main import main
 from tests.analysis.induction.subjects import subject, words

@@ -25,7 +25,7 @@ from bloomish.programs.log.stalls import Stalls
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
 from bloomish.runtime.simulation.claims.function_contracts import check_contracts
 from bloomish.runtime.simulation.claims.prover_replay import claims_prover
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.analysis.induction.log_mistakes import HARMFUL, LEMMAS, ONLY_UNPROVED, SIMULATED
 from tests.analysis.induction.subjects import PROGRAMS
 

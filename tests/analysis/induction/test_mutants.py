@@ -8,13 +8,13 @@ from dataclasses import replace
 import pytest
 
 from bloomish import ProgramError, ir
-from bloomish.checks.passes import check
+from bloomish.checks.check_passes import check
 from bloomish.runtime.simulation.claims.prover_replay import claims_prover
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target, with_claims
 from bloomish.runtime.simulation.world.workload import overlapping_inserts
-from bloomish.targets.load import Target, load
+from bloomish.targets.program_loading import Target, load
 from tests.analysis.induction.subjects import PROGRAMS
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from bloomish.runtime.simulation.claims.prover_replay import claims_prover
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.analysis.induction.subjects import PROGRAMS, changed, words
 from tests.programs.planted import Bug, paxos, two_phase_commit
 

@@ -7,7 +7,7 @@ from unittest.mock import patch
 import pytest
 
 from bloomish import Cluster
-from bloomish.analysis.induction.lemmas import LemmaProver
+from bloomish.analysis.induction.lemma_proofs import LemmaProver
 from bloomish.programs.log import ordering
 from bloomish.programs.log.proof import sessions
 from tests.analysis.induction.subjects import PROGRAMS

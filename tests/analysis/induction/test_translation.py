@@ -10,21 +10,21 @@ import pytest
 
 from bloomish import ProgramError
 from bloomish.analysis.induction import (
-    expressions,
+    expression_translation,
     opaque_values,
     rule_translation,
     tick_translation,
 )
 from bloomish.analysis.induction.cluster_model import ClusterModel
 from bloomish.analysis.induction.counterexamples import CounterexampleSearch
-from bloomish.analysis.induction.expressions import ExpressionTranslator
+from bloomish.analysis.induction.expression_translation import ExpressionTranslator
 from bloomish.analysis.induction.opaque_values import OpaqueValues
+from bloomish.analysis.induction.proof_result import CounterexampleCandidate, StepKind
 from bloomish.analysis.induction.quantifiers import universal_formula
-from bloomish.analysis.induction.result import CounterexampleCandidate, StepKind
 from bloomish.analysis.induction.sort_inference import NODE
 from bloomish.analysis.induction.symbolic_relations import RelationFactory, SymbolicRows
-from bloomish.analysis.induction.transitions import Transition, infer_sorts
-from bloomish.analysis.induction.value_terms import ValueOperations
+from bloomish.analysis.induction.transition_relation import Transition, infer_sorts
+from bloomish.analysis.induction.value_translation import ValueOperations
 from bloomish.analysis.logic.induction_solver import check_satisfiability
 from bloomish.analysis.logic.smt_formulas import (
     FALSE,
@@ -38,9 +38,9 @@ from bloomish.analysis.logic.smt_formulas import (
     or_,
 )
 from bloomish.runtime.evaluate.evaluator import RowRefused
-from bloomish.runtime.simulation.claims.observing_evaluator import ObservingEvaluator
 from bloomish.runtime.simulation.claims.prover_replay import replay_candidate
-from bloomish.targets.load import load
+from bloomish.runtime.simulation.claims.recording_evaluator import ObservingEvaluator
+from bloomish.targets.program_loading import load
 from tests.analysis.induction import conditions, generated, wholes
 from tests.analysis.induction.generated import NODES
 from tests.analysis.induction.pins import Pins
@@ -163,7 +163,7 @@ MISTAKES = {
         lambda self, value: isinstance(value, Term) and "Any" in self._values.kind(value),
     ),
     "a sum never rounds": (ExpressionTranslator, "_may_round", lambda *_: False),
-    "a set tells 1 from 1.0": (expressions, "has_any", lambda _: False),
+    "a set tells 1 from 1.0": (expression_translation, "has_any", lambda _: False),
     "an equality binds before a row does": (
         rule_translation,
         "generated_variables",

@@ -37,7 +37,7 @@ from bloomish import (
     use,
     variables,
 )
-from bloomish.analysis.checking import analyse
+from bloomish.analysis.check_pipeline import analyse
 from bloomish.programs.protocols.sealing import Keeper
 from bloomish.readers.dedalus import read_dedalus_text
 from tests.analysis.inference_rules.test_contracts import Asking

@@ -30,7 +30,7 @@ from bloomish import (
     use,
     variables,
 )
-from bloomish.analysis.result import Report
+from bloomish.analysis.check_result import Report
 from bloomish.programs.protocols.sealing import Keeper, Receiver, Sender
 
 k, n, node, q, v, w, x = variables("k n node q v w x")

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.checking import analyse, load_for_analysis
+from bloomish.analysis.check_pipeline import analyse, load_for_analysis
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.inference_rules import REFINEMENTS, TRANSFER
-from bloomish.analysis.mode_inference import infer_modes
-from bloomish.analysis.modes import mode_label
+from bloomish.analysis.monotonicity_inference import infer_modes
+from bloomish.analysis.monotonicity_modes import mode_label
 from tests import inference_page
 from tests.inference_page import SHOP, InferenceRule, examples, label
 

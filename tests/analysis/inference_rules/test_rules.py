@@ -40,10 +40,10 @@ from bloomish import (
     tick_number,
     variables,
 )
-from bloomish.analysis.checking import analyse, load_for_analysis, make_judge
+from bloomish.analysis.check_pipeline import analyse, load_for_analysis, make_judge
+from bloomish.analysis.check_result import Report
 from bloomish.analysis.inference_rules import REFINEMENTS, TRANSFER
-from bloomish.analysis.order_findings import PointKind
-from bloomish.analysis.result import Report
+from bloomish.analysis.points_of_order import PointKind
 from bloomish.readers.dedalus import read_dedalus_text
 from tests.analysis.inferred import inferred
 from tests.analysis.judgements import is_worded

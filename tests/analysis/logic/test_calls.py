@@ -12,7 +12,7 @@ from dataclasses import replace
 
 import pytest
 
-from bloomish.analysis.logic import integer_encoding
+from bloomish.analysis.logic import service_rule_encoding
 from bloomish.analysis.logic.rule_encoding import RuleEncoder, plain_column_indices
 from bloomish.analysis.logic.smt_formulas import (
     FALSE,
@@ -32,11 +32,11 @@ from bloomish.analysis.logic.value_encoding import (
     has_order_preserving_encoding,
 )
 from bloomish.analysis.services import aggregate_axioms, call_encoding, state_encoding
-from bloomish.analysis.services.footprints import Footprints
+from bloomish.analysis.services.read_write_sets import Footprints
 from bloomish.checks.rule_types import RuleChecker
 from bloomish.checks.type_relations import BOOL, INT
 from bloomish.ir import Aggregate, Now, Plain
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.ir.walk import mentions
 from bloomish.lattices.values import ValueTypeError
 from bloomish.runtime.evaluate.evaluator import TickFailed
@@ -339,7 +339,7 @@ FEATURES = {
         "table(k=Key(int), v=int | None); v=int; left <= [(0, None), (1, 1)];"
         "f.answer(k) <= f(_, _) & left(k, n) & (n == None); f.answer(n) <= f(_, _) & rows(n, _) & "
         "left(_, n)",
-        (integer_encoding.OptionalValues, "_as_any", lambda self, value: self.none),
+        (service_rule_encoding.OptionalValues, "_as_any", lambda self, value: self.none),
     ),
     "merge": ("table(k=Key(int), v=Max(int)); v=int; left(0, v) <+ f(_, v)", None),
     "rank": (f"{KEYED}; v=int; f.answer(index(n)) <= f(_, _) & rows(_, n)", None),

@@ -10,16 +10,16 @@ from functools import cache
 
 import pytest
 
-from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.logic.expression_encoding import MatchScope
 from bloomish.analysis.logic.rule_encoding import RuleEncoder
 from bloomish.analysis.logic.smt_formulas import FALSE, and_, equal, forall
 from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.logic.value_encoding import UnsupportedRule, ValueEncoder
-from bloomish.analysis.proofs import row_origins, search_heuristics, tick_encoding
+from bloomish.analysis.proofs import proof_obligations, search_heuristics, tick_encoding
 from bloomish.analysis.proofs.normal_form import slice_of
 from bloomish.analysis.proofs.pattern_rewrites import RewrittenNormalForm
-from bloomish.analysis.proofs.row_origins import ObligationEncoder
+from bloomish.analysis.proofs.proof_obligations import ObligationEncoder
 from bloomish.analysis.proofs.tick_encoding import SymbolicNode, SymbolicTick
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from tests.analysis.nearmiss.shape import compiled
@@ -146,7 +146,7 @@ FEATURES = {
     ),
     "origin": (
         f"{CELLS.format('Max(int)')}; left(k, v) <= put(k, v)",
-        (row_origins.ObligationEncoder, "_origin", lambda *args, **named: FALSE),
+        (proof_obligations.ObligationEncoder, "_origin", lambda *args, **named: FALSE),
     ),
     "count": (f"{ROWS}; left(k, count(v)) <= puts(k, v)", None),
     "rank": (f"{ROWS}; left(index(v), v) <= puts(_, v)", None),

@@ -30,9 +30,9 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.logic import solver
-from bloomish.analysis.logic.integer_encoding import IntegerEncoder
 from bloomish.analysis.logic.rule_encoding import EvaluationContext, plain_column_indices
-from bloomish.analysis.logic.rule_failures import failure_formula
+from bloomish.analysis.logic.rule_error_conditions import failure_formula
+from bloomish.analysis.logic.service_rule_encoding import IntegerEncoder
 from bloomish.analysis.logic.smt_formulas import TRUE, Theory, and_, compare, equal, numeral
 from bloomish.analysis.logic.smt_formulas import not_ as no
 from bloomish.analysis.logic.solver import solve

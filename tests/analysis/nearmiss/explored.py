@@ -10,10 +10,10 @@ from enum import Enum
 import networkx as nx
 
 from bloomish import ir
-from bloomish.analysis.checking import analyse
+from bloomish.analysis.check_pipeline import analyse
+from bloomish.analysis.check_result import Report, Verdict
 from bloomish.analysis.properties.seal_contracts import is_in_module
-from bloomish.analysis.result import Report, Verdict
-from bloomish.checks.passes import check
+from bloomish.checks.check_passes import check
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.text import row_text
 from bloomish.notation.cluster import CompiledCluster
@@ -22,7 +22,7 @@ from bloomish.notation.printer import program_text
 from bloomish.runtime.simulation.explore.assumption_checks import is_covered_by_verdicts
 from bloomish.runtime.simulation.explore.counterexamples import schedule_of
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import (
+from bloomish.runtime.simulation.explore.final_states import (
     ExploredOutcome,
     group_by_decided_log,
     outcomes,
@@ -30,8 +30,8 @@ from bloomish.runtime.simulation.explore.outcomes import (
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits, StateSpace
 from bloomish.runtime.simulation.world.program_slicing import NodeCollection
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.mutants import mutated
 from tests.analysis.nearmiss.rows import inserts
 from tests.analysis.nearmiss.shape import Shape, compiled

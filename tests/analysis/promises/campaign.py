@@ -5,11 +5,11 @@ import warnings
 from typing import NamedTuple
 
 from bloomish.analysis import check
-from bloomish.analysis.compiled_services import target_for_cluster
+from bloomish.analysis.compile_target_services import target_for_cluster
 from bloomish.analysis.coordinate import as_deployment, coordinate
 from bloomish.ir.errors import ProgramError
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.promises.runs import ALIKE, contradiction
 
 

@@ -5,7 +5,7 @@ from decimal import Decimal
 
 from bloomish import ir
 from bloomish.checks.ephemeral_collections import ephemeral_collections
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.input.end_of_input import EndOfInput
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND

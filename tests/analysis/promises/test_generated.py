@@ -5,8 +5,8 @@ from itertools import islice
 import pytest
 
 from bloomish.analysis.proofs import (
-    command_sequences,
     key_conflict_steps,
+    log_determined_collections,
     log_steps,
     normal_form,
     replica_agreement_steps,
@@ -32,7 +32,7 @@ def always(*args, **named):
 
 
 FAULTS = {
-    "any two logs are shards": ("logs", [(command_sequences, "_are_shards", always)]),
+    "any two logs are shards": ("logs", [(log_determined_collections, "_are_shards", always)]),
     "no rule reads its address": (
         "logs",
         [(replica_agreement_steps, "_address_columns", lambda places: set())],

@@ -6,10 +6,10 @@ from dataclasses import replace
 import pytest
 
 from bloomish import check, compile, coordinate
-from bloomish.analysis.report import json as json_report
-from bloomish.analysis.report import plan_report, text
+from bloomish.analysis.report import json_report as json_report
+from bloomish.analysis.report import plan_report, text_report
 from bloomish.analysis.report.text_formatting import verdict_word_text
-from bloomish.analysis.services.plan import proved_plan
+from bloomish.analysis.services.operation_classes import proved_plan
 from bloomish.ir.json import from_json, serialize_program, to_json
 from bloomish.notation.printer import program_text
 from tests.analysis.promises.families import START
@@ -457,7 +457,7 @@ def test_explain_prints_each_step_after_its_premises():
     assert (steps[-1].fact, steps[-1].collections) == ("WORD", ("left",))
     assert all(one < number for number, step in enumerate(steps, 1) for one in step.premises)
     assert any(step.questions for step in steps)
-    assert "FUNCTION of left: by `calm`" in text.render(report)
-    assert "step `calm`: Conclude that" in text.render(report)
+    assert "FUNCTION of left: by `calm`" in text_report.render(report)
+    assert "step `calm`: Conclude that" in text_report.render(report)
     assert len(json.loads(json_report.render(report))["verdicts"][0]["steps"]) == len(steps)
     assert not check(built(ASSUMED), explore=False).verdict("left").steps

@@ -10,13 +10,13 @@ import sys
 from unittest.mock import patch
 
 from bloomish.analysis import check
-from bloomish.analysis.compiled_services import target_for_cluster
+from bloomish.analysis.compile_target_services import target_for_cluster
 from bloomish.analysis.coordinate import as_deployment
 from bloomish.ir import limits
 from bloomish.notation.elaborate import Compiled
-from bloomish.runtime.simulation.explore.verdict_testing import add_races
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.runtime.simulation.explore.check_with_counterexamples import add_races
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.proofs import generator, oracle
 from tests.analysis.proofs.oracle import World, contradiction
 

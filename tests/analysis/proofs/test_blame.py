@@ -2,14 +2,14 @@
 
 from bloomish import check as with_runs
 from bloomish.analysis import check
-from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.inference_rules.rule_context import ProvedProperties
-from bloomish.analysis.mode_inference import infer_modes
-from bloomish.analysis.modes import EVENT
-from bloomish.analysis.order_findings import PointKind
+from bloomish.analysis.monotonicity_inference import infer_modes
+from bloomish.analysis.monotonicity_modes import EVENT
+from bloomish.analysis.points_of_order import PointKind
 from bloomish.analysis.report import sarif
-from bloomish.analysis.report.text import render
-from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence
+from bloomish.analysis.report.text_report import render
+from bloomish.analysis.verdicts.verdict_selection import VerdictEvidence
 from tests.analysis.nearmiss.shape import compiled
 from tests.analysis.proofs.test_evidence import near
 

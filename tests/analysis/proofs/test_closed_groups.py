@@ -5,8 +5,8 @@ from random import Random
 import pytest
 
 from bloomish import coordinate
-from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.proofs import closed_groups
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.analysis.proofs import closed_group_steps
 from bloomish.analysis.proofs.kernel import Fact
 from bloomish.analysis.proofs.prover import Prover
 from bloomish.runtime.evaluate.evaluator import TickFailed
@@ -49,7 +49,9 @@ def is_proved(edit):
     assert old in RULES
     made = compiled(START + RULES.replace(old, new))
     prover = Prover(AnalysisGraph(made.program), {"Near": 1})
-    return made, concludes(prover, Fact.KEEPS(prover.place("Near", "sold")), closed_groups.closed)
+    return made, concludes(
+        prover, Fact.KEEPS(prover.place("Near", "sold")), closed_group_steps.closed
+    )
 
 
 @pytest.mark.parametrize(

@@ -7,10 +7,10 @@ import sys
 import pytest
 
 from bloomish import check, coordinate
-from bloomish.analysis.load import load_target, missing_coordination_warning
+from bloomish.analysis.load_with_coordination import load_target, missing_coordination_warning
 from bloomish.analysis.proofs import kernel
 from bloomish.cli.main import run
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 
 PROGRAM = """
 from bloomish import *

@@ -10,12 +10,12 @@ import pytest
 
 from bloomish import check, coordinate
 from bloomish.analysis import check as prove
-from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.logic import solver
 from bloomish.analysis.proofs.kernel import Fact
 from bloomish.analysis.proofs.prover import Prover
-from bloomish.analysis.report import json as json_report
-from bloomish.analysis.report.text import render
+from bloomish.analysis.report import json_report as json_report
+from bloomish.analysis.report.text_report import render
 from tests.analysis.nearmiss.shape import compiled
 from tests.analysis.proofs import safe
 from tests.analysis.proofs.oracle import World, contradiction

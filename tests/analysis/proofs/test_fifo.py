@@ -6,9 +6,9 @@ import pytest
 
 from bloomish import ProgramError, check
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import compare_endings, compare_replicas
+from bloomish.runtime.simulation.explore.final_states import compare_endings, compare_replicas
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
-from bloomish.runtime.simulation.world.convergence import ConvergedCollection
+from bloomish.runtime.simulation.world.convergence_check import ConvergedCollection
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
 from bloomish.runtime.simulation.world.workload import Insert
 

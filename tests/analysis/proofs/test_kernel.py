@@ -6,7 +6,7 @@ from threading import Event
 
 import pytest
 
-from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.logic import solver_watchdog
 from bloomish.analysis.logic.value_encoding import UnsupportedRule
 from bloomish.analysis.proofs import verdict_steps

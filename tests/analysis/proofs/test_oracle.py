@@ -11,8 +11,8 @@ from bloomish.analysis.logic.expression_encoding import MatchScope
 from bloomish.analysis.logic.rule_encoding import RuleEncoder
 from bloomish.analysis.logic.smt_formulas import FALSE, TRUE
 from bloomish.analysis.proofs import (
+    proof_obligations,
     quiescence_steps,
-    row_origins,
     single_node_steps,
     syntactic_monotonicity,
     tick_encoding,
@@ -108,7 +108,7 @@ FAULTS = {
         "left(0) <= total(n) & (n < 2)",
     ),
     "a row has no origin": (
-        (row_origins.ObligationEncoder, "_origin", lambda *args, **named: FALSE),
+        (proof_obligations.ObligationEncoder, "_origin", lambda *args, **named: FALSE),
         "left = table(k=Key(int), v=int); left(k, v) <+- put(k, v)",
     ),
     "no key has a conflict": (

@@ -15,11 +15,12 @@ TRUSTED = {ROOT / "analysis" / name for name in re.findall(r"`(\w+/\w+\.py)`", R
 
 def test_the_page_names_every_file_of_the_prover():
     files = {*ROOT.glob("analysis/proofs/*.py"), *ROOT.glob("analysis/logic/*.py")}
-    searching = "__init__ search_heuristics prover proof verdict_search refutations".split()
+    searching = "search_heuristics prover proof_result verdict_search counterexample_search".split()
     others = [
+        "__init__",
         *searching,
-        "rule_failures",
-        "integer_encoding",
+        "rule_error_conditions",
+        "service_rule_encoding",
         "solver_models",
         "induction_solver",
         "solver_watchdog",
@@ -30,8 +31,8 @@ def test_the_page_names_every_file_of_the_prover():
 def test_the_trusted_part_takes_only_limits_and_hints_from_the_search():
     text = "".join(file.read_text() for file in TRUSTED)
     assert not re.search(
-        r"import .*\b(prover|proof|verdict_search|refutations)\b"
-        r"|\.(prover|proof|verdict_search|refutations) import",
+        r"import .*\b(prover|proof_result|verdict_search|counterexample_search)\b"
+        r"|\.(prover|proof_result|verdict_search|counterexample_search) import",
         text,
     )
     assert {*re.findall(r"\bsearch_heuristics\.(\w+)", text)} == {

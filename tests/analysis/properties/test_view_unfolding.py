@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from bloomish import Key, Max, Program, _, ir, max_, notin, scratch, table, variables
-from bloomish.analysis.analysis_graph import AnalysisGraph
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
 from bloomish.analysis.properties.view_unfolding import ViewUnfolder
 from bloomish.notation.program import compile
 from bloomish.readers.dedalus import read_dedalus_text

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bloomish.analysis.checking import analyse
+from bloomish.analysis.check_pipeline import analyse
 from bloomish.analysis.questions.ask import ask, parse_question
 from bloomish.analysis.questions.catalog import RELATIONS, Catalog
 from bloomish.cli.main import run

@@ -12,7 +12,7 @@ import pytest
 
 from benchmarks.analysis import modules
 from bloomish import Program, _, coordinate, input, output, table, variables
-from bloomish.analysis.report import dot, html
+from bloomish.analysis.report import dot_diagram, html_diagram
 from bloomish.analysis.report.dataflow_diagram import READABLE, Picture, draw_target
 from bloomish.cli.main import run
 from tests.programs.micro import growing, racing, unsettled
@@ -45,14 +45,14 @@ def test_an_inserted_protocol_is_one_box() -> None:
     assert {line.source for line in picture.lines} >= {*protocols}
     verdicts = [verdict.collection for verdict in picture.report.verdicts]
     assert verdicts == ["registry.owners", "client.told", "client.owned"]
-    assert "inserted log" in html.render(picture) and "box3d" in dot.render(picture)
+    assert "inserted log" in html_diagram.render(picture) and "box3d" in dot_diagram.render(picture)
 
 
 def test_an_empty_program_has_an_empty_picture() -> None:
     class Nothing(Program):
         pass
 
-    page = html.render(draw_target(Nothing))
+    page = html_diagram.render(draw_target(Nothing))
     assert "<svg" in page
 
 
@@ -88,7 +88,7 @@ class Structure(HTMLParser):
 
 def test_the_page_needs_nothing_else() -> None:
     reader = Structure()
-    page = html.render(draw_target(KVS))
+    page = html_diagram.render(draw_target(KVS))
     reader.feed(page)
     assert not reader.stack
     assert not reader.sources
@@ -106,7 +106,7 @@ def test_program_text_cannot_leave_its_element() -> None:
         kept("</script><script>alert(1)</script>") <= given(_)
         shown(x) <= kept(x) & (x != "<!--")
 
-    page = html.render(draw_target(Tags))
+    page = html_diagram.render(draw_target(Tags))
     assert "<script>alert" not in page
     assert "<!--" not in page
     reader = Structure()
@@ -126,7 +126,7 @@ def test_show_prints_the_page(capsys: pytest.CaptureFixture[str]) -> None:
 
 def opened(browser: Any, picture: Picture, folder: Path) -> None:
     file = folder / "picture.html"
-    file.write_text(html.render(picture))
+    file.write_text(html_diagram.render(picture))
     browser.get(f"file://{file}")
     errors = [entry for entry in browser.get_log("browser") if entry["level"] == "SEVERE"]
     assert not errors

@@ -12,14 +12,14 @@ import pytest
 import sarif_om
 
 from bloomish import check
-from bloomish.analysis.report import dot, sarif, text
-from bloomish.analysis.report import json as json_report
+from bloomish.analysis.report import dot_diagram, sarif, text_report
+from bloomish.analysis.report import json_report as json_report
 from bloomish.analysis.report.dataflow_diagram import draw_target
 from bloomish.analysis.report.next_step_hints import CommandHints
 from bloomish.analysis.report.text_formatting import count_screen_lines
-from bloomish.cli import check_reports
+from bloomish.cli import check_output
 from bloomish.cli.main import run
-from bloomish.runtime.simulation.explore.verdict_testing import quick_check
+from bloomish.runtime.simulation.explore.check_with_counterexamples import quick_check
 from tests.programs.micro import growing, racing, unsettled
 
 KVS = "bloomish.programs.kvs"
@@ -44,7 +44,7 @@ def test_the_whole_text_says_verdict_point_path_and_fixes() -> None:
 
 
 def test_text_is_quiet_where_all_is_well() -> None:
-    said = text.render(check(growing.M1), CommandHints("m1.py"))
+    said = text_report.render(check(growing.M1), CommandHints("m1.py"))
     assert said.splitlines() == [
         "1 verdict, none needs coordination",
         "log  monotone            only grows, and ends the same in every order of arrival",
@@ -64,7 +64,7 @@ def test_points_with_the_same_fixes_tell_them_once() -> None:
 
 
 def test_a_guarded_protocol_is_one_line() -> None:
-    said = text.render(check("bloomish.programs.multipaxos"))
+    said = text_report.render(check("bloomish.programs.multipaxos"))
     summary, replica, client, _ = said.splitlines()
     assert replica.startswith(
         "replica  protocol            26 collections, guarded by the log, one snapshot at a time, "
@@ -91,7 +91,7 @@ def test_why_lists_the_names_if_it_gets_a_wrong_one(capsys: Any) -> None:
 
 
 def test_the_short_report_tries_no_fix(monkeypatch: pytest.MonkeyPatch, capsys: Any) -> None:
-    monkeypatch.setattr(check_reports, "with_verified_fixes", None)
+    monkeypatch.setattr(check_output, "with_verified_fixes", None)
     assert run(["check", KVS]) == 1
     said = capsys.readouterr().out
     assert said.count("\n    fix  ") == 1 and f"more: bloomish check {KVS} --why P1" in said
@@ -112,22 +112,22 @@ def test_a_large_program_has_a_short_report(tmp_path: Path) -> None:
     file = tmp_path / "large.py"
     file.write_text("\n".join(lines) + "\n")
     report = quick_check(str(file), 1, explain=True)[0]
-    said = text.render(replace(report, derivations=()))
+    said = text_report.render(replace(report, derivations=()))
     assert count_screen_lines(said.splitlines()) <= 40 and " more causes: see --why all" in said
     assert said.startswith("60 verdicts, 30 need coordination: ")
-    explained = text.render(report)
+    explained = text_report.render(report)
     assert all(f"\n{name} " in explained for name in names)
 
 
 def test_lines_are_not_longer_than_a_screen() -> None:
     for program in (unsettled.M26, racing.M30, racing.M22):
         own = {line for p in check(program).points for line in p.text.splitlines()}
-        for line in text.render(check(program)).splitlines():
+        for line in text_report.render(check(program)).splitlines():
             assert len(line) <= 110 or line.strip() in own
 
 
 def test_explain_shows_how_modes_were_found() -> None:
-    said = text.render(check(growing.M19, explain=True))
+    said = text_report.render(check(growing.M19, explain=True))
     assert "T15" in said
     assert "proved by" in said
 
@@ -286,7 +286,7 @@ def test_sarif_names_kind_gate_and_fixes() -> None:
 
 
 def test_dot_has_every_box_and_marks_the_points_of_order() -> None:
-    said = dot.render(draw_target(KVS))
+    said = dot_diagram.render(draw_target(KVS))
     assert said.startswith('digraph "cluster" {') and said.rstrip().endswith("}")
     assert '"rule server store_1" [label="store_1 <+-"' in said
     (line,) = [
@@ -298,4 +298,4 @@ def test_dot_has_every_box_and_marks_the_points_of_order() -> None:
 
 
 def test_dot_escapes_what_it_quotes() -> None:
-    assert dot.quote_string('a "b"\\\nc') == '"a \\"b\\"\\\\\\lc"'
+    assert dot_diagram.quote_string('a "b"\\\nc') == '"a \\"b\\"\\\\\\lc"'

@@ -7,10 +7,10 @@ import sys
 import pytest
 
 from bloomish import compile
-from bloomish.analysis.services import prover as proving
-from bloomish.analysis.services.plan import free_operations
-from bloomish.analysis.services.prover import PairQuestion, Prover
-from bloomish.ir.service import Written
+from bloomish.analysis.services import coordination_freedom_prover as proving
+from bloomish.analysis.services.coordination_freedom_prover import PairQuestion, Prover
+from bloomish.analysis.services.operation_classes import free_operations
+from bloomish.ir.service_structure import Written
 from tests.services.large import large
 from tests.services.programs import applications, classified, everyday
 
@@ -78,7 +78,7 @@ def test_growth_as_a_whole_frees_nothing_more(name, monkeypatch):
 QUESTIONS = """
 from bloomish.analysis.services import prover
 from bloomish.analysis.logic.solver import SolverAnswer
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from tests.services.programs import classified as c
 
 def solve(theory, goal, *limits):

@@ -11,11 +11,11 @@ import pytest
 
 from bloomish import compile, coordinate
 from bloomish.analysis.report.service_report import render_text
-from bloomish.analysis.services.plan import free_operations, lock_files_of_services
+from bloomish.analysis.services.operation_classes import free_operations, lock_files_of_services
 from bloomish.cli.main import run as main
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.explain.service_report import explain_service
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.services.programs import classified
 
 BANK = """\
@@ -86,7 +86,9 @@ def test_an_ordered_operation_has_a_replayed_counterexample(service, operation, 
 
 
 def test_a_counterexample_is_found_without_one_from_the_solver(monkeypatch):
-    monkeypatch.setattr("bloomish.analysis.services.prover.Prover.examples", lambda *args: ())
+    monkeypatch.setattr(
+        "bloomish.analysis.services.coordination_freedom_prover.Prover.examples", lambda *args: ()
+    )
     operations = explain_service(compile(classified.Courseware)).operations
     assert [bool(one.witness) for one in operations] == [False, True, True, True]
 

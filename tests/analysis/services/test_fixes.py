@@ -17,11 +17,11 @@ from bloomish import (
     timer,
     variables,
 )
-from bloomish.analysis.progress import reporting_progress_to
+from bloomish.analysis.check_progress import reporting_progress_to
+from bloomish.analysis.services.operation_classes import plan_service
 from bloomish.analysis.services.operation_fixes import OperationFixes
-from bloomish.analysis.services.plan import plan_service
 from bloomish.cli.check_options import CheckOptions
-from bloomish.cli.check_reports import render_check_report
+from bloomish.cli.check_output import render_check_report
 from bloomish.runtime.simulation.explain import service_report
 from tests.services.random_services import machine_of
 from tests.services.visits import notes_of

@@ -8,7 +8,7 @@ from typing import NamedTuple
 import pytest
 
 from bloomish import compile
-from bloomish.analysis.services.plan import free_operations
+from bloomish.analysis.services.operation_classes import free_operations
 from bloomish.runtime.simulation.services.call_permutations import generate_calls, try_every_order
 from tests.services.random_services import machine_of
 

@@ -14,14 +14,14 @@ from bloomish import (
     table,
     variables,
 )
+from bloomish.analysis.check_result import Report
 from bloomish.analysis.report.service_report import as_data, render_text, with_verdicts
-from bloomish.analysis.result import Report
-from bloomish.analysis.services.footprints import Footprints
+from bloomish.analysis.services.read_write_sets import Footprints
 from bloomish.analysis.services.stale_reads import revocation_warnings
-from bloomish.analysis.services.timestamp_columns import TimestampColumns
-from bloomish.ir.service import Written
+from bloomish.analysis.services.timestamp_independence import TimestampColumns
+from bloomish.ir.service_structure import Written
 from bloomish.runtime.simulation.explain.service_report import explain_service
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.services.composed_services import generated
 
 a, b, i, m, n, p, t = variables("a b i m n p t")

@@ -5,8 +5,8 @@ import runpy
 import pytest
 
 from bloomish import compile
-from bloomish.analysis.services.task_keys import unstable_key_warnings
-from bloomish.ir.service import Written
+from bloomish.analysis.services.task_key_warnings import unstable_key_warnings
+from bloomish.ir.service_structure import Written
 
 SOURCE = """
 from bloomish import *

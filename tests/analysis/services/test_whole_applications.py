@@ -7,7 +7,7 @@ import re
 import pytest
 
 from bloomish import compile
-from bloomish.analysis.services.plan import free_operations
+from bloomish.analysis.services.operation_classes import free_operations
 from bloomish.programs.services import hotel, tracker
 from tests.runtime.simulation.services.test_call_permutations import explored
 from tests.services.programs import businesses, organizations, ventures

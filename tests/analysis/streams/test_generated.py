@@ -9,14 +9,14 @@ import pytest
 from bloomish import coordinate, ir
 from bloomish.analysis.streams.batch_equivalent import without_waits
 from bloomish.analysis.streams.legacy_waits import LegacyWaitInserter
-from bloomish.analysis.streams.watermarks import with_watermarks
-from bloomish.runtime.node.step.suspended_views import SuspendedViews
-from bloomish.runtime.simulation.coordinated.checked_world import JudgedWorld
-from bloomish.runtime.simulation.coordinated.load import attach_original, verdicts_of
+from bloomish.analysis.streams.watermark_insertion import with_watermarks
+from bloomish.runtime.node.step.failed_view_suspension import SuspendedViews
+from bloomish.runtime.simulation.coordinated.load_with_original import attach_original, verdicts_of
+from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
 from bloomish.runtime.simulation.world.workload import random_inserts
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.streams.generator import generated
 from tests.analysis.streams.test_window_guards import RATE
 from tests.analysis.streams.test_windows import written

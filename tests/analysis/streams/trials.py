@@ -13,10 +13,10 @@ from collections import Counter
 from dataclasses import dataclass
 
 from bloomish.analysis.coordinate import coordinate
-from bloomish.runtime.simulation.coordinated.load import attach_original, verdicts_of
+from bloomish.runtime.simulation.coordinated.load_with_original import attach_original, verdicts_of
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, parse_rates
 from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, run_seed
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.streams.generator import generated
 from tests.runtime.simulation.coordinated.trials import cluster_in
 

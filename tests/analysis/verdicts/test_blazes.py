@@ -19,8 +19,8 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.verdicts import blazes
-from bloomish.analysis.verdicts.blazes import (
+from bloomish.analysis.verdicts import blazes_labels
+from bloomish.analysis.verdicts.blazes_labels import (
     ASYNC,
     Annotation,
     Component,
@@ -46,7 +46,7 @@ def order_write(*gate: str) -> Annotation:
 
 def word_count(tweets: StreamLabel) -> dict[str, StreamLabel]:
     """Return the word count: Splitter CR, Count OW(word, batch), Commit CW."""
-    return blazes.label_streams(
+    return blazes_labels.label_streams(
         Dataflow(
             (
                 Component("Splitter", (ComponentPath("tweets", "words", CR),)),
@@ -70,7 +70,7 @@ def test_word_count_sealed_by_batch_is_asynchronous_at_worst() -> None:
 
 def ad_report(query: Annotation, clicks: StreamLabel) -> dict[str, StreamLabel]:
     """Return a replicated report of clicks behind a replicated cache."""
-    return blazes.label_streams(
+    return blazes_labels.label_streams(
         Dataflow(
             (
                 Component(
@@ -131,7 +131,7 @@ def test_an_injective_function_carries_a_seal_to_the_gate() -> None:
         {"words": seal_label("batch")},
         frozenset({("batch", "day")}),
     )
-    assert str(blazes.label_streams(flow)["counts"]) == "Async"
+    assert str(blazes_labels.label_streams(flow)["counts"]) == "Async"
 
 
 def test_a_cycle_has_the_worst_label_in_it() -> None:
@@ -141,7 +141,7 @@ def test_a_cycle_has_the_worst_label_in_it() -> None:
             Component("B", (ComponentPath("x", "y", order_write("k")),), True),
         )
     )
-    labels = blazes.label_streams(flow)
+    labels = blazes_labels.label_streams(flow)
     assert str(labels["x"]) == str(labels["y"]) == "Diverge"
 
 

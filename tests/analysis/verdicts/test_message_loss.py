@@ -35,11 +35,11 @@ from bloomish.analysis.coordinate import as_deployment
 from bloomish.notation.program import compile as compile_program
 from bloomish.programs.log.ordering import Sequenced
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import outcomes
+from bloomish.runtime.simulation.explore.final_states import outcomes
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.workload import Insert
-from bloomish.targets.load import Target, TargetSpec
+from bloomish.targets.program_loading import Target, TargetSpec
 
 k, n, node, player, score, sender, t, who = variables("k n node player score sender t who")
 

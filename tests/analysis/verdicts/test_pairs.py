@@ -10,8 +10,8 @@ from string import Template
 
 import pytest
 
-from bloomish.analysis.checking import check
-from bloomish.analysis.result import Report
+from bloomish.analysis.check_pipeline import check
+from bloomish.analysis.check_result import Report
 from bloomish.notation.elaborate import Compiled
 from tests.analysis.nearmiss.shape import compiled
 

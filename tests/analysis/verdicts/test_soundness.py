@@ -16,10 +16,10 @@ from hypothesis import event, given, settings
 from hypothesis import strategies as st
 
 from bloomish import ir
-from bloomish.analysis.analysis_graph import AnalysisGraph
-from bloomish.analysis.mode_inference import Inference, infer_modes
-from bloomish.analysis.modes import NONDET, SEQ
-from bloomish.ir.externals import Externals
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.analysis.monotonicity_inference import Inference, infer_modes
+from bloomish.analysis.monotonicity_modes import NONDET, SEQ
+from bloomish.ir.python_references import Externals
 from bloomish.runtime.evaluate.evaluator import Row
 from tests.analysis.alarms import CEILING, ROSTERS, SAMPLE, false_alarms
 from tests.analysis.mutants import MORE_CHANGES, NODES, Change, arrivals, mutant

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.cli.book.systems import BookSystem, cluster_of, find_system, list_systems
+from bloomish.cli.book.system_discovery import BookSystem, cluster_of, find_system, list_systems
 from bloomish.cli.main import run
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.story.play import play

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from bloomish.cli.book.systems import find_system, list_systems
+from bloomish.cli.book.system_discovery import find_system, list_systems
 from bloomish.cli.main import run
 
 QUICK = {"commit_wait", "fencing", "pn_set", "paxos"}

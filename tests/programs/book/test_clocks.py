@@ -13,7 +13,7 @@ from itertools import combinations
 
 import pytest
 
-from bloomish.cli.book.systems import cluster_of, find_system
+from bloomish.cli.book.system_discovery import cluster_of, find_system
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.trace_recorder import TraceRecorder

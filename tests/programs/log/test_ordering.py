@@ -10,7 +10,7 @@ import pytest
 from bloomish import check
 from bloomish.programs.log.ordering import BLOCK, WINDOW
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import group_by_decided_log, outcomes
+from bloomish.runtime.simulation.explore.final_states import group_by_decided_log, outcomes
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule

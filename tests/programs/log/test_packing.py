@@ -6,8 +6,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from bloomish import Any, Program, _, each, input, output, scratch, variables
-from bloomish.ir.order import order_key
 from bloomish.ir.sets import set_of
+from bloomish.ir.value_order import order_key
 from bloomish.notation.program import compile
 from bloomish.programs.log.ordering import Replicated, ReplicatedPeer, Submitting
 from bloomish.programs.log.packing import (

@@ -14,7 +14,7 @@ from bloomish.notation.program import compile
 from bloomish.programs.log.ordering import WINDOW, Windowed
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
-from bloomish.runtime.node.clients.requests import ClientRequests
+from bloomish.runtime.node.clients.request_handlers import ClientRequests
 from bloomish.runtime.node.replica.log_state import LogStateReader
 
 pytestmark = pytest.mark.skipif(not is_engine_built(), reason="the engine was not built here")

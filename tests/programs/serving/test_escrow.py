@@ -23,12 +23,12 @@ from bloomish import (
 )
 from bloomish.analysis.report.service_report import render_text
 from bloomish.analysis.services.compiler.service_compiler import compile_service
-from bloomish.analysis.services.plan import plan_service
+from bloomish.analysis.services.operation_classes import plan_service
 from bloomish.cli.main import run as command
 from bloomish.cli.status import status
 from bloomish.runtime.simulation.explain.service_report import explain_service
-from bloomish.runtime.simulation.random.testing import SimulatedRun
-from bloomish.runtime.simulation.services.world import ServiceWorld
+from bloomish.runtime.simulation.random.simulate_decorator import SimulatedRun
+from bloomish.runtime.simulation.services.service_simulation import ServiceWorld
 from bloomish.runtime.simulation.world.fault_schedule import parse_schedule
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
 

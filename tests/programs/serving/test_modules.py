@@ -11,7 +11,7 @@ import pytest
 from bloomish import Program, compile, ir
 from bloomish.analysis.services.compiler.service_compiler import compile_service
 from bloomish.checks.recoverable_tables import regained_tables
-from bloomish.ir.service import FEATURE_TABLES, Written
+from bloomish.ir.service_structure import FEATURE_TABLES, Written
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.notation.collections import Collection
 from bloomish.notation.elaborate import class_scope

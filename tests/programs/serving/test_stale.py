@@ -3,9 +3,9 @@
 import pytest
 
 from bloomish import ProgramError, Refused, Service, compile, simulate, table
-from bloomish.analysis.services.plan import plan_service
+from bloomish.analysis.services.operation_classes import plan_service
 from bloomish.programs.services.tracker import Tracker
-from bloomish.runtime.node.status.clocks import ClockJumpDetector
+from bloomish.runtime.node.status.clock_status import ClockJumpDetector
 from bloomish.runtime.simulation.random.seeded_run import run_seed
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from tests.services.programs import club

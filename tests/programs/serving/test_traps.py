@@ -6,7 +6,7 @@ from functools import cache
 import pytest
 
 from bloomish import compile, ir
-from bloomish.analysis.services.plan import free_operations
+from bloomish.analysis.services.operation_classes import free_operations
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from tests.services.mistakes import (
     broken_promises,
@@ -212,7 +212,9 @@ TRAPS = {
 @pytest.mark.sample("a snapshot swallows a command", "a latest query asks nobody")
 @pytest.mark.parametrize("name", TRAPS)
 def test_a_trap_is_caught(name, monkeypatch):
-    monkeypatch.setattr("bloomish.runtime.simulation.services.world.RECOVERY", 6 * SECOND)
+    monkeypatch.setattr(
+        "bloomish.runtime.simulation.services.service_simulation.RECOVERY", 6 * SECOND
+    )
     trapped, faults, story, promise = TRAPS[name]
     assert broken_promises(sound(), faults, story) == set()
     assert promise in broken_promises(trapped(sound()), faults, story)

@@ -27,7 +27,7 @@ from bloomish import (
     variables,
 )
 from bloomish.cli import main
-from bloomish.runtime.node.status.clocks import (
+from bloomish.runtime.node.status.clock_status import (
     agreed_time_warnings,
     clock_skew_warnings,
     clock_status,
@@ -35,7 +35,7 @@ from bloomish.runtime.node.status.clocks import (
 from bloomish.runtime.operate.restored_state import restored_replica_tables
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, run_seed
-from bloomish.runtime.simulation.random.testing import cluster_for_test
+from bloomish.runtime.simulation.random.simulate_decorator import cluster_for_test
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
 from tests.runtime.client.service.test_calls import until
@@ -150,7 +150,7 @@ def test_status_reports_the_time_and_names_the_command_that_cures_it(tmp_path, m
     file, (port,), clock = tmp_path / "cluster.toml", free_ports(1), time.time
     file.write_text(f'program = "{__name__}"\n[nodes]\nholds-0 = "127.0.0.1:{port}"\n')
     monkeypatch.setattr("bloomish.runtime.operate.cluster.status_polling.STATUS_TIMEOUT", 60)
-    monkeypatch.setattr("bloomish.runtime.node.status.clocks.NOTICED", 600)
+    monkeypatch.setattr("bloomish.runtime.node.status.clock_status.NOTICED", 600)
     with ExitStack() as stack:
         with monkeypatch.context() as patch:
             patch.setattr(time, "time", lambda: clock() + HOURS)

@@ -13,7 +13,7 @@ from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
 
-from bloomish.analysis.load import load_coordinated
+from bloomish.analysis.load_with_coordination import load_coordinated
 from bloomish.programs import state
 from bloomish.programs.book.lib.changed import changed
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown
@@ -31,7 +31,7 @@ from bloomish.runtime.simulation.world.simulated_cluster import (
 )
 from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
 from bloomish.runtime.simulation.world.world import World
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.runtime.simulation.linearizability.histories import history_of
 
 STEP = 0.001

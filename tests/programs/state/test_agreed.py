@@ -16,7 +16,7 @@ from bloomish.runtime.client.state.map import Map
 from bloomish.runtime.client.state.queue import Queue
 from bloomish.runtime.simulation.linearizability.models import LOCK, REGISTER
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.programs.campaigns import FAULTS
 from tests.programs.state.service import Record, serve, with_bug
 

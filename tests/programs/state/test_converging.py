@@ -22,7 +22,7 @@ from bloomish.runtime.client.state.set import Set
 from bloomish.runtime.simulation.random.fault_rates import PRESETS
 from bloomish.runtime.simulation.random.final_properties import compare_replicas, run_until_quiet
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.programs.state.service import serve, with_bug
 
 FAULTS = replace(PRESETS["all"], restart=4, losedisk=2, pause=2, partition=2, loss=0.2)

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from bloomish.analysis.compiled_services import target_for_cluster
+from bloomish.analysis.compile_target_services import target_for_cluster
 from bloomish.analysis.coordinate import as_deployment
 from bloomish.programs import state
 from bloomish.programs.book.lib.changed import changed
@@ -20,7 +20,7 @@ from bloomish.runtime.client.state.last_write_wins import Latest
 from bloomish.runtime.client.state.set import Set
 from bloomish.runtime.simulation.random.final_properties import run_until_quiet
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.programs.state.service import serve
 from tests.programs.state.test_converging import FAULTS, TICKS
 

@@ -16,7 +16,7 @@ from bloomish.runtime.client import connection
 from bloomish.runtime.client.client import RemoteNode, RequestFailed
 from bloomish.runtime.client.local_connection import local_connection
 from bloomish.runtime.network.framing import MessageKind, hello_message, unpack_message
-from bloomish.runtime.network.inbound import InboundConnection
+from bloomish.runtime.network.inbound_connections import InboundConnection
 from bloomish.runtime.node.clients import pending_questions
 from tests.runtime.node.clients.test_requests import started
 from tests.runtime.node.support import async_test

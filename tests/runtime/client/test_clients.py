@@ -12,8 +12,8 @@ import pytest
 
 from bloomish import LeaseLost, RequestFailed, connect, join
 from bloomish.runtime.client import keepalive
+from bloomish.runtime.client.output_watch import Watch
 from bloomish.runtime.client.state.lease import hold_lease
-from bloomish.runtime.client.watch import Watch
 from bloomish.runtime.network import reachability
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node import listener

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from bloomish import Address, MapUnion, Max, Program, SetUnion, channel, output
 from bloomish import _ as any_
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from bloomish import ir
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator, Row, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from tests.runtime.evaluate.test_agreement import needs_engine

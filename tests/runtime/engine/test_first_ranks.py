@@ -6,7 +6,7 @@ import pytest
 
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.plan import plan_types, top_k
-from bloomish.runtime.evaluate.selection import Comparison, Selection
+from bloomish.runtime.evaluate.row_selection import Comparison, Selection
 from tests.runtime.engine.test_work import assert_flat, evaluator, work
 from tests.runtime.evaluate.test_agreement import needs_engine
 

@@ -22,7 +22,7 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.checks.lattice_elements import ElementGenerator
+from bloomish.checks.lattice_test_values import ElementGenerator
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator

@@ -24,7 +24,7 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.notation.elaborate import Compiled
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluator import RowRefused, TickFailed

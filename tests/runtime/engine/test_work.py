@@ -12,8 +12,8 @@ import pytest
 
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.evaluate.plan import joins, plan_types
-from bloomish.targets.load import load
+from bloomish.runtime.evaluate.plan import join_planning, plan_types
+from bloomish.targets.program_loading import load
 from tests.runtime.evaluate.randomprograms import Features, case
 from tests.runtime.evaluate.test_agreement import agree, needs_engine
 
@@ -567,7 +567,7 @@ def test_random_programs_agree_if_every_shortcut_is_taken(batch, monkeypatch):
 @pytest.mark.slow
 def test_random_programs_agree_if_no_shortcut_is_taken(monkeypatch):
     monkeypatch.setattr(plan_types, "FEW", 2**60)
-    monkeypatch.setattr(joins, "BRANCHES", ())
+    monkeypatch.setattr(join_planning, "BRANCHES", ())
     for seed in range(7000, 7020):
         agree(case(seed, Features(views=True)))
 

@@ -6,7 +6,7 @@ import random
 from dataclasses import dataclass, replace
 from typing import Any
 
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.evaluate.evaluator import Evaluator, Tick, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from tests.runtime.evaluate.randomprograms import NODE, Case, Step, has_random

@@ -16,10 +16,10 @@ from typing import Any, Protocol, TypeVar
 from hypothesis import strategies as st
 
 from bloomish import Bool, Lattice, ir, morphism
-from bloomish.checks.passes import check
+from bloomish.checks.check_passes import check
 from bloomish.checks.stratification import compute_strata, dependency_edges
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.externals import Externals
+from bloomish.ir.python_references import Externals
 from bloomish.runtime.evaluate.evaluator import Row
 
 T = TypeVar("T")

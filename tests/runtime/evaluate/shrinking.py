@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.checks.passes import check
+from bloomish.checks.check_passes import check
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.text import TextWriter, type_text
 from tests.runtime.evaluate.randomprograms import Case

@@ -12,12 +12,12 @@ from pathlib import Path
 import pytest
 
 from bloomish import Program, function, input, output, variables
-from bloomish.ir.externals import Externals
+from bloomish.ir.python_references import Externals
 from bloomish.programs.log.packing import with_set_marks
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.evaluate.plan.plan_printer import plans_text
-from bloomish.targets.load import load
-from bloomish.targets.roles import target_roles
+from bloomish.targets.program_loading import load
+from bloomish.targets.roles_and_nodes import target_roles
 from tests.runtime.evaluate.test_agreement import needs_engine
 
 GOLDEN = Path(__file__).parents[2] / "golden" / "plan"

@@ -23,7 +23,7 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.changes import Changes, join_changes, unpack_changes
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, Series, Tick, TickFailed

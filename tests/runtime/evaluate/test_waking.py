@@ -3,7 +3,7 @@
 import pytest
 
 from bloomish import Key, Max, Program, _, count, input, notin, scratch, table, variables
-from bloomish.checks.empty_ticks import rules_needing_empty_tick
+from bloomish.checks.empty_tick_detection import rules_needing_empty_tick
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 
 k, n = variables("k n")

@@ -8,9 +8,9 @@ from typing import NamedTuple
 import pytest
 
 from bloomish import Default, MapUnion, SetUnion
-from bloomish.notation.columns import parse_column
+from bloomish.notation.column_types import parse_column
 from bloomish.runtime.input.json_fields import find_field_defaults
-from bloomish.runtime.input.stream_records import RecordReader
+from bloomish.runtime.input.record_parsing import RecordReader
 from bloomish.runtime.input.time_parsing import TimeParser
 
 

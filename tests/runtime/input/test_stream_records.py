@@ -6,7 +6,7 @@ from decimal import Decimal
 import pytest
 
 from bloomish import BloomishError, ir
-from bloomish.runtime.input.stream_records import RecordReader, UnreadableRecord
+from bloomish.runtime.input.record_parsing import RecordReader, UnreadableRecord
 from bloomish.runtime.input.time_parsing import TimeParser
 
 TYPES = {"id": "int", "page": "str", "price": "Decimal", "time": "datetime"}

@@ -12,7 +12,7 @@ from bloomish import BloomishError, ir
 from bloomish.cli.main import run
 from bloomish.cli.restore import _parse_until
 from bloomish.lattices.values import Values
-from bloomish.notation.columns import column_type
+from bloomish.notation.column_types import column_type
 from bloomish.runtime.input.row_reader import RowReader
 from bloomish.runtime.input.time_parsing import TimeParser, parse_time_zone
 from tests.runtime.inspect.query.test_casts import SERVICE

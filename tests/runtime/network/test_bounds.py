@@ -16,10 +16,9 @@ import pytest
 from bloomish import connect
 from bloomish.runtime.client.client import NodeUnavailable
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM
-from bloomish.runtime.network import inbound
+from bloomish.runtime.network import inbound_connections
 from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.connection_context import ConnectionContext, ConnectionLimits
-from bloomish.runtime.network.counters import ThrottledLog
 from bloomish.runtime.network.framing import (
     BUFFER,
     LENGTH,
@@ -28,8 +27,9 @@ from bloomish.runtime.network.framing import (
     hello_message,
     pack,
 )
+from bloomish.runtime.network.network_counters import ThrottledLog
 from bloomish.runtime.network.node_directory import Directory, HostPort, host_port_text
-from bloomish.runtime.node.clients import requests as clients
+from bloomish.runtime.node.clients import request_handlers as clients
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.replica.peer_requests import why_unreachable
 from bloomish.runtime.operate.cluster import status_polling
@@ -100,7 +100,7 @@ async def test_a_node_without_file_descriptors_accepts_again_when_it_has_some(
 async def test_too_many_clients_are_refused_and_peers_are_not(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(inbound, "UNIDENTIFIED", 3)
+    monkeypatch.setattr(inbound_connections, "UNIDENTIFIED", 3)
     async with running(ConnectionLimits(clients=2)) as (receiver, place):
         address = host_port_text(place)
         async with connect(address) as first, connect(address):
@@ -143,7 +143,7 @@ async def test_a_connection_takes_memory_only_for_what_has_arrived() -> None:
 async def test_only_a_few_clients_send_long_messages_at_the_same_time(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(inbound, "LONG_FRAMES", 1)
+    monkeypatch.setattr(inbound_connections, "LONG_FRAMES", 1)
     async with running(ConnectionLimits(keepalive=0.04)) as (receiver, place):
         stuck = [await client_of(place) for _number in range(3)]
         for peer in stuck:
@@ -263,9 +263,12 @@ async def test_too_many_strangers_are_disconnected_even_if_they_take_their_time(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """With TLS, the other side can delay the end of a connection."""
-    monkeypatch.setattr(inbound, "UNIDENTIFIED", 3)
+    monkeypatch.setattr(inbound_connections, "UNIDENTIFIED", 3)
     async with running(ConnectionLimits()) as (receiver, _place):
-        strangers = [inbound.InboundConnection(receiver.transport.inbound) for _number in range(9)]
+        strangers = [
+            inbound_connections.InboundConnection(receiver.transport.inbound)
+            for _number in range(9)
+        ]
         for place, one in enumerate(strangers):
             one.connection_made(Wire())
             if place < 3:  # these leave by themselves

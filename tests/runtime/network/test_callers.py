@@ -13,7 +13,12 @@ from bloomish.runtime.network.framing import (
     hello_message,
     pack,
 )
-from bloomish.runtime.network.inbound import LONG, LONG_FRAMES, Inbound, InboundConnection
+from bloomish.runtime.network.inbound_connections import (
+    LONG,
+    LONG_FRAMES,
+    Inbound,
+    InboundConnection,
+)
 from tests.runtime.network.test_patience import Wire, caller, context, sleep_until
 from tests.runtime.node.support import in_virtual_time
 

@@ -9,7 +9,7 @@ import pytest
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import BadClusterFile, ClusterFile
 from bloomish.runtime.network.node_directory import UnknownNode, host_port_text
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 
 WHOLE = """
 name = "shop 🛒"

@@ -19,7 +19,7 @@ from bloomish.runtime.network.framing import (
     hello_message,
     pack,
 )
-from bloomish.runtime.network.inbound import ACK_BYTES, ACK_FRAMES
+from bloomish.runtime.network.inbound_connections import ACK_BYTES, ACK_FRAMES
 from bloomish.runtime.network.node_directory import Directory
 from tests.runtime.network.test_bounds import running
 from tests.runtime.network.test_links import listen, node, note, rows_of

@@ -22,9 +22,9 @@ from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.connection_context import ConnectionContext, ConnectionLimits
 from bloomish.runtime.network.framing import FramedConnection, MessageKind, pack
-from bloomish.runtime.network.inbound import InboundConnection
+from bloomish.runtime.network.inbound_connections import InboundConnection
 from bloomish.runtime.network.node_directory import Directory, HostPort, host_port_text
-from bloomish.runtime.network.outbound import OutboundConnection
+from bloomish.runtime.network.outbound_connection import OutboundConnection
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport, open_listener
 from bloomish.runtime.node.node import Node

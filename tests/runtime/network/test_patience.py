@@ -19,9 +19,14 @@ from bloomish.runtime.network.framing import (
     pack,
     unpack_message,
 )
-from bloomish.runtime.network.inbound import LONG, LONG_FRAMES, Inbound, InboundConnection
+from bloomish.runtime.network.inbound_connections import (
+    LONG,
+    LONG_FRAMES,
+    Inbound,
+    InboundConnection,
+)
 from bloomish.runtime.network.node_directory import Directory
-from bloomish.runtime.network.outbound import Outbound
+from bloomish.runtime.network.outbound_connection import Outbound
 from tests.runtime.node.support import in_virtual_time, now
 
 

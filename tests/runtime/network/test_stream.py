@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from bloomish.ir.externals import Externals
+from bloomish.ir.python_references import Externals
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM
@@ -28,7 +28,7 @@ from bloomish.runtime.network.framing import (
     pack,
     unpack_message,
 )
-from bloomish.runtime.network.inbound import InboundConnection
+from bloomish.runtime.network.inbound_connections import InboundConnection
 from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.node import Node

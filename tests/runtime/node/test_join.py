@@ -22,7 +22,7 @@ from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.reachability import accepts_connections
 from bloomish.runtime.network.transport import open_listener
-from bloomish.runtime.node.joined_node import JoinedNode
+from bloomish.runtime.node.embedded_node import JoinedNode
 from bloomish.runtime.node.startup import NodeOptions, serve_node
 from bloomish.runtime.trace.trace import EventRecord, read
 from tests.runtime.evaluate.test_agreement import needs_engine

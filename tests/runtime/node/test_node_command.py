@@ -102,7 +102,7 @@ def test_a_node_imports_nothing_that_it_does_not_need(tmp_path: Path) -> None:
     imported = {line.rpartition("|")[2].strip() for line in lines}
     assert "bloomish.runtime.node.node" in imported
     assert not imported & {
-        "bloomish.analysis.analysis_graph",
+        "bloomish.analysis.dependency_graph_queries",
         "bloomish.runtime.client.client",
         "bloomish.runtime.operate.cluster.cluster",
         "bloomish.runtime.evaluate.reference.evaluator",

@@ -36,7 +36,7 @@ from bloomish.runtime.node.replica.log_state import (
     why_not_ready,
 )
 from bloomish.runtime.node.step.durable_delivery import SENT, TABLES
-from bloomish.runtime.node.step.tick_recovery import (
+from bloomish.runtime.node.step.failed_tick_recovery import (
     END_RANK,
     MOST_KEPT_ROWS,
     MOST_SEARCHES,

@@ -3,9 +3,9 @@
 import pytest
 
 from bloomish import launch
-from bloomish.analysis.load import CannotBeCoordinated, load_target
+from bloomish.analysis.load_with_coordination import CannotBeCoordinated, load_target
 from bloomish.runtime.node.plan_validation import load_validated_target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.runtime.node.support import async_test
 
 TOTALS = """

@@ -20,7 +20,7 @@ from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 from bloomish.runtime.operate.cluster import cluster
-from bloomish.runtime.store import database
+from bloomish.runtime.store import sqlite_database
 from bloomish.runtime.store.sql_tables import DIGESTS, digest_in_python
 from bloomish.runtime.store.store import Store
 from tests.runtime.node.support import async_test
@@ -90,7 +90,7 @@ def test_a_node_says_how_far_it_is(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     filled(tmp_path)
-    monkeypatch.setattr(database, "NEWS_EVERY", 0.0)
+    monkeypatch.setattr(sqlite_database, "NEWS_EVERY", 0.0)
     with caplog.at_level(logging.WARNING):
         store = opened(tmp_path)
         assert caplog.messages[-1] == "checked 100,000 rows of stock"

@@ -15,7 +15,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.replica.program_versions import program_version
 from bloomish.runtime.node.startup import NodeOptions, make_node, run_until_stopped, start_node
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.runtime.node.replicas import free_port
 from tests.runtime.node.step.test_ticks import Echoed
 from tests.runtime.node.support import HERE, async_test, in_virtual_time

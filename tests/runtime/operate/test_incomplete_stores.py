@@ -10,8 +10,8 @@ import pytest
 
 from bloomish.cli.main import run
 from bloomish.runtime.inspect.query.stopped_store import read_store
-from bloomish.runtime.store.database import Database
 from bloomish.runtime.store.online_copy import CopyWriter
+from bloomish.runtime.store.sqlite_database import Database
 from tests.runtime.operate.edits.sites import site_of
 
 pytestmark = pytest.mark.slow

@@ -10,7 +10,7 @@ import pytest
 
 from bloomish import RequestFailed, connect
 from bloomish.runtime.client import store_download as fetching
-from bloomish.runtime.node.clients import store_copies as giving
+from bloomish.runtime.node.clients import store_copy_requests as giving
 from bloomish.runtime.store import online_copy, sql_tables
 from bloomish.runtime.store.upgrade import saved_note
 from tests.operations import largest_store
@@ -97,7 +97,7 @@ def test_the_one_file_of_earlier_releases_is_still_sent_and_taken(site, monkeypa
 
 def test_a_backup_names_the_release_of_its_replica(site, monkeypatch):
     """So that release can restore it, even if the command is newer."""
-    monkeypatch.setattr("bloomish.runtime.store.database.__version__", "99.0.0")
+    monkeypatch.setattr("bloomish.runtime.store.sqlite_database.__version__", "99.0.0")
     assert site.run("backup", site.folder / "backup")[0] == 0
     assert saved_note(site.folder / "backup", "release") not in ("", "99.0.0")
     with closing(sqlite3.connect(site.folder / "backup")) as db:

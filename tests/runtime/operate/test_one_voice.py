@@ -4,7 +4,7 @@ from contextlib import suppress
 
 import pytest
 
-from bloomish.analysis import load
+from bloomish.analysis import load_with_coordination
 from bloomish.ir.errors import BloomishError
 from tests.analysis.coordination.sample import with_limit
 from tests.operations.cashbook import until
@@ -109,13 +109,13 @@ def test_rows_under_way_count_once_after_a_restore_and_an_upgrade(tmp_path, send
 @pytest.fixture
 def limit_of_four(tmp_path, monkeypatch):
     """Let each broker keep four messages for a receiver.  Such a plan needs a cache of its own."""
-    real = load.deployment_and_warnings
+    real = load_with_coordination.deployment_and_warnings
 
     def planned(*given):
         deployed, warnings = real(*given)
         return with_limit(deployed, "broker", 4), warnings
 
-    monkeypatch.setattr(load, "deployment_and_warnings", planned)
+    monkeypatch.setattr(load_with_coordination, "deployment_and_warnings", planned)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
 
 

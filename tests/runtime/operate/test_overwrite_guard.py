@@ -10,7 +10,7 @@ import pytest
 
 from bloomish import launch
 from bloomish.cli.main import run
-from bloomish.files import WriteFailed, replace_file
+from bloomish.output_files import WriteFailed, replace_file
 
 PROGRAM = """
 from bloomish import *

@@ -8,12 +8,12 @@ from typing import Any
 from bloomish import Cluster, Program
 from bloomish.notation.elaborate import compiled
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import outcomes
+from bloomish.runtime.simulation.explore.final_states import outcomes
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits, StateSpace
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.runtime.simulation.world.workload import Insert
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 
 
 def nodes(program: type[Program], *names: str) -> SimulatedCluster:

@@ -15,7 +15,7 @@ from bloomish.notation.elaborate import Compiled, compiled
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.end_of_input import EndOfInput, end_inputs
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import outcomes
+from bloomish.runtime.simulation.explore.final_states import outcomes
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.runtime.simulation.world.workload import (
@@ -24,8 +24,8 @@ from bloomish.runtime.simulation.world.workload import (
     overlapping_inserts,
     random_inserts,
 )
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 
 ROOT = Path(__file__).parents[3]
 WORD_COUNT = str(ROOT / "programs" / "word_count.py")
@@ -129,7 +129,7 @@ def test_an_exploration_takes_the_end_last() -> None:
 def test_a_file_ends_what_it_feeds(tmp_path: Path) -> None:
     path = tmp_path / "lines.csv"
     path.write_text("job,number,text\na,1,x y\na,2,x\nb,1,z\n")
-    from bloomish.analysis.load import load_target
+    from bloomish.analysis.load_with_coordination import load_target
 
     sealed = cluster_of_target(
         load_target(TargetSpec(WORD_COUNT, coordinate=True, mechanism="seal"))

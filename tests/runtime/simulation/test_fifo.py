@@ -23,17 +23,17 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.runtime.simulation.explore.outcomes import outcomes
+from bloomish.runtime.simulation.explore.final_states import outcomes
+from bloomish.runtime.simulation.ldfi.cluster_to_dedalus import LineageUnsupported, global_program
+from bloomish.runtime.simulation.ldfi.fault_model import Crash, FaultBounds, Omission
 from bloomish.runtime.simulation.ldfi.fault_sweep import sweep_faults
-from bloomish.runtime.simulation.ldfi.faults import Crash, FaultBounds, Omission
-from bloomish.runtime.simulation.ldfi.global_program import LineageUnsupported, global_program
 from bloomish.runtime.simulation.random.fault_rates import NETWORK, draw_faults
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.runtime.simulation.world.world import World
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 from tests.runtime.simulation import chained
 from tests.runtime.simulation.small import ends_of, explored, roles
 

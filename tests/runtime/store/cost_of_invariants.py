@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 
 from bloomish.ir.migrations import PAST, service_rules_digest
 from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES
-from bloomish.runtime.store import lazy_rows, rollback_hiding
+from bloomish.runtime.store import lazy_table_loading, rollback_hiding
 from bloomish.runtime.store.schema_compatibility import durable_tables
 from bloomish.runtime.store.schema_rewrite import RewritableDatabase
 from bloomish.runtime.store.store import Store
@@ -25,7 +25,7 @@ from tests.services.test_upgraded_calls import as_stored
 ROWS = 100_000
 CHECKS = (
     (rollback_hiding, "_check_moves"),
-    (lazy_rows, "_check_hand_over"),
+    (lazy_table_loading, "_check_hand_over"),
     (RewritableDatabase, "check_rows"),
 )
 
@@ -58,7 +58,7 @@ def main(folder):
     for owner, name in CHECKS:
         setattr(owner, name, timed(getattr(owner, name), checking))
     convert = partial(upgrade_tables, old, new, values=VALUES, path=path)
-    held = partial(lazy_rows.convert_from_memory, evaluator, durable_tables(old), convert)
+    held = partial(lazy_table_loading.convert_from_memory, evaluator, durable_tables(old), convert)
     with closing(Store(path, "shop-0", old, VALUES)) as store:
         began = time.process_time()
         store.rewrite_for_program(new, VALUES, (), held, {}, later=True)

@@ -19,7 +19,7 @@ from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.changes import join_changes, pack_changes, referring
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.node.replica.table_digests import TableDigests
-from bloomish.runtime.store.change_translation import ChangeTranslator
+from bloomish.runtime.store.changes_to_sql import ChangeTranslator
 from bloomish.runtime.store.sql_tables import DIGESTS, StoredTable, stored_table
 from bloomish.runtime.store.store import Store
 

@@ -26,7 +26,7 @@ from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.store import disk_files
+from bloomish.runtime.store import private_files
 from bloomish.runtime.store.errors import StoreError, store_error
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import replace_store
@@ -170,8 +170,8 @@ def test_what_the_system_says_about_a_disk_is_passed_on(
     def refuse(*args: object, **options: object) -> None:
         raise OSError(number, os.strerror(number))
 
-    monkeypatch.setattr(disk_files.tempfile, "TemporaryFile", refuse)
-    text = disk_files.disk_problem(cannot_open(), tmp_path / "x.sqlite")
+    monkeypatch.setattr(private_files.tempfile, "TemporaryFile", refuse)
+    text = private_files.disk_problem(cannot_open(), tmp_path / "x.sqlite")
     assert wanted in text and "help: " in text and "damaged" not in text
 
 
@@ -206,7 +206,7 @@ def test_inodes_are_blamed_only_if_they_are_used_up_and_space_is_missing(
     number: int, inodes: int, wanted: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(os, "statvfs", lambda _: SimpleNamespace(f_files=inodes, f_favail=0))
-    assert disk_files.disk_problem(OSError(number, ""), Path("data/x.sqlite")).startswith(wanted)
+    assert private_files.disk_problem(OSError(number, ""), Path("data/x.sqlite")).startswith(wanted)
 
 
 def test_a_disk_that_is_full_only_at_a_sync_is_called_full(
@@ -218,7 +218,7 @@ def test_a_disk_that_is_full_only_at_a_sync_is_called_full(
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     monkeypatch.setattr(os, "fsync", refuse)
-    assert disk_files.disk_problem(cannot_open(), tmp_path / "x.sqlite").startswith(
+    assert private_files.disk_problem(cannot_open(), tmp_path / "x.sqlite").startswith(
         "the disk is full"
     )
 
@@ -226,8 +226,8 @@ def test_a_disk_that_is_full_only_at_a_sync_is_called_full(
 def test_a_file_of_another_user_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("x.sqlite", "x.sqlite-wal"):
         (tmp_path / name).touch()
-    monkeypatch.setattr(disk_files.os, "access", lambda path, mode: path.suffix == ".sqlite")
-    text = disk_files.disk_problem(cannot_open(), tmp_path / "x.sqlite")
+    monkeypatch.setattr(private_files.os, "access", lambda path, mode: path.suffix == ".sqlite")
+    text = private_files.disk_problem(cannot_open(), tmp_path / "x.sqlite")
     assert text.startswith(f"no permission to read and write {tmp_path}/x.sqlite-wal\n  help: ")
 
 

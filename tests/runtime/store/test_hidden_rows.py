@@ -16,13 +16,13 @@ import pytest
 
 from bloomish import ir
 from bloomish.ir.migrations import PAST, service_rules_digest
-from bloomish.ir.order import order_key
 from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES
+from bloomish.ir.value_order import order_key
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import split_table_rows
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.store import rollback_hiding
-from bloomish.runtime.store.lazy_rows import convert_from_memory
+from bloomish.runtime.store.lazy_table_loading import convert_from_memory
 from bloomish.runtime.store.schema_compatibility import durable_tables
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import replace_store, upgrade_tables

@@ -15,9 +15,13 @@ from bloomish.ir.rollback_hidden_data import HIDDEN_ROWS, HIDDEN_SHAPES
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.store import rollback_hiding, upgrade
-from bloomish.runtime.store.invariants import BrokenInvariant
+from bloomish.runtime.store.invariant_assertions import BrokenInvariant
 from bloomish.runtime.store.journal_checkpoint import JournalCheckpoint
-from bloomish.runtime.store.lazy_rows import LazyRows, convert_from_memory, rearrange_columns
+from bloomish.runtime.store.lazy_table_loading import (
+    LazyRows,
+    convert_from_memory,
+    rearrange_columns,
+)
 from bloomish.runtime.store.rollback_plan import HideTable
 from bloomish.runtime.store.schema_compatibility import UpgradeRefused, durable_tables
 from bloomish.runtime.store.store import Store

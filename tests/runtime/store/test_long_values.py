@@ -19,7 +19,13 @@ from bloomish import Key, Program, _, compile, input, table, variables
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
-from bloomish.runtime.store import database, journal, journal_checkpoint, net_changes, sql_tables
+from bloomish.runtime.store import (
+    journal,
+    journal_checkpoint,
+    net_changes,
+    sql_tables,
+    sqlite_database,
+)
 from bloomish.runtime.store.export_import import export_rows
 from bloomish.runtime.store.missing_commits import (
     accept_missing_commits,
@@ -72,7 +78,7 @@ def test_a_node_that_is_killed_at_any_commit_has_its_long_values(
 ) -> None:
     """Values come back after the engine has freed them, and after their journal was emptied."""
     monkeypatch.setattr(journal, "ROOM", 300_000)
-    monkeypatch.setattr(database, "HEAVY", 500_000)
+    monkeypatch.setattr(sqlite_database, "HEAVY", 500_000)
     draw, live, now = random.Random(3), tmp_path / "live", dict[int, Any]()
     live.mkdir()
     writer = Writer(live, Keyed, which)
@@ -99,7 +105,9 @@ def test_a_node_that_is_killed_at_any_commit_has_its_long_values(
             for _work in ("a share", "its commit"):  # a kill stops the thread, too
                 writer.store._database.run_in_thread(int).result()
             with monkeypatch.context() as patch:
-                for module in (database, journal, net_changes, sql_tables) if step % 20 else ():
+                for module in (
+                    (sqlite_database, journal, net_changes, sql_tables) if step % 20 else ()
+                ):
                     patch.setattr(module, "ENGINE", False)
                 check(shutil.copytree(live, tmp_path / str(step)))
     writer.store.commit()
@@ -154,14 +162,16 @@ def test_sqlite_omits_long_values_that_the_next_journal_removes(
     writer.store.close()
     with closing(sqlite3.connect(seen / "x-0.sqlite")) as db:
         assert db.execute("SELECT key FROM plain").fetchall() == [(3,)]
-    for module in (database, journal, net_changes, sql_tables):
+    for module in (sqlite_database, journal, net_changes, sql_tables):
         monkeypatch.setattr(module, "ENGINE", reader_has_engine)
     for folder in (killed, live):
         with closing(Writer(folder, Copies).store) as store:
             assert dict((store.tables() or {})["plain"]) == long | {1: "one"}  # type: ignore[arg-type]
     for name in ("x-0.2.journal", "x-0.mark"):
         (alone / name).unlink()
-    with pytest.raises(database.StoreError, match="complete only with commit 2, but its journals"):
+    with pytest.raises(
+        sqlite_database.StoreError, match="complete only with commit 2, but its journals"
+    ):
         Writer(alone, Copies)
 
 
@@ -200,10 +210,10 @@ def test_a_long_value_that_the_journal_has_lost_does_not_reach_sqlite(tmp_path: 
     writer.store.commit()
     with (tmp_path / "x-0.1.journal").open("r+b") as file:
         os.pwrite(file.fileno(), b"y", 50_000)
-    with pytest.raises(database.StoreError, match="has lost a value"):
+    with pytest.raises(sqlite_database.StoreError, match="has lost a value"):
         writer.store.empty_journals()
     writer.store.close()
-    with pytest.raises(database.StoreError, match="commit 1 was acknowledged"):
+    with pytest.raises(sqlite_database.StoreError, match="commit 1 was acknowledged"):
         Writer(tmp_path, Copies)
 
 
@@ -214,7 +224,7 @@ def test_a_move_with_long_values_ends_before_the_next_journal_is_full(
     """Otherwise the commit that fills it waits for the rest."""
     monkeypatch.setattr(journal, "ROOM", 200_000)
     monkeypatch.setattr(journal_checkpoint, "PATIENCE", 0.0)
-    monkeypatch.setattr(database, "HEAVY", 1 << 40)  # or the speed of the disk decides
+    monkeypatch.setattr(sqlite_database, "HEAVY", 1 << 40)  # or the speed of the disk decides
     writer, keys = Writer(tmp_path, Copies), count()
     store, rooms = writer.store, []
     while len(rooms) < 3:

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from bloomish.runtime.evaluate.evaluator import Row, Tick
-from bloomish.runtime.store import database, journal
-from bloomish.runtime.store.database import Database
+from bloomish.runtime.store import journal, sqlite_database
 from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.sqlite_database import Database
 from tests.runtime.node.support import commit
 from tests.runtime.store.test_torn_store import FILES, NAME, opened
 
@@ -134,7 +134,7 @@ def test_a_store_needs_no_thread(tmp_path, monkeypatch) -> None:
         raise RuntimeError("can't start new thread")
 
     monkeypatch.setattr(journal, "ROOM", 20_000)
-    monkeypatch.setattr(database, "HEAVY", 0)
+    monkeypatch.setattr(sqlite_database, "HEAVY", 0)
     store = opened(tmp_path)
     with monkeypatch.context() as patch:
         patch.setattr(threading.Thread, "start", refuse)

@@ -17,10 +17,10 @@ from bloomish import ir
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.changes import pack_changes, unpack_changes
 from bloomish.runtime.evaluate.evaluator import Tick
-from bloomish.runtime.node.replica.stored_code import store_code
+from bloomish.runtime.node.replica.stored_function_source import store_code
 from bloomish.runtime.store import vacuum
-from bloomish.runtime.store.disk_files import create_private_file
 from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.private_files import create_private_file
 from bloomish.runtime.store.sqlite_pages import pragma_number
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import replace_store

@@ -9,8 +9,8 @@ import pytest
 
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluators import is_engine_built
-from bloomish.runtime.store.database import Database
 from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.sqlite_database import Database
 from tests.runtime.node.test_slow_starts import ROWS, opened
 
 pytestmark = pytest.mark.skipif(not is_engine_built(), reason="the engine was not built here")

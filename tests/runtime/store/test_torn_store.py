@@ -24,15 +24,15 @@ import pytest
 
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Row, Tick
-from bloomish.runtime.store import commit_marker, journal
-from bloomish.runtime.store.commit_marker import (
+from bloomish.runtime.store import journal, last_commit_file
+from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.last_commit_file import (
     CHECKSUM_BYTES,
     CommitId,
     CommitMarker,
     read_marker,
 )
-from bloomish.runtime.store.database import Database
-from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.sqlite_database import Database
 from bloomish.runtime.store.store import Store
 from tests.runtime.node.support import commit, spelt
 from tests.runtime.node.test_parts import CONTENT, STORED
@@ -344,7 +344,7 @@ def test_the_marker_is_synced_once_a_second_and_at_the_end(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     time, synced = 5.0, list[float]()
-    monkeypatch.setattr(commit_marker, "time", SimpleNamespace(monotonic=lambda: time))
+    monkeypatch.setattr(last_commit_file, "time", SimpleNamespace(monotonic=lambda: time))
     monkeypatch.setattr(os, "fdatasync", lambda _file: synced.append(time))
     marker = CommitMarker(tmp_path / "x.mark", CommitId(1, bytes(CHECKSUM_BYTES)))
     for number in range(2, 7):

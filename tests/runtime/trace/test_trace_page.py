@@ -12,7 +12,7 @@ import pytest
 from selenium.webdriver import ActionChains, Keys
 
 from bloomish import ir
-from bloomish.cli.book.systems import cluster_of, find_system
+from bloomish.cli.book.system_discovery import cluster_of, find_system
 from bloomish.cli.main import run
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.simulation.story.play import play
@@ -34,7 +34,7 @@ from bloomish.runtime.trace.trace import (
     read,
     to_line,
 )
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 
 PROGRAMS = Path(__file__).parents[3] / "programs"
 

@@ -9,11 +9,6 @@ from pathlib import Path, PurePath
 from typing import Any
 
 from bloomish.ir.errors import BloomishError
-from bloomish.readers.sql.code_scanning import (
-    non_code_pattern,
-    replace_with_blanks,
-    transform_code_parts,
-)
 from bloomish.readers.sql.dbt.project import DbtProject, merge_settings
 from bloomish.readers.sql.dbt.project_layout import (
     ProjectLayoutCache,
@@ -24,7 +19,12 @@ from bloomish.readers.sql.dbt.project_layout import (
 from bloomish.readers.sql.dbt.rendered_model import DbtModel, Materialization, UnreadableTemplate
 from bloomish.readers.sql.dbt.sandbox import MARK, MacroReturn, UnknownKind
 from bloomish.readers.sql.dbt.template_context import TemplateContext
-from bloomish.readers.sql.limits import TEMPLATE_MEMORY, TEMPLATE_SIZE
+from bloomish.readers.sql.literal_and_comment_scanning import (
+    non_code_pattern,
+    replace_with_blanks,
+    transform_code_parts,
+)
+from bloomish.readers.sql.size_limits import TEMPLATE_MEMORY, TEMPLATE_SIZE
 from bloomish.readers.text_decoding import lowercase_suffix, read_text
 
 MOMENT = "${run_started_at}"

@@ -16,10 +16,10 @@ from dataclasses import asdict
 from pathlib import PurePath
 
 from bloomish.ir.errors import BloomishError
-from bloomish.readers.sql.code_scanning import has_jinja_tag
 from bloomish.readers.sql.dbt.project_layout import ProjectLayoutCache, absolute_path
 from bloomish.readers.sql.dbt.rendered_model import DbtModel, Materialization
-from bloomish.readers.sql.limits import TEMPLATE_MEMORY, TEMPLATE_SECONDS
+from bloomish.readers.sql.literal_and_comment_scanning import has_jinja_tag
+from bloomish.readers.sql.size_limits import TEMPLATE_MEMORY, TEMPLATE_SECONDS
 
 Texts = dict[str, str | None]
 """Texts by the names of their files. None stands for a file that is not read yet."""

@@ -10,12 +10,12 @@ from tempfile import TemporaryDirectory
 
 import networkx as nx
 
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.runtime.simulation.story.measured import Measured
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.world import World
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 
 TRACKS = (("a", "b"), ("b", "c"), ("b", "d"))
 """Each station builds one of these tracks.  `routes.ded` lists the same tracks as facts."""

@@ -6,7 +6,7 @@ from bloomish.runtime.simulation.story.measured import Measured
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
 from bloomish.runtime.simulation.world.world import World
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 
 FOLDER = "bloomish.programs.book.chapter5.coordinate_last"
 WAYS = {"only alarms": "pipeline", "every reading": "everything"}

@@ -158,7 +158,7 @@ pub fn unbuilt_indexes(plan: &Plan, relations: &[Relation]) -> usize {
 /// The memory that the ordered calls of a tick need, up to the commit of their writes.
 ///
 /// A call fails if it would make its replica run out of memory: see
-/// `runtime/evaluate/machine_faults.py`.
+/// `runtime/evaluate/local_fault_classification.py`.
 #[derive(Default)]
 pub struct CallMemory {
     /// The role of the rule that runs.

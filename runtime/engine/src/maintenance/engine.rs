@@ -84,7 +84,7 @@ pub struct Engine {
     mixing: Vec<bool>,
     /// For each output plan: whether the result of a tick omits the output's rows.
     pub hidden: Vec<bool>,
-    /// The relations whose rows make a tick ask for another one: see `bloomish.checks.empty_ticks`.
+    /// The relations whose rows make a tick ask for another one: see `bloomish.checks.empty_tick_detection`.
     pub waking: Vec<usize>,
     /// For each relation: its last copy for a snapshot.
     pub frozen: Vec<Option<Arc<Relation>>>,

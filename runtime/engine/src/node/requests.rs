@@ -1,6 +1,6 @@
 //! Reads the questions, the inserts and the confirmations of clients.
 //!
-//! `requests.py` and `pending_questions.py` in `runtime/node/clients` handle any request that is not
+//! `request_handlers.py` and `pending_questions.py` in `runtime/node/clients` handle any request that is not
 //! regular.
 
 use crate::maintenance::engine::Engine;

@@ -1,4 +1,4 @@
-//! Sends the rows of outputs to the clients that watch them: see `runtime/node/clients/requests.py`.
+//! Sends the rows of outputs to the clients that watch them: see `runtime/node/clients/request_handlers.py`.
 
 use crate::maintenance::engine::{Engine, TickSeries};
 use crate::maintenance::state::{Outcome, OutputRows};

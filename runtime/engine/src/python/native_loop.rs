@@ -26,7 +26,7 @@ use std::sync::Arc;
 #[derive(FromPyObject)]
 struct Unsaved<'py>(bool, bool, bool, Vec<Bound<'py, PyDict>>);
 
-/// `ClientExpectations` of `runtime/node/clients/requests.py`.
+/// `ClientExpectations` of `runtime/node/clients/request_handlers.py`.
 #[derive(FromPyObject)]
 struct Awaited(usize, Vec<String>, bool, bool, (bool, bool));
 

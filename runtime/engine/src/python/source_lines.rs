@@ -1,6 +1,6 @@
 //! Reads the lines of a source, and packs their rows for a node, without a Python object per value.
 //!
-//! `runtime/input/stream_records.py` defines what a line means. This reader takes only *plain*
+//! `runtime/input/record_parsing.py` defines what a line means. This reader takes only *plain*
 //! lines, which leave no room for doubt. If any line is not plain, it takes none.
 
 use crate::values::wire::{put_array, put_int, put_str};

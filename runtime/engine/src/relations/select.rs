@@ -1,4 +1,4 @@
-//! The rows of a relation that pass some tests, for a client. `runtime/evaluate/selection.py`
+//! The rows of a relation that pass some tests, for a client. `runtime/evaluate/row_selection.py`
 //! defines them.
 //!
 //! A selection first copies the words of all rows that may pass. That is quick, and later ticks do

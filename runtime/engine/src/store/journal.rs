@@ -1,6 +1,6 @@
 //! Packs the changes of durable tables, and commits them to a journal.
 //!
-//! `runtime/evaluate/changes.py`, `runtime/store/journal.py` and `runtime/store/commit_marker.py`
+//! `runtime/evaluate/changes.py`, `runtime/store/journal.py` and `runtime/store/last_commit_file.py`
 //! define the format, and write the same bytes.
 
 use crate::maintenance::engine::Engine;

@@ -29,7 +29,7 @@ struct Source<'b, 'py> {
     long: &'b Long<'py>,
 }
 
-/// Sorts the elements of a set as `bloomish/ir/order.py` does. A float, a decimal and an inner set
+/// Sorts the elements of a set as `bloomish/ir/value_order.py` does. A float, a decimal and an inner set
 /// have no rank.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Rank<'b> {

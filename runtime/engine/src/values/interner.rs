@@ -652,7 +652,7 @@ impl Interner {
         }
     }
 
-    /// Compare two values in the order of `bloomish.ir.order`: None, bools, numbers, str, bytes,
+    /// Compare two values in the order of `bloomish.ir.value_order`: None, bools, numbers, str, bytes,
     /// tuples, sets, scalars.
     #[inline(always)]
     pub fn cmp(&self, a: Word, b: Word) -> Ordering {

@@ -1,7 +1,7 @@
 //! Types and lattices, with two operations: [`conform`] brings a value to the form that its column
 //! holds, and [`merge`] joins two lattice values.
 //!
-//! The eight structural lattices of `bloomish.lattices.composed_types` are built in. A user's lattice is
+//! The eight structural lattices of `bloomish.lattices.builtin_lattice_types` are built in. A user's lattice is
 //! merged by a call into Python ([`Callbacks`]).
 
 use crate::values::interner::Interner;

@@ -6,15 +6,15 @@ the guarantees, the judge runs the original rules to see whether that makes a di
 
 - `observations.py`: what the judge sees of a run, and what it says.
 - `author_intent.py`: which tables are copies, and which messages form a transaction.
-- `original_rules.py`: which rules a row can fire at a role.
+- `triggered_rules.py`: which rules a row can fire at a role.
 - `serial_run.py`: a node of the original takes the same rows one at a time.  Guarantee 2.
-- `row_tags.py`: follows each input row through these steps.  Copies are one node here.
+- `input_row_tracking.py`: follows each input row through these steps.  Copies are one node here.
 - `exactly_once.py`: was a message repeated or lost?  Guarantee 1.
 - `message_order.py`: has a message overtaken another?  Guarantee 3.
-- `copy_equality.py`, `timer_rates.py`: do copies act as one node?  Guarantee 4.
+- `copy_equality.py`, `timer_rate_checks.py`: do copies act as one node?  Guarantee 4.
 - `atomicity.py`: has a transaction taken effect at all its nodes, or at none?  Guarantee 5.
 - `final_outputs.py`: does a final output have the rows of a run that is sorted by time?
-- `verdict.py`: runs these checks, and says what they cannot judge.
+- `run_checks.py`: runs these checks, and says what they cannot judge.
 
 This folder imports nothing from `analysis`, and nothing from the folder above it.
 """

@@ -12,8 +12,8 @@ from collections.abc import Iterator, Sequence
 from typing import Literal, NamedTuple
 
 from bloomish import ir
+from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import TaggedRun
 from bloomish.runtime.simulation.coordinated.judge.observations import Deviation, Message
-from bloomish.runtime.simulation.coordinated.judge.row_tags import TaggedRun
 from bloomish.runtime.simulation.coordinated.judge.serial_run import Effect, SerialNode, Step
 
 MOST_TRIES = 20_000

@@ -13,8 +13,8 @@ from itertools import combinations
 
 from bloomish import ir
 from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import TaggedRun, names_node
 from bloomish.runtime.simulation.coordinated.judge.observations import Deviation, format_rows
-from bloomish.runtime.simulation.coordinated.judge.row_tags import TaggedRun, names_node
 from bloomish.runtime.simulation.coordinated.judge.serial_run import SerialNode, Step
 
 

@@ -10,8 +10,12 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Set
 
+from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import (
+    Sending,
+    TaggedRun,
+    Traffic,
+)
 from bloomish.runtime.simulation.coordinated.judge.observations import Deviation, Message
-from bloomish.runtime.simulation.coordinated.judge.row_tags import Sending, TaggedRun, Traffic
 from bloomish.runtime.simulation.coordinated.judge.serial_run import SerialNode, Step
 
 MOST_HOPS = 3

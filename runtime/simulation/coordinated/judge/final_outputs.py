@@ -8,13 +8,13 @@ from typing import Any
 
 from bloomish.checks.watermark_declarations import declared_watermarks
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
+from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import TaggedRun
 from bloomish.runtime.simulation.coordinated.judge.observations import (
     Deviation,
     Message,
     format_rows,
     make_message,
 )
-from bloomish.runtime.simulation.coordinated.judge.row_tags import TaggedRun
 from bloomish.runtime.simulation.coordinated.judge.serial_run import MOST_TICKS, CannotJudge
 
 MOST_MESSAGES = 100_000

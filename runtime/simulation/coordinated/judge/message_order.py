@@ -13,8 +13,8 @@ from itertools import pairwise
 
 from bloomish import ir
 from bloomish.ir.walk import mentions
+from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import TaggedRun
 from bloomish.runtime.simulation.coordinated.judge.observations import Deviation
-from bloomish.runtime.simulation.coordinated.judge.row_tags import TaggedRun
 from bloomish.runtime.simulation.coordinated.judge.serial_run import Effect, SerialNode, Step
 
 REACH = 50

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
 from bloomish import ir
-from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 
 SHOWN = 3

@@ -26,7 +26,7 @@ from bloomish.runtime.simulation.coordinated.judge.observations import (
     make_message,
     wire_name,
 )
-from bloomish.runtime.simulation.coordinated.judge.original_rules import TAP, add_taps, rules_of
+from bloomish.runtime.simulation.coordinated.judge.triggered_rules import TAP, add_taps, rules_of
 
 MOST_TICKS = 200
 """How many ticks the effects of one row may take."""

@@ -8,7 +8,7 @@ import pytest
 
 from bloomish import Cluster, Failed, ProgramError, compile, simulate
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.lattices.values import DEPTH, ValueTypeError
 from tests.services.random_services import loaded, machine_of
 

@@ -6,7 +6,7 @@ import pytest
 
 from bloomish import Cluster, RequestFailed, compile, simulate
 from bloomish.analysis.services.compiler.service_compiler import compile_service
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.ir.walk import atoms_of
 from bloomish.programs.services.hotel import Hotel
 from bloomish.programs.services.tracker import Tracker

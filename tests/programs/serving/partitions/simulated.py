@@ -9,13 +9,13 @@ from bloomish.programs.protocols.sharding import shard_of
 from bloomish.runtime.client.collection_info import CollectionInfo
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.client.service.call_encoding import CallAttempts, Signature
-from bloomish.runtime.client.service.tokens import NEW
+from bloomish.runtime.client.service.session_tokens import NEW
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.world import World
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 
 STEP = SECOND // 100
 ATTEMPT = 2 * SECOND

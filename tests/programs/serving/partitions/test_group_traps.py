@@ -148,7 +148,9 @@ TRAPS = {
 @pytest.mark.campaign
 @pytest.mark.parametrize("name", TRAPS)
 def test_a_trap_is_caught(name, monkeypatch):
-    monkeypatch.setattr("bloomish.runtime.simulation.services.world.RECOVERY", 6 * SECOND)
+    monkeypatch.setattr(
+        "bloomish.runtime.simulation.services.service_simulation.RECOVERY", 6 * SECOND
+    )
     mistake, faults, story, promise = TRAPS[name]
     assert broken_promises(sound(), faults, story) == set()
     assert promise in broken_promises(mistake(sound()), faults, story)

@@ -9,11 +9,11 @@ from bloomish import Key, ProgramError, compile, partition
 from bloomish.analysis.report.service_report import render_text
 from bloomish.analysis.services.partitioned_plan import explain_operations
 from bloomish.cli.main import run
-from bloomish.ir.service import Written, repartitioning_errors
+from bloomish.ir.service_structure import Written, repartitioning_errors
 from bloomish.lattices.values import Values
 from bloomish.programs.services.tpcc import Wholesale
 from bloomish.runtime.store.upgrade import check_upgrade, open_store
-from bloomish.targets.load import load as load_target
+from bloomish.targets.program_loading import load as load_target
 from tests.programs.serving.partitions.library import Library
 from tests.runtime.store.test_upgraded_tables import version, write
 

@@ -5,11 +5,11 @@ import random
 import pytest
 
 from bloomish import Failed, Ok, Refused, compile, partition
-from bloomish.analysis.compiled_services import with_compiled_services
+from bloomish.analysis.compile_target_services import with_compiled_services
 from bloomish.cli.show import as_source_text
 from bloomish.programs.services.tpcc import Wholesale
 from bloomish.runtime.simulation.services.reference_machine import Machine, MachineCall
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.programs.serving.partitions import library
 from tests.programs.serving.partitions.library import Library
 from tests.programs.serving.partitions.simulated import Run, keys_in

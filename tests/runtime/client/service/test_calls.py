@@ -31,7 +31,7 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.services.compiler.pagination_warnings import skipped_tie_warnings
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.runtime.client.python_codegen import generate_python_client
 from bloomish.runtime.evaluate.plan.planner import plan_program
 from tests.services.programs import desk as program
@@ -285,8 +285,8 @@ def test_typed_methods(desk, tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize("service", ["feed", "tracker"])  # the tracker calls `caller()`
 def test_the_printed_program_loads_with_the_same_rules(service, tmp_path):
-    from bloomish.analysis.load import load_target
-    from bloomish.targets.spec import TargetSpec
+    from bloomish.analysis.load_with_coordination import load_target
+    from bloomish.targets.target_spec import TargetSpec
 
     target, file = f"bloomish.programs.services.{service}", tmp_path / "printed.py"
     subprocess.run([sys.executable, "-m", "bloomish", "coordinate", target, "-o", file], check=True)

@@ -24,9 +24,9 @@ from bloomish import (
 from bloomish.cli.status import _timer_and_task_lines
 from bloomish.runtime.client.service.task_runner import AT_ONCE
 from bloomish.runtime.node.status.service_status import service_status
-from bloomish.runtime.simulation.random.testing import SimulatedRun
+from bloomish.runtime.simulation.random.simulate_decorator import SimulatedRun
 from bloomish.runtime.simulation.services.clients import SimulatedClients
-from bloomish.runtime.simulation.services.world import ServiceWorld
+from bloomish.runtime.simulation.services.service_simulation import ServiceWorld
 from bloomish.runtime.simulation.world.fault_schedule import parse_schedule
 from tests.runtime.client.service.test_calls import until
 from tests.services.programs import payments

@@ -7,7 +7,7 @@ import pytest
 
 from benchmarks.embedded import free_ports
 from bloomish import join
-from bloomish.runtime.client.service.caller import ServiceCaller
+from bloomish.runtime.client.service.service_caller import ServiceCaller
 from tests.services.programs import board
 
 QUERIES = [("card", 1), ("cards_of", "a"), ("votes_of", [0, 2]), ("all_cards",)]
@@ -23,7 +23,7 @@ def runs(monkeypatch):
         return ask(self, name, values, named, timeout)
 
     monkeypatch.setattr(ServiceCaller, "ask", noted)
-    monkeypatch.setattr("bloomish.runtime.client.service.caller.PAUSE", 0.001)
+    monkeypatch.setattr("bloomish.runtime.client.service.service_caller.PAUSE", 0.001)
     return found
 
 

@@ -14,9 +14,9 @@ from typing import Any
 import pytest
 
 from bloomish import ChangesMissed, LeaseLost, RequestFailed, TimedOut, connect, join
-from bloomish.runtime.client.state import object_view
+from bloomish.runtime.client.state import object_row_reader
 from bloomish.runtime.client.state.map import Map
-from bloomish.runtime.node.clients import range_requests, sorted_rows
+from bloomish.runtime.node.clients import range_requests, sorted_row_list
 from tests.runtime.node.replicas import free_port
 from tests.runtime.node.support import async_test
 
@@ -73,8 +73,8 @@ def test_prefixes_ranges_and_pages(
     state: Any, kind: str, slow: float, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(range_requests, "SLOW", slow)
-    monkeypatch.setattr(sorted_rows, "LONGEST", 4)
-    monkeypatch.setattr(object_view, "RUN", 5)
+    monkeypatch.setattr(sorted_row_list, "LONGEST", 4)
+    monkeypatch.setattr(object_row_reader, "RUN", 5)
     entries, chance = getattr(state, kind)(f"keys {slow}"), random.Random(0)
     getattr(state, kind)("other").put("a", 1)
     assert (entries.items(), len(entries), [*entries.pages()]) == ({}, 0, [])
@@ -125,7 +125,7 @@ def test_keys_expire_unless_they_are_changed(state: Any) -> None:
 async def test_watches_are_filtered_at_the_node_and_resume(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(object_view, "COPIED", 3)
+    monkeypatch.setattr(object_row_reader, "COPIED", 3)
     site.state.map("w").change({"a1": 1, "a2": 1, "a3": 1, "b": 1})
     async with connect("replica-0", cluster=site.file) as node:
         received, updated = list[Any](), node._session.on_update

@@ -4,7 +4,7 @@ import pytest
 
 from bloomish.runtime.client.errors import QueryTooBig
 from bloomish.runtime.evaluate import native_evaluator
-from bloomish.runtime.evaluate.selection import Selection
+from bloomish.runtime.evaluate.row_selection import Selection
 from bloomish.runtime.node.clients import incremental_reads
 from tests.runtime.operate.edits.sites import site_of
 

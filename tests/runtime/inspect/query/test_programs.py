@@ -14,9 +14,9 @@ import networkx as nx
 import pytest
 
 from bloomish import RequestFailed, connect
-from bloomish.cli.read_target import ReadTarget
 from bloomish.cli.result_formatting import ChangePrinter
-from bloomish.runtime.evaluate.selection import Comparison, Selection
+from bloomish.cli.row_source_options import ReadTarget
+from bloomish.runtime.evaluate.row_selection import Comparison, Selection
 from bloomish.runtime.inspect.query.prepared_query import PreparedQuery
 from bloomish.runtime.inspect.query.row_source import RowSource
 from tests.runtime.node.support import async_test

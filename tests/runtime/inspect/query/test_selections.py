@@ -7,7 +7,7 @@ import pytest
 
 from bloomish import Key, Max, Program, input, output, table, variables
 from bloomish.runtime.evaluate.evaluators import is_engine_built
-from bloomish.runtime.evaluate.selection import Comparison, Selection, SelectionTooBig
+from bloomish.runtime.evaluate.row_selection import Comparison, Selection, SelectionTooBig
 
 n, name, price, top = variables("n name price top")
 OPERATORS = {

@@ -8,7 +8,7 @@ import pytest
 
 from bloomish import BloomishError, ir
 from bloomish.lattices.values import Values
-from bloomish.notation.columns import column_type
+from bloomish.notation.column_types import column_type
 from bloomish.runtime.inspect.query import view_evaluation
 from bloomish.runtime.inspect.query.sql_select import Select
 

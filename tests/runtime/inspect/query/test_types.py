@@ -11,7 +11,7 @@ import pytest
 
 from bloomish import BloomishError, ir
 from bloomish.lattices.values import Values
-from bloomish.notation.columns import column_type
+from bloomish.notation.column_types import column_type
 from bloomish.runtime.inspect.query.sql_select import Select
 from bloomish.runtime.inspect.query.sqlite_dialect import parse_statements, statement_text
 

@@ -36,7 +36,7 @@ from bloomish.programs.services import bank, feed, scheduler, shop, tickets
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.inspect.why.backward_matching import SourceRules
 from bloomish.runtime.inspect.why.call_dry_run import CallState, StateAfterCall
-from bloomish.runtime.inspect.why.explain import RowExplainer
+from bloomish.runtime.inspect.why.explanation_builder import RowExplainer
 from bloomish.runtime.inspect.why.explanation_tree import render_lines
 from bloomish.runtime.inspect.why.node_state import DerivableState
 from bloomish.runtime.inspect.why.question_parsing import answer_question, parse_question

@@ -11,7 +11,7 @@ import pytest
 
 from bloomish import simulate
 from bloomish.cli.main import run
-from bloomish.runtime.simulation.random.testing import SimulatedRun
+from bloomish.runtime.simulation.random.simulate_decorator import SimulatedRun
 from tests.runtime.trace.test_trace_page import PROGRAMS, column, opened
 
 LOCK = str(PROGRAMS / "first_come_lock.py")

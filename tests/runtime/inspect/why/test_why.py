@@ -29,7 +29,7 @@ from bloomish.runtime.evaluate.plan.join_splitting import PART_OF
 from bloomish.runtime.evaluate.plan.planner import plan_program
 from bloomish.runtime.inspect.why import row_patterns
 from bloomish.runtime.inspect.why.backward_matching import SourceRules
-from bloomish.runtime.inspect.why.explain import RowExplainer
+from bloomish.runtime.inspect.why.explanation_builder import RowExplainer
 from bloomish.runtime.inspect.why.explanation_tree import TreeLine, render_lines
 from bloomish.runtime.inspect.why.node_state import DerivableState
 from bloomish.runtime.inspect.why.question_parsing import answer_question, parse_question

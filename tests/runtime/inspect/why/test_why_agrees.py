@@ -8,13 +8,13 @@ from dataclasses import replace
 import pytest
 
 from bloomish import ir
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.inspect.why.explanation_tree import ExplanationNode, render_lines
 from bloomish.runtime.inspect.why.node_state import DerivableState
 from bloomish.runtime.inspect.why.row_patterns import OPEN
-from bloomish.runtime.inspect.why.traced_run import TracedRun
+from bloomish.runtime.inspect.why.trace_questions import TracedRun
 from bloomish.runtime.trace.table_changes import TableChanges
 from bloomish.runtime.trace.trace import Receive, Record, Send, TickRecord
 from tests.runtime.evaluate.playing import evaluator

@@ -19,7 +19,7 @@ from bloomish import Program, compile, connect, input, output, table, variables
 from bloomish.analysis.services.compiler.service_compiler import compile_service
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.network.framing import MessageKind, add_length_prefix, hello_message, pack
-from bloomish.runtime.node.clients import reply_packing, requests, watched_queries
+from bloomish.runtime.node.clients import reply_packing, request_handlers, watched_queries
 from bloomish.runtime.node.clients.backpressure import LOOK, Quota
 from tests.runtime.node.clients.test_requests import Caller, started, ticks
 from tests.runtime.node.support import in_virtual_time
@@ -208,7 +208,7 @@ def test_large_answers_shrink_the_quota():
 
 @in_virtual_time
 async def test_watches_are_bounded(monkeypatch):
-    monkeypatch.setattr(requests, "STANDING", 3)
+    monkeypatch.setattr(request_handlers, "STANDING", 3)
     node = started(Gate)
     caller, other = Caller(node), Caller(node)
     for number in range(4):

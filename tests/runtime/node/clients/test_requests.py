@@ -27,7 +27,7 @@ from bloomish.runtime.network.framing import MessageKind, pack, unpack_message
 from bloomish.runtime.network.node_directory import Directory
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.clients import admin_requests, client_session, reply_packing
-from bloomish.runtime.node.clients import requests as clients
+from bloomish.runtime.node.clients import request_handlers as clients
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.store import Store

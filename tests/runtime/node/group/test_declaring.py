@@ -14,8 +14,8 @@ from bloomish import (
 )
 from bloomish.cli.main import run
 from bloomish.notation.printer import deployment_text
-from bloomish.targets.load import load
-from bloomish.targets.roles import target_roles
+from bloomish.targets.program_loading import load
+from bloomish.targets.roles_and_nodes import target_roles
 from tests.runtime.node.group.test_processes import cell
 
 GROUPS = f"{sharded.__file__}:groups"

@@ -12,7 +12,7 @@ from bloomish.notation.program import compile
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.connection_context import NOT_PRIMARY, ConnectionContext
 from bloomish.runtime.network.node_directory import Directory
-from bloomish.runtime.network.outbound import ELECTION, Outbound
+from bloomish.runtime.network.outbound_connection import ELECTION, Outbound
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.replica.log_bootstrap import NEW_LOG

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from bloomish import Any, Key, Max, Program, input, table, variables
-from bloomish.ir.externals import Externals
+from bloomish.ir.python_references import Externals
 from bloomish.runtime.evaluate.changes import join_changes, pack_changes
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.node.group import row_encoding

@@ -7,7 +7,7 @@ import pytest
 from bloomish import Cluster, simulate
 from bloomish.programs.protocols.keeper import GONE, Keeper
 from bloomish.runtime.node.group import row_encoding
-from bloomish.runtime.node.replica.log_lookup import log_prefixes
+from bloomish.runtime.node.replica.log_discovery import log_prefixes
 from bloomish.runtime.simulation.world import simulated_group
 from tests.runtime.simulation.coordinated.trials import outcome
 

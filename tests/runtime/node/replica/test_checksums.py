@@ -14,8 +14,8 @@ import pytest
 
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.evaluate.changes import pack_changes
-from bloomish.runtime.node.replica import checksum_exchange, checksums
-from bloomish.runtime.node.replica.repairs import Repairs
+from bloomish.runtime.node.replica import checksum_exchange, divergence_checksums
+from bloomish.runtime.node.replica.divergence_repair import Repairs
 from bloomish.runtime.node.replica.table_digests import TableDigests
 from bloomish.runtime.node.status.health import assess_health
 from tests.operations import troubles
@@ -92,14 +92,14 @@ def test_a_changed_row_is_found_and_repaired(writing):
 @pytest.mark.slow(quick=1)
 def test_the_tables_behind_a_log_are_compared(name, some):
     made = software(name)
-    tables = checksums.Checksums(made.program, made.evaluator(A)).tables
+    tables = divergence_checksums.Checksums(made.program, made.evaluator(A)).tables
     assert some <= {*tables} and not any("order" in one or "serving" in one for one in tables)
 
 
 def test_a_table_that_takes_local_rows_is_not_compared():
     program = software("coordinated").program
     local = {"numbers", *(one.name for one in program.collections if one.kind == "input")}
-    assert checksums.log_written_tables(program, local) == ["numbers"]
+    assert divergence_checksums.log_written_tables(program, local) == ["numbers"]
 
 
 @pytest.mark.slow(quick=["coordinated"])
@@ -137,7 +137,7 @@ def test_a_slow_scan_finds_a_row_that_changed_without_a_write(monkeypatch):
     monkeypatch.setattr(core.evaluator, "select", flipped)
     run.world.run(2)
     assert not core.checksums.differences
-    monkeypatch.setattr(checksums, "AGAIN", 1.0)
+    monkeypatch.setattr(divergence_checksums, "AGAIN", 1.0)
     run._wait("alarm", lambda: core.checksums.differences == {A: ["numbers"], B: ["numbers"]})
 
 
@@ -154,7 +154,7 @@ def test_a_difference_without_a_majority_names_all():
 
 
 def compare_every(seconds, monkeypatch):
-    monkeypatch.setattr(checksums, "PERIOD", seconds)
+    monkeypatch.setattr(divergence_checksums, "PERIOD", seconds)
     monkeypatch.setattr(checksum_exchange, "PERIOD", seconds)
     monkeypatch.setattr(checksum_exchange, "POLL", 0.05)
 
@@ -236,7 +236,7 @@ async def test_replicas_with_several_logs_compare_under_load(tmp_path, capsys, m
 
     async def have_met_often():
         positions = [{*await one.checksums()} for one in site.nodes.values()]
-        return len(set.intersection(*positions)) >= checksums.KEPT - 1
+        return len(set.intersection(*positions)) >= divergence_checksums.KEPT - 1
 
     async def are_equal():
         return len({frozenset(await one.contents("tally")) for one in site.nodes.values()}) == 1
@@ -259,6 +259,6 @@ async def test_replicas_with_several_logs_compare_under_load(tmp_path, capsys, m
         tally = Counter(dict(await site.nodes[A].contents("tally")))
         assert tally["slip"] == 1 and tally >= answered
 
-        monkeypatch.setattr(checksums, "PERIOD", 1e9)
+        monkeypatch.setattr(divergence_checksums, "PERIOD", 1e9)
         await site.nodes[B]._pause_logs()
         await add(B, "after a meeting that nobody has ended")

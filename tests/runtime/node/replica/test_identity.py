@@ -9,7 +9,7 @@ import pytest
 
 from bloomish import NodeUnavailable, SessionLost, connect, join
 from bloomish.programs.log.restoring import new_identity
-from bloomish.runtime.client.service.tokens import Token
+from bloomish.runtime.client.service.session_tokens import Token
 from bloomish.runtime.network.cluster_identity import Origin
 from bloomish.runtime.node.status.health import assess_health
 from tests.operations.test_commands import HERE, Site

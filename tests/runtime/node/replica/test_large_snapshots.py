@@ -16,8 +16,8 @@ from bloomish import connect, join
 from bloomish.runtime.client import store_download as fetching
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.node import startup
-from bloomish.runtime.node.replica import snapshot_transfer, snapshots
-from bloomish.runtime.node.status import loading_notices
+from bloomish.runtime.node.replica import snapshot_sender, snapshot_transfer
+from bloomish.runtime.node.status import store_loading_progress
 from bloomish.runtime.node.status.health import assess_health
 from bloomish.runtime.store import online_copy
 from tests.runtime.node.replicas import free_port
@@ -32,8 +32,8 @@ NOW = datetime(2030, 1, 31, tzinfo=UTC)
 @pytest.fixture
 def blocks(monkeypatch):
     """Return a list with an item for each block of rows that a giver sends."""
-    sent, send = [], snapshots.Snapshots._send_block
-    monkeypatch.setattr(snapshots.Snapshots, "_send_block", lambda *a: sent.append(send(*a)))
+    sent, send = [], snapshot_sender.Snapshots._send_block
+    monkeypatch.setattr(snapshot_sender.Snapshots, "_send_block", lambda *a: sent.append(send(*a)))
     return sent
 
 
@@ -127,9 +127,9 @@ def test_status_tells_a_node_that_loads_from_one_that_hangs(site, monkeypatch, w
         return re.search(pattern, said, re.DOTALL)
 
     leave_behind(site)
-    monkeypatch.setattr(loading_notices, "LARGE", 1)
-    monkeypatch.setattr(loading_notices, "DELAY", 60)
-    monkeypatch.setattr(loading_notices, "START", 600)
+    monkeypatch.setattr(store_loading_progress, "LARGE", 1)
+    monkeypatch.setattr(store_loading_progress, "DELAY", 60)
+    monkeypatch.setattr(store_loading_progress, "START", 600)
     monkeypatch.setattr("bloomish.runtime.node.replica.peer_requests.REACH", 60)
     monkeypatch.setattr(owner, work, slowly)
     with ThreadPoolExecutor(1) as thread:
@@ -138,7 +138,7 @@ def test_status_tells_a_node_that_loads_from_one_that_hangs(site, monkeypatch, w
             assert is_silent.wait(60)
             until(lambda: says(f"replica-2 +loading.*checking and loading {what} of "))
             with monkeypatch.context() as patch:
-                patch.setattr(loading_notices, "START", -600)
+                patch.setattr(store_loading_progress, "START", -600)
                 assert says("replica-2 +unknown")
         finally:
             may_go_on.set()

@@ -14,7 +14,7 @@ from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.framing import rows_in_frame
 from bloomish.runtime.node.step.core import Core
 from bloomish.runtime.node.step.runtime_rules import add_runtime_rules
-from bloomish.runtime.store.invariants import BrokenInvariant
+from bloomish.runtime.store.invariant_assertions import BrokenInvariant
 from tests.programs.scripted import Scripted
 
 A, B, C = REPLICAS = ("replica-0", "replica-1", "replica-2")

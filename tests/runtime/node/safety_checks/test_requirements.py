@@ -3,16 +3,16 @@
 import pytest
 
 from bloomish import Program
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.deprecated import stored_path
 from bloomish.programs.protocols import streams
-from bloomish.runtime.node.safety_checks.disk_requirements import (
+from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import (
     REMEMBERING,
     depends_on_own_disk,
     fixed_rosters,
 )
-from bloomish.targets.roles import target_roles
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.roles_and_nodes import target_roles
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.streams.test_quiescence import PROGRAMS, busiest, program
 
 SENDER = """

@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from bloomish import ir
-from bloomish.runtime.node.status.clocks import TrustedClock, agreed_time_tables
+from bloomish.runtime.node.status.clock_status import TrustedClock, agreed_time_tables
 from tests.operations.test_commands import Site
 from tests.operations.workloads import coordinated_with_time
 from tests.runtime.node.status.test_health import A, B, C

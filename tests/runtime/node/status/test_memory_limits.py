@@ -12,7 +12,7 @@ import pytest
 
 from benchmarks.data import PROGRAM
 from bloomish import Failed, NodeUnavailable, OutcomeUnknown
-from bloomish.runtime.evaluate.machine_faults import NOTE_BYTES, WATCH, FunctionMonitor
+from bloomish.runtime.evaluate.local_fault_classification import NOTE_BYTES, WATCH, FunctionMonitor
 from bloomish.runtime.node.replica import migration_dry_run
 from bloomish.runtime.node.status import memory_monitor, memory_usage
 from bloomish.runtime.node.status.memory_usage import MemoryShortage, MemoryUsage

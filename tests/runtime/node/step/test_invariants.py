@@ -7,20 +7,20 @@ from types import SimpleNamespace
 
 import pytest
 
-from bloomish.ir.externals import Externals
+from bloomish.ir.python_references import Externals
 from bloomish.runtime.client.service.change_feed import _FeedPosition, _FeedRange, _GroupFeed
 from bloomish.runtime.evaluate.changes import pack_changes
-from bloomish.runtime.network.counters import Counters
 from bloomish.runtime.network.framing import MessageKind, pack
+from bloomish.runtime.network.network_counters import Counters
 from bloomish.runtime.node.group.replicated_disk import GroupDisk
 from bloomish.runtime.node.group.row_encoding import decode_cells
 from bloomish.runtime.node.group.storage_program import LogHead
 from bloomish.runtime.node.replica.program_versions import Version
-from bloomish.runtime.node.status.latencies import Histogram
+from bloomish.runtime.node.status.latency_histograms import Histogram
 from bloomish.runtime.node.step import durable_delivery
 from bloomish.runtime.node.step.commit_pipeline import CommitPipeline
 from bloomish.runtime.node.step.durable_delivery import DurableDelivery
-from bloomish.runtime.store.invariants import BrokenInvariant
+from bloomish.runtime.store.invariant_assertions import BrokenInvariant
 from tests.runtime.network.test_lost_disks import PROGRAM, sent, started
 from tests.runtime.node.group.test_row_encoding import Tables
 from tests.runtime.node.support import commit

@@ -17,7 +17,7 @@ import pytest
 
 from bloomish import _engine
 from bloomish.runtime.evaluate.changes import LongValues, unpack_changes
-from bloomish.runtime.evaluate.machine_faults import WATCH
+from bloomish.runtime.evaluate.local_fault_classification import WATCH
 from bloomish.runtime.network.framing import (
     LENGTH,
     START_OF_DURABLE,
@@ -31,14 +31,14 @@ from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.clients.pending_questions import PendingQuestions
 from bloomish.runtime.node.clients.reply_packing import packed_rows, update_message
 from bloomish.runtime.node.replica.sender_sessions import insert_start_rows
-from bloomish.runtime.node.status.latencies import Latencies
+from bloomish.runtime.node.status.latency_histograms import Latencies
 from bloomish.runtime.node.status.traffic_counters import TrafficCounters
 from bloomish.runtime.node.step.connection_handoff import LentConnection
 from bloomish.runtime.node.step.core import Core, SyncPolicy
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.node.step.native_loop import NativeRunReport, NativeTimings
-from bloomish.runtime.store.commit_marker import CommitId, read_marker
 from bloomish.runtime.store.journal import read_journal
+from bloomish.runtime.store.last_commit_file import CommitId, read_marker
 from bloomish.runtime.store.store import Store
 from tests.operations import troubles
 from tests.operations.machines import Software

@@ -31,9 +31,9 @@ from bloomish.runtime.network.framing import (
     pack,
     unpack_message,
 )
-from bloomish.runtime.network.outbound import Outbound
+from bloomish.runtime.network.outbound_connection import Outbound
 from bloomish.runtime.node.clients.admin_requests import AdminRequests
-from bloomish.runtime.node.clients.requests import ClientRequests
+from bloomish.runtime.node.clients.request_handlers import ClientRequests
 from bloomish.runtime.node.step.connection_handoff import ConnectionHandoff
 from bloomish.runtime.node.step.tick_loop import TickLoop
 from bloomish.runtime.store.store import Store
@@ -262,7 +262,7 @@ async def test_acknowledgements_end_a_run_only_while_a_round_trip_is_measured(
 
     monkeypatch.setattr(ConnectionHandoff, "deliver_unhandled_bytes", spy)
     monkeypatch.setattr(Outbound, "measures_round_trip", is_measuring)
-    monkeypatch.setattr("bloomish.runtime.network.inbound.ACK_FRAMES", 1)
+    monkeypatch.setattr("bloomish.runtime.network.inbound_connections.ACK_FRAMES", 1)
     async with scoring(tmp_path, in_memory=True) as nodes:
 
         async def is_acknowledged():

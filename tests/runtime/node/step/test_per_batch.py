@@ -25,8 +25,8 @@ from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluators import is_engine_built, make_evaluator
 from bloomish.runtime.network.framing import MessageKind, add_length_prefix, hello_message, pack
 from bloomish.runtime.node.clients import pending_questions
-from bloomish.runtime.node.clients.requests import ClientRequests
-from bloomish.runtime.store import database, journal, net_changes, sql_tables
+from bloomish.runtime.node.clients.request_handlers import ClientRequests
+from bloomish.runtime.store import journal, net_changes, sql_tables, sqlite_database
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 from tests.runtime.node.clients.test_requests import started
@@ -188,11 +188,13 @@ def test_a_store_is_the_same_with_and_without_the_engine(
     monkeypatch.setattr(journal, "ROOM", 1 << 21)
     fast, slow = tmp_path / "fast.sqlite", tmp_path / "slow.sqlite"
     with monkeypatch.context() as patch:
-        patch.setattr(database.Database, "_select_rows", None)  # the engine reads all pages itself
+        patch.setattr(
+            sqlite_database.Database, "_select_rows", None
+        )  # the engine reads all pages itself
         left = filled(fast)
         found = loaded(fast)
     assert {name: sorted(rows) for name, rows in found.items()} == left
-    for module in (database, journal, net_changes, sql_tables):
+    for module in (sqlite_database, journal, net_changes, sql_tables):
         monkeypatch.setattr(module, "ENGINE", False)
     filled(slow)
     assert dumped(slow) == dumped(fast)

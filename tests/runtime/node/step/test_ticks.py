@@ -23,8 +23,8 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.runtime.network.counters import Counters, ThrottledLog
 from bloomish.runtime.network.framing import MessageKind, pack, rows_in_frame
+from bloomish.runtime.network.network_counters import Counters, ThrottledLog
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.step import core, frame_sender, tick_loop
 from bloomish.runtime.store.errors import StoreError

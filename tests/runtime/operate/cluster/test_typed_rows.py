@@ -8,11 +8,11 @@ from datetime import date
 import pexpect
 import pytest
 
-from bloomish.analysis.load import missing_coordination_warning
+from bloomish.analysis.load_with_coordination import missing_coordination_warning
 from bloomish.cli.interactive_input import input_hint_lines, parse_input_line
 from bloomish.ir.errors import BloomishError
-from bloomish.targets.load import load
-from bloomish.targets.roles import target_roles
+from bloomish.targets.program_loading import load
+from bloomish.targets.roles_and_nodes import target_roles
 from tests.pages import ROOT
 
 README = (ROOT / "README.md").read_text()

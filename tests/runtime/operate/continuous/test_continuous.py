@@ -16,8 +16,8 @@ from bloomish import BloomishError, Failed, join
 from bloomish.cli.main import run
 from bloomish.programs.serving.records import CALL, SET_BACK
 from bloomish.runtime.evaluate.changes import added_rows, join_changes, pack_changes
-from bloomish.runtime.node.replica import log_tail
-from bloomish.runtime.node.replica.log_tail import LogChunk
+from bloomish.runtime.node.replica import backup_log_buffer
+from bloomish.runtime.node.replica.backup_log_buffer import LogChunk
 from bloomish.runtime.operate.continuous import backup_follower, follow_loop
 from bloomish.runtime.operate.continuous.backup_folder import (
     INDEX,
@@ -154,7 +154,8 @@ def test_a_folder_has_one_writer_and_needs_its_index(made, tmp_path):
 def test_the_rows_that_changes_add_are_taken_apart():
     packed = pack_changes({"": ([(1, "old")], [(2, ("a", b"b")), (3, ())])})[""]
     rows = [
-        (slot, log_tail.batch_of_entry(join_changes({"": one}))) for slot, one in added_rows(packed)
+        (slot, backup_log_buffer.batch_of_entry(join_changes({"": one})))
+        for slot, one in added_rows(packed)
     ]
     assert rows == [(2, ("a", b"b")), (3, ())]
 
@@ -240,7 +241,7 @@ def test_the_follower_goes_on_at_other_replicas_and_after_its_own_restart(tmp_pa
 @slow
 def test_a_follower_that_is_too_far_behind_says_so_and_begins_anew(tmp_path, monkeypatch, capsys):
     backups = tmp_path / "backups"
-    monkeypatch.setattr(log_tail, "LARGEST", 20_000)
+    monkeypatch.setattr(backup_log_buffer, "LARGEST", 20_000)
     with site_of(tmp_path, version(tmp_path), "book-0") as site:
         with Following(site, backups) as first:
             first.now()

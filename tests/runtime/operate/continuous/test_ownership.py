@@ -14,8 +14,8 @@ import pytest
 
 from bloomish import BloomishError
 from bloomish.cli.main import run
-from bloomish.runtime.node.clients.backup_followers import BackupReport
-from bloomish.runtime.node.replica.log_tail import LogChunk
+from bloomish.runtime.node.clients.continuous_backup_requests import BackupReport
+from bloomish.runtime.node.replica.backup_log_buffer import LogChunk
 from bloomish.runtime.operate.continuous.backup_folder import (
     COPY,
     INDEX,

@@ -18,7 +18,7 @@ from bloomish import BloomishError, ir
 from bloomish.cli.result_formatting import POSTGRESQL, print_answer
 from bloomish.ir.scalars import BY_NAME
 from bloomish.lattices.values import Values
-from bloomish.notation.columns import column_type
+from bloomish.notation.column_types import column_type
 from bloomish.runtime.input.postgresql_reader import read_dump_batches
 from bloomish.runtime.input.row_reader import RowReader
 from bloomish.runtime.inspect.query.prepared_query import QueryResult

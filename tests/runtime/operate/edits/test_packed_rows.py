@@ -7,7 +7,7 @@ from random import Random
 import msgpack
 
 from bloomish import Any, Program, input, scratch, variables
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.notation.program import compile
 from bloomish.programs.serving.functions import edited_rows
 from bloomish.runtime.evaluate.evaluator import TickFailed

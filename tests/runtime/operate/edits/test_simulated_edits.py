@@ -7,9 +7,9 @@ import pytest
 
 from bloomish import Refused, compile
 from bloomish.analysis.services.compiler.operator_edits import tables_used_by
-from bloomish.ir.service import Written
+from bloomish.ir.service_structure import Written
 from bloomish.programs.serving.records import EDIT, WRITE, Edit, Note, TableChange
-from bloomish.runtime.client.service.tokens import NEW
+from bloomish.runtime.client.service.session_tokens import NEW
 from bloomish.runtime.node.status.health import assess_health
 from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.operate.edits.edit_sender import PackedChange

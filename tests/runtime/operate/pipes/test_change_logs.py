@@ -11,12 +11,11 @@ import pytest
 
 from bloomish import BloomishError, ProgramError, check, connect, coordinate, ir
 from bloomish.cli.main import run as run_command
-from bloomish.notation.columns import parse_column
-from bloomish.runtime.input.source_partitions import Partition
+from bloomish.notation.column_types import parse_column
+from bloomish.runtime.input.source_positions import Partition
 from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.framing import pack, unpack_value
 from bloomish.runtime.operate.pipes import record_admission
-from bloomish.runtime.operate.pipes.interface import Chunk, Record
 from bloomish.runtime.operate.pipes.record_admission import (
     RecordAdmission,
     SourceInput,
@@ -24,6 +23,7 @@ from bloomish.runtime.operate.pipes.record_admission import (
 )
 from bloomish.runtime.operate.pipes.record_decoding import decode_chunk
 from bloomish.runtime.operate.pipes.source_batch import SourceBatch
+from bloomish.runtime.operate.pipes.source_sink_interface import Chunk, Record
 from tests.analysis.streams import trials
 from tests.runtime.operate.pipes.pipeline import PATIENCE, Pipeline
 from tests.runtime.simulation.coordinated.trials import cluster_in

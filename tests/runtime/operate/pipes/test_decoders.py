@@ -5,9 +5,9 @@ import json
 import pytest
 
 from bloomish.cli.main import run
-from bloomish.runtime.input.stream_records import UnreadableRecord
-from bloomish.runtime.operate.pipes.interface import Chunk
+from bloomish.runtime.input.record_parsing import UnreadableRecord
 from bloomish.runtime.operate.pipes.record_decoding import decode_chunk
+from bloomish.runtime.operate.pipes.source_sink_interface import Chunk
 from tests.runtime.operate.pipes.pipeline import Pipeline, wait_until
 
 TILL = """

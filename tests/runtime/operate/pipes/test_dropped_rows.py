@@ -6,8 +6,8 @@ import pytest
 
 from bloomish import connect
 from bloomish.cli.main import run
-from bloomish.ir.sink_collections import KEPT
-from bloomish.runtime.node.step.tick_recovery import MOST_SEARCHES
+from bloomish.ir.pipe_collection_names import KEPT
+from bloomish.runtime.node.step.failed_tick_recovery import MOST_SEARCHES
 from tests.runtime.operate.pipes.pipeline import Pipeline, wait_until
 
 pytestmark = pytest.mark.slow

@@ -12,7 +12,7 @@ from bloomish import BloomishError, ir
 from bloomish.pipes import Cursor, Results, Unreachable
 from bloomish.runtime.operate.pipes.database_sinks import SqliteSink
 from bloomish.runtime.operate.pipes.file_pipes import FileSink, FileSource
-from bloomish.runtime.operate.pipes.interface import Incomplete, Replaced
+from bloomish.runtime.operate.pipes.source_sink_interface import Incomplete, Replaced
 
 TYPES = {"n": "int", 'a "b"; --': "str", "price": "Decimal", "time": "datetime"}
 COLUMNS = [ir.Column(name, ir.Plain(type_)) for name, type_ in TYPES.items()]

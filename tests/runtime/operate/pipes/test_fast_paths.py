@@ -11,22 +11,22 @@ from typing import Any
 import pytest
 
 from bloomish import ir
-from bloomish.notation.columns import column_type
+from bloomish.notation.column_types import column_type
 from bloomish.runtime.evaluate.evaluator import RowRefused
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.input import stream_records
-from bloomish.runtime.input.source_partitions import Partition
-from bloomish.runtime.input.stream_records import RecordReader
+from bloomish.runtime.input import record_parsing
+from bloomish.runtime.input.record_parsing import RecordReader
+from bloomish.runtime.input.source_positions import Partition
 from bloomish.runtime.network.framing import pack, unpack_value
 from bloomish.runtime.node.pipes.source_requests import PackedRows
 from bloomish.runtime.operate.pipes import record_admission
-from bloomish.runtime.operate.pipes.interface import Chunk
 from bloomish.runtime.operate.pipes.record_admission import (
     RecordAdmission,
     SourceInput,
     SourceOptions,
 )
 from bloomish.runtime.operate.pipes.source_batch import SourceBatch
+from bloomish.runtime.operate.pipes.source_sink_interface import Chunk
 
 USUAL = {
     "int": ["0", "7", "-33", "70000", str(2**63 - 1), str(-(2**63))],
@@ -125,7 +125,7 @@ def compare(seeds, monkeypatch):
     for seed in seeds:
         case = Case(seed)
         with monkeypatch.context() as patch:
-            patch.setattr(stream_records, "ENGINE", False)
+            patch.setattr(record_parsing, "ENGINE", False)
             by_column = [case.admitted(most)[0] for most in (1, 40)]
             patch.setattr(RecordReader, "rows", one_by_one)
             patch.setattr(RecordAdmission, "_state_if_all_on_time", lambda *_: None)
@@ -137,7 +137,7 @@ def compare(seeds, monkeypatch):
             native += packed
         kinds += plain[-1]
     assert kinds.keys() == {"late", "implausible", "unreadable"}
-    assert native > 500 * len(seeds) or not stream_records.ENGINE
+    assert native > 500 * len(seeds) or not record_parsing.ENGINE
 
 
 @pytest.mark.slow

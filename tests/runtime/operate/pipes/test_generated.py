@@ -24,8 +24,8 @@ from bloomish.runtime.operate.pipes.file_pipes import FileSink
 from bloomish.runtime.operate.pipes.record_admission import SourceOptions
 from bloomish.runtime.operate.pipes.sink_runner import run_sink
 from bloomish.runtime.operate.pipes.source_runner import SourceBinding, StopConditions, run_sources
-from bloomish.runtime.simulation.coordinated.load import attach_original, verdicts_of
-from bloomish.targets.spec import TargetSpec
+from bloomish.runtime.simulation.coordinated.load_with_original import attach_original, verdicts_of
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.streams.generator import generated
 from tests.runtime.operate.pipes.pipeline import Pipeline
 from tests.runtime.simulation.coordinated.trials import cluster_in

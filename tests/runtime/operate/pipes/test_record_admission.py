@@ -8,15 +8,15 @@ from types import SimpleNamespace
 import pytest
 
 from bloomish import ir
-from bloomish.runtime.input.source_partitions import Partition, Span
+from bloomish.runtime.input.source_positions import Partition, Span
 from bloomish.runtime.network.framing import pack, unpack_value
-from bloomish.runtime.operate.pipes.interface import Chunk
 from bloomish.runtime.operate.pipes.record_admission import (
     RecordAdmission,
     SourceInput,
     SourceOptions,
 )
 from bloomish.runtime.operate.pipes.source_batch import SourceBatch
+from bloomish.runtime.operate.pipes.source_sink_interface import Chunk
 
 INT = ir.Plain("int")
 INPUT = ir.Collection("click", "input", (ir.Column("id", INT), ir.Column("time", INT)))

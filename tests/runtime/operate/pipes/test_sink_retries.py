@@ -9,7 +9,7 @@ import pytest
 
 from bloomish import ir
 from bloomish.runtime.node.pipes.sink_requests import SinkRequests
-from bloomish.runtime.store.invariants import BrokenInvariant
+from bloomish.runtime.store.invariant_assertions import BrokenInvariant
 from tests.runtime.operate.pipes.pipeline import Pipeline
 
 COPY = """

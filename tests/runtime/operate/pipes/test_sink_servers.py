@@ -18,7 +18,7 @@ from bloomish.pipes import Cursor, Results, Unreachable
 from bloomish.runtime.operate.pipes import database_sinks
 from bloomish.runtime.operate.pipes.database_sinks import PostgresqlSink
 from bloomish.runtime.operate.pipes.driver_errors import Transient
-from bloomish.runtime.operate.pipes.interface import Incomplete, Replaced
+from bloomish.runtime.operate.pipes.source_sink_interface import Incomplete, Replaced
 from bloomish.runtime.operate.pipes.upserts import Upsert
 from tests.pages import ROOT
 from tests.runtime.operate.pipes.pipeline import PATIENCE, Pipeline, block, wait_until

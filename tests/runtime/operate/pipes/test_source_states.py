@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from bloomish.runtime.evaluate.evaluators import make_evaluator
-from bloomish.runtime.input.source_partitions import PASSED, Partition
+from bloomish.runtime.input.source_positions import PASSED, Partition
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.clients.incremental_reads import RequestError
 from bloomish.runtime.node.pipes import source_requests
@@ -19,7 +19,7 @@ from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.operate.pipes.file_source import FileSource
 from bloomish.runtime.operate.pipes.record_admission import RecordAdmission, SourceOptions
 from bloomish.runtime.operate.pipes.source_runner import SourceBinding, StopConditions, run_sources
-from bloomish.runtime.store.invariants import BrokenInvariant
+from bloomish.runtime.store.invariant_assertions import BrokenInvariant
 from tests.releases.test_stored_plans import released  # noqa: F401
 from tests.runtime.operate.pipes.pipeline import Pipeline
 

@@ -10,13 +10,17 @@ from bloomish import coordinate, ir
 from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
 from bloomish.programs import backups
 from bloomish.runtime.simulation.coordinated import judge
-from bloomish.runtime.simulation.coordinated.load import attach_original, guesses_of, verdicts_of
+from bloomish.runtime.simulation.coordinated.load_with_original import (
+    attach_original,
+    guesses_of,
+    verdicts_of,
+)
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
+from bloomish.runtime.simulation.random.multi_seed_report import run_seeds
 from bloomish.runtime.simulation.random.seeded_run import SimulationSettings
-from bloomish.runtime.simulation.random.summary import run_seeds
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.workload import Insert
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.coordination.case_files import Case
 from tests.runtime.simulation.coordinated import planted
 

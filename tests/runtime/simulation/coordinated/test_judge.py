@@ -31,11 +31,15 @@ from bloomish import (
 )
 from bloomish.cli.sim import sim
 from bloomish.runtime.node.step import runtime_rules
-from bloomish.runtime.simulation.coordinated.checked_world import JudgedWorld
-from bloomish.runtime.simulation.coordinated.load import attach_original, guesses_of, verdicts_of
+from bloomish.runtime.simulation.coordinated.load_with_original import (
+    attach_original,
+    guesses_of,
+    verdicts_of,
+)
+from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.workload import Insert, end_of_input_inserts
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.runtime.simulation.coordinated import planted
 
 i, k, m, n, to, who = variables("i k m n to who")

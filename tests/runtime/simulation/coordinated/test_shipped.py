@@ -3,10 +3,14 @@
 import pytest
 
 from bloomish import coordinate
-from bloomish.runtime.simulation.coordinated.load import attach_original, guesses_of, verdicts_of
+from bloomish.runtime.simulation.coordinated.load_with_original import (
+    attach_original,
+    guesses_of,
+    verdicts_of,
+)
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.seeded_run import SimulationSettings, run_seed
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.coordination.sample import sampled
 from tests.analysis.coordination.test_helps import check_plan
 from tests.programs.decisions import golden, target

@@ -7,13 +7,17 @@ import random
 from dataclasses import dataclass, field
 
 from bloomish.analysis.coordinate import coordinate
-from bloomish.runtime.simulation.coordinated.checked_world import JudgedWorld
 from bloomish.runtime.simulation.coordinated.liveness_checks import needless_waits
-from bloomish.runtime.simulation.coordinated.load import attach_original, guesses_of, verdicts_of
+from bloomish.runtime.simulation.coordinated.load_with_original import (
+    attach_original,
+    guesses_of,
+    verdicts_of,
+)
+from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults, parse_rates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, LinkFault, NodeFault
 from bloomish.runtime.simulation.world.workload import Insert, end_of_input_inserts
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.runtime.simulation.coordinated.programs import generated
 
 RATES = parse_rates("loss=0.05,duplicate=0.05,reorder=0.2,split=0.1,restart=2,pause=1")

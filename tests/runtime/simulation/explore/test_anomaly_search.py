@@ -29,7 +29,7 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.report import json as json_report
+from bloomish.analysis.report import json_report as json_report
 from bloomish.analysis.report import sarif
 from bloomish.analysis.report.text_formatting import count_screen_lines
 from bloomish.runtime.simulation.explore import anomaly_search

@@ -11,8 +11,8 @@ from bloomish.runtime.simulation.explore.counterexamples import (
 )
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 from tests.programs.micro.expected import EXPECTED, FLAGGED, Expected
 
 UNCONFIRMED = {

@@ -10,14 +10,14 @@ from pathlib import Path
 import pytest
 
 from bloomish.cli.main import run
-from bloomish.ir.order import order_key
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.simulation.explore.counterexamples import (
     ScheduledTick,
     TickSchedule,
     find_counterexample,
 )
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import (
+from bloomish.runtime.simulation.explore.final_states import (
     ExploredOutcome,
     compare_endings,
     count_faults_before,

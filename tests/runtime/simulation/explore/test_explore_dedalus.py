@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.analysis.checking import check
+from bloomish.analysis.check_pipeline import check
 from bloomish.cli.main import run
 
 NODES = """

@@ -21,12 +21,16 @@ from bloomish import (
     tick_number,
     variables,
 )
-from bloomish.runtime.node.step.tick_recovery import MOST_SEARCHES
+from bloomish.runtime.node.step.failed_tick_recovery import MOST_SEARCHES
 from bloomish.runtime.simulation.explore.explorer import explore
+from bloomish.runtime.simulation.explore.final_states import (
+    compare_endings,
+    compare_replicas,
+    outcomes,
+)
 from bloomish.runtime.simulation.explore.node_states import explored_nodes
-from bloomish.runtime.simulation.explore.outcomes import compare_endings, compare_replicas, outcomes
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
-from bloomish.runtime.simulation.world.convergence import ConvergedCollection
+from bloomish.runtime.simulation.world.convergence_check import ConvergedCollection
 from bloomish.runtime.simulation.world.workload import Insert
 from tests.runtime.simulation.small import ends_of, explored, nodes, roles
 

@@ -39,7 +39,7 @@ from bloomish.runtime.simulation.explore.assumption_checks import (
 )
 from bloomish.runtime.simulation.explore.counterexamples import schedule_of
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import (
+from bloomish.runtime.simulation.explore.final_states import (
     _strongly_connected_components,
     _terminal_components,
     compare_endings,
@@ -49,7 +49,10 @@ from bloomish.runtime.simulation.explore.outcomes import (
     outcomes,
 )
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
-from bloomish.runtime.simulation.world.convergence import converged_collections, with_converged
+from bloomish.runtime.simulation.world.convergence_check import (
+    converged_collections,
+    with_converged,
+)
 from bloomish.runtime.simulation.world.simulated_cluster import (
     load_cluster,
 )

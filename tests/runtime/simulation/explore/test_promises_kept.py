@@ -25,7 +25,7 @@ from bloomish.runtime.simulation.explore.assumption_checks import (
     keeps_assumptions,
 )
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import group_by_decided_log, outcomes
+from bloomish.runtime.simulation.explore.final_states import group_by_decided_log, outcomes
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits
 from bloomish.runtime.simulation.world.workload import Insert
 from tests.runtime.simulation.small import changed, explored, nodes, roles

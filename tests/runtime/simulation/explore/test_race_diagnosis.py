@@ -27,11 +27,11 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.report import json as json_report
-from bloomish.analysis.report import text
+from bloomish.analysis.report import json_report as json_report
+from bloomish.analysis.report import text_report
 from bloomish.analysis.report.next_step_hints import CommandHints
 from bloomish.analysis.report.text_formatting import count_screen_lines
-from bloomish.runtime.simulation.explore.verdict_testing import quick_check
+from bloomish.runtime.simulation.explore.check_with_counterexamples import quick_check
 from tests.pages import ROOT
 from tests.runtime.simulation.explore.test_anomaly_search import (
     Backup,
@@ -327,7 +327,9 @@ SIGNS = {
 def test_a_report_fits_a_screen_and_its_steps_bear_out_each_reason(file, monkeypatch):
     monkeypatch.chdir(file.parent)
     report, _ = quick_check(file.name, 1, explain=False)
-    assert count_screen_lines(text.render(report, CommandHints(file.name)).splitlines()) <= 40
+    assert (
+        count_screen_lines(text_report.render(report, CommandHints(file.name)).splitlines()) <= 40
+    )
     for found in filter(None, (one.counterexample for one in (*report.points, *report.harms))):
         steps = [tick for run in found.schedules for tick in run.ticks]
         for said, sign in SIGNS.items():

@@ -32,12 +32,12 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.checking import load_for_analysis
+from bloomish.analysis.check_pipeline import load_for_analysis
 from bloomish.analysis.fixes.edit_application import apply_edits
-from bloomish.analysis.report.text import render
+from bloomish.analysis.report.text_report import render
 from bloomish.cli.main import run
-from bloomish.runtime.simulation.explore import races
-from bloomish.runtime.simulation.explore.verdict_testing import add_races
+from bloomish.runtime.simulation.explore import race_search
+from bloomish.runtime.simulation.explore.check_with_counterexamples import add_races
 from tests.analysis.proofs import shown_races
 
 k, t, to, v, w = variables("k t to v w")
@@ -66,12 +66,12 @@ def test_a_race_shows_two_orders_of_the_fewest_rows():
 
 
 def test_runs_that_end_otherwise_when_they_are_replayed_are_no_race(monkeypatch):
-    replay = races.replay_schedule
+    replay = race_search.replay_schedule
 
     def backwards(known, inserts, schedule):
         return replay(known, inserts, replace(schedule, ticks=schedule.ticks[::-1]))
 
-    monkeypatch.setattr(races, "replay_schedule", backwards)
+    monkeypatch.setattr(race_search, "replay_schedule", backwards)
     assert check(Register).verdict("store").evidence == "not proved"
 
 

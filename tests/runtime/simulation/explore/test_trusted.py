@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from bloomish import Key, Max, Program, _, input, notin, output, table, variables
-from bloomish.runtime.simulation.explore.trusted_verdicts import trusted_collections
+from bloomish.runtime.simulation.explore.verdict_based_pruning import trusted_collections
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
 from tests.runtime.simulation.small import nodes, roles
 

@@ -9,14 +9,14 @@ from pathlib import Path
 import pytest
 
 from bloomish import check, ir
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.cli.main import run
-from bloomish.ir.externals import Externals
-from bloomish.ir.order import order_key
+from bloomish.ir.python_references import Externals
+from bloomish.ir.value_order import order_key
 from bloomish.runtime.simulation.explore.explorer import explore
-from bloomish.runtime.simulation.explore.outcomes import outcomes
+from bloomish.runtime.simulation.explore.final_states import outcomes
 from bloomish.runtime.simulation.explore.state_space import ExplorationLimits, StateSpace
-from bloomish.runtime.simulation.explore.trusted_verdicts import trusted_collections
+from bloomish.runtime.simulation.explore.verdict_based_pruning import trusted_collections
 from bloomish.runtime.simulation.world.simulated_cluster import (
     ClusterMember,
     SimulatedCluster,
@@ -24,7 +24,7 @@ from bloomish.runtime.simulation.world.simulated_cluster import (
     load_cluster,
 )
 from bloomish.runtime.simulation.world.workload import Insert, overlapping_inserts, random_inserts
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.analysis.alarms import ROSTERS
 from tests.analysis.mutants import NODES, mutant
 from tests.runtime.evaluate.randomprograms import EXTERNALS, Features, case

@@ -30,13 +30,13 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.checking import check as infer
-from bloomish.analysis.report.text import render
-from bloomish.analysis.result import Report, Word
+from bloomish.analysis.check_pipeline import check as infer
+from bloomish.analysis.check_result import Report, Word
+from bloomish.analysis.report.text_report import render
 from bloomish.cli.main import run
 from bloomish.notation.program import compile
-from bloomish.runtime.simulation.explore import verdict_testing
-from bloomish.runtime.simulation.explore.verdict_testing import drop_refuted_verdicts
+from bloomish.runtime.simulation.explore import check_with_counterexamples
+from bloomish.runtime.simulation.explore.check_with_counterexamples import drop_refuted_verdicts
 from tests.programs.micro.expected import EXPECTED, FLAGGED, Expected
 from tests.runtime.evaluate.randomprograms import Highest
 
@@ -271,9 +271,9 @@ def test_a_program_that_never_rests_refutes_nothing() -> None:
 
 
 def test_a_large_program_is_not_explored(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(verdict_testing, "RULES", 1)
+    monkeypatch.setattr(check_with_counterexamples, "RULES", 1)
     assert drop_refuted_verdicts(claimed(Overwritten), Overwritten).verdicts[0].counterexample
-    monkeypatch.setattr(verdict_testing, "RULES", 0)
+    monkeypatch.setattr(check_with_counterexamples, "RULES", 0)
     report = drop_refuted_verdicts(claimed(Overwritten), Overwritten)
     assert report.verdicts[0].counterexample is None
     assert report.too_large == ("register",)
@@ -282,7 +282,7 @@ def test_a_large_program_is_not_explored(monkeypatch: pytest.MonkeyPatch) -> Non
 
 
 def test_the_search_ends_when_its_states_are_used_up(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(verdict_testing, "STATES", 1)
+    monkeypatch.setattr(check_with_counterexamples, "STATES", 1)
     assert (
         drop_refuted_verdicts(claimed(Overwritten), Overwritten).verdicts[0].counterexample is None
     )
@@ -294,7 +294,7 @@ def test_the_search_ends_when_its_states_are_used_up(monkeypatch: pytest.MonkeyP
 @pytest.fixture
 def wrong_inference(monkeypatch: pytest.MonkeyPatch) -> str:
     """Let the analyzer call an overwritten register monotone."""
-    monkeypatch.setattr(verdict_testing, "infer", lambda target, *_: claimed(target))
+    monkeypatch.setattr(check_with_counterexamples, "infer", lambda target, *_: claimed(target))
     return f"{SHARED / 'micro.py'}:Register"
 
 

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from bloomish.cli.main import run
+from bloomish.runtime.simulation.ldfi.cluster_to_dedalus import global_program
+from bloomish.runtime.simulation.ldfi.fault_model import CrashMode, FaultBounds
+from bloomish.runtime.simulation.ldfi.fault_search import FaultSearch
 from bloomish.runtime.simulation.ldfi.fault_sweep import sweep_faults
-from bloomish.runtime.simulation.ldfi.faults import CrashMode, FaultBounds
-from bloomish.runtime.simulation.ldfi.global_program import global_program
-from bloomish.runtime.simulation.ldfi.search import FaultSearch
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
 from bloomish.runtime.simulation.world.workload import overlapping_inserts
 

@@ -12,15 +12,15 @@ from pysat.solvers import Solver
 from bloomish.ir.errors import ProgramError
 from bloomish.readers.dedalus import read_dedalus, read_dedalus_text
 from bloomish.runtime.simulation.ldfi.execution import run_all_ticks
-from bloomish.runtime.simulation.ldfi.exhaustive import (
+from bloomish.runtime.simulation.ldfi.exhaustive_search import (
     MOST_SETS,
     count_fault_sets,
     try_all_fault_sets,
 )
-from bloomish.runtime.simulation.ldfi.faults import Crash, FaultBounds
+from bloomish.runtime.simulation.ldfi.fault_model import Crash, FaultBounds
+from bloomish.runtime.simulation.ldfi.fault_search import FaultSearch, FaultSearchResult
 from bloomish.runtime.simulation.ldfi.pre_post_conditions import missing_goals
 from bloomish.runtime.simulation.ldfi.report import report_lines
-from bloomish.runtime.simulation.ldfi.search import FaultSearch, FaultSearchResult
 from bloomish.runtime.simulation.ldfi.symbolic_execution import SymbolicRun
 from tests.runtime.simulation.ldfi.plain_dedalus import PlainProgram
 from tests.runtime.simulation.ldfi.random_dedalus import random_program

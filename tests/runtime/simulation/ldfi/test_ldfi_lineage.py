@@ -8,7 +8,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.ldfi.boolean_circuit import FALSE, TRUE, Circuit
 from bloomish.runtime.simulation.ldfi.execution import run_all_ticks
 from bloomish.runtime.simulation.ldfi.explanation import Explanation
-from bloomish.runtime.simulation.ldfi.faults import Omission
+from bloomish.runtime.simulation.ldfi.fault_model import Omission
 from bloomish.runtime.simulation.ldfi.formatting import message_list
 from bloomish.runtime.simulation.ldfi.lineage import DerivedFact
 from bloomish.runtime.simulation.ldfi.trace_records import trace_records

@@ -29,12 +29,12 @@ from bloomish import (
 )
 from bloomish.cli import ldfi as verb
 from bloomish.cli.main import run
+from bloomish.runtime.simulation.ldfi.cluster_to_dedalus import global_program
 from bloomish.runtime.simulation.ldfi.compiled_program import compile_program
 from bloomish.runtime.simulation.ldfi.execution import run_all_ticks
-from bloomish.runtime.simulation.ldfi.exhaustive import try_all_fault_sets
-from bloomish.runtime.simulation.ldfi.faults import FaultBounds
-from bloomish.runtime.simulation.ldfi.global_program import global_program
-from bloomish.runtime.simulation.ldfi.search import FaultSearch
+from bloomish.runtime.simulation.ldfi.exhaustive_search import try_all_fault_sets
+from bloomish.runtime.simulation.ldfi.fault_model import FaultBounds
+from bloomish.runtime.simulation.ldfi.fault_search import FaultSearch
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
 from bloomish.runtime.simulation.world.workload import overlapping_inserts
 

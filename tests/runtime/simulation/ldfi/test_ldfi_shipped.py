@@ -12,7 +12,7 @@ from bloomish.readers.dedalus import read_dedalus_text
 from bloomish.runtime.simulation.ldfi.compiled_program import compile_program
 from bloomish.runtime.simulation.ldfi.execution import run_all_ticks
 from bloomish.runtime.simulation.ldfi.explanation import Explanation
-from bloomish.runtime.simulation.ldfi.faults import Crash, FaultBounds, Omission
+from bloomish.runtime.simulation.ldfi.fault_model import Crash, FaultBounds, Omission
 from bloomish.runtime.simulation.ldfi.formatting import message_diagram, message_list
 from bloomish.runtime.simulation.ldfi.lineage import DerivedFact
 from bloomish.runtime.simulation.ldfi.report import bounds_text

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from bloomish.runtime.simulation.ldfi.cluster_to_dedalus import LineageUnsupported, global_program
+from bloomish.runtime.simulation.ldfi.fault_model import CrashMode, FaultBounds, FaultSet
+from bloomish.runtime.simulation.ldfi.fault_search import FaultSearch
 from bloomish.runtime.simulation.ldfi.fault_sweep import sweep_faults
-from bloomish.runtime.simulation.ldfi.faults import CrashMode, FaultBounds, FaultSet
-from bloomish.runtime.simulation.ldfi.global_program import LineageUnsupported, global_program
-from bloomish.runtime.simulation.ldfi.search import FaultSearch
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
 from bloomish.runtime.simulation.world.workload import overlapping_inserts
 

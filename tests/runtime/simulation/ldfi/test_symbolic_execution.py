@@ -12,7 +12,7 @@ from bloomish.ir.json import from_json, to_json
 from bloomish.readers.dedalus import read_dedalus, read_dedalus_text
 from bloomish.runtime.simulation.ldfi.compiled_program import compile_program
 from bloomish.runtime.simulation.ldfi.execution import run_all_ticks
-from bloomish.runtime.simulation.ldfi.faults import (
+from bloomish.runtime.simulation.ldfi.fault_model import (
     Crash,
     CrashMode,
     FaultBounds,

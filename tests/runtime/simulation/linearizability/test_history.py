@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from bloomish.cli.main import bloomish
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.simulation.linearizability.edn import read_edn
+from bloomish.runtime.simulation.linearizability.edn_parser import read_edn
 from bloomish.runtime.simulation.linearizability.history import (
     HistoryEvent,
     HistoryFile,

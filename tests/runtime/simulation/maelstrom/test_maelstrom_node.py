@@ -22,10 +22,10 @@ from bloomish.runtime.simulation.maelstrom.message_bodies import (
     NOT_SUPPORTED,
     BodyCodec,
 )
-from bloomish.runtime.simulation.maelstrom.network import ErrorReply, MaelstromNetwork
 from bloomish.runtime.simulation.maelstrom.program_loading import load_program
+from bloomish.runtime.simulation.maelstrom.simulated_network import ErrorReply, MaelstromNetwork
 from bloomish.runtime.simulation.maelstrom.virtual_time import run_in_virtual_time
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 from tests.runtime.node.support import async_test
 from tests.runtime.simulation.maelstrom.processes import Processes
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from bloomish.analysis.checking import check
+from bloomish.analysis.check_pipeline import check
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.simulation.maelstrom.program_loading import load_program
 from bloomish.runtime.simulation.maelstrom.report import (
@@ -16,9 +16,9 @@ from bloomish.runtime.simulation.maelstrom.report import (
     find_problems,
     phase_reports,
 )
-from bloomish.runtime.simulation.maelstrom.run import RunSettings, run_workload
+from bloomish.runtime.simulation.maelstrom.workload_run import RunSettings, run_workload
 from bloomish.runtime.simulation.maelstrom.workloads import WORKLOADS
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 
 
 @dataclass(frozen=True)

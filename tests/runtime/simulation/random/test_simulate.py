@@ -9,7 +9,7 @@ import pytest
 
 from bloomish import simulate
 from bloomish.programs import user_names
-from bloomish.runtime.simulation.random.testing import SimulatedRun
+from bloomish.runtime.simulation.random.simulate_decorator import SimulatedRun
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 

@@ -12,8 +12,8 @@ import pytest
 from bloomish import Address, Program, _, channel, input, table, variables
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.elaborate import compiled
-from bloomish.runtime.simulation.explore.outcomes import outcomes
-from bloomish.runtime.simulation.explore.trusted_verdicts import trusted_collections
+from bloomish.runtime.simulation.explore.final_states import outcomes
+from bloomish.runtime.simulation.explore.verdict_based_pruning import trusted_collections
 from bloomish.runtime.simulation.world.program_slicing import Dependencies, slice_cluster
 from bloomish.runtime.simulation.world.simulated_cluster import (
     SimulatedCluster,
@@ -21,8 +21,8 @@ from bloomish.runtime.simulation.world.simulated_cluster import (
     load_cluster,
 )
 from bloomish.runtime.simulation.world.workload import inserts_from_feeds, overlapping_inserts
-from bloomish.targets.load import Target, load
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target, load
+from bloomish.targets.target_spec import TargetSpec
 from tests.runtime.simulation.small import explored, nodes, roles
 
 SHARED = Path(__file__).parents[1]

@@ -11,8 +11,8 @@ from bloomish import Program, assume, simulate, table
 from bloomish.cli.main import run
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.printer import program_text
-from bloomish.runtime.simulation.random.testing import SimulatedRun
-from bloomish.runtime.simulation.world.convergence import (
+from bloomish.runtime.simulation.random.simulate_decorator import SimulatedRun
+from bloomish.runtime.simulation.world.convergence_check import (
     ConvergedCollection,
     converged_collections,
     find_disagreement,

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from bloomish import simulate
-from bloomish.runtime.simulation.random.testing import SimulatedRun
+from bloomish.runtime.simulation.random.simulate_decorator import SimulatedRun
 
 COUNTING = f"{Path(__file__).parents[1] / 'deliveries.py'}:cluster"
 FAULTS = "network,loss=0.2,duplicate=0.1,restart=4,pause=1"

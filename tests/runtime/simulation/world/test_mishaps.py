@@ -33,8 +33,8 @@ from bloomish.runtime.simulation.world.simulated_node import EPOCH
 from bloomish.runtime.simulation.world.trace_recorder import TraceRecorder
 from bloomish.runtime.simulation.world.world import TICK_DELAY, World
 from bloomish.runtime.trace.trace import EventRecord, TickRecord
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 
 key, n, node = variables("key n node")
 

@@ -30,7 +30,7 @@ from bloomish.runtime.simulation.world.virtual_network import (
 from bloomish.runtime.simulation.world.workload import external_collections
 from bloomish.runtime.simulation.world.world import World
 from bloomish.runtime.trace.trace import EventRecord, RunRecord, TickRecord
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 

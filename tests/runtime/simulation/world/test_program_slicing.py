@@ -23,7 +23,7 @@ from bloomish.runtime.simulation.world.coverage_probes import invariant_rules, p
 from bloomish.runtime.simulation.world.program_slicing import Dependencies, slice_cluster
 from bloomish.runtime.simulation.world.property_collections import property_collections
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 
 item, n, node, what, who, words = variables("item n node what who words")
 

@@ -24,7 +24,7 @@ from bloomish.cli.sim import sim
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
 from bloomish.runtime.simulation.world.world import World
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 
 key, n, to = variables("key n to")
 STORES = ("store-0", "store-1", "store-2")

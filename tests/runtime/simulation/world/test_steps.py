@@ -20,8 +20,8 @@ from bloomish import (
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, NodeFault
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.runtime.simulation.world.world import World
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 
 node, x = variables("node x")
 

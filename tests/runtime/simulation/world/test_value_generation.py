@@ -45,8 +45,8 @@ from bloomish.runtime.simulation.world.workload import (
     overlapping_inserts,
     random_inserts,
 )
-from bloomish.targets.load import load
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import load
+from bloomish.targets.target_spec import TargetSpec
 from tests.runtime.evaluate.randomprograms import Highest
 
 item, n, node, what, who, words = variables("item n node what who words")

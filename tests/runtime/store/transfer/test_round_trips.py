@@ -21,7 +21,7 @@ from bloomish.cli.main import run
 from bloomish.cli.result_formatting import print_answer
 from bloomish.ir.sets import set_of
 from bloomish.lattices.values import Values, ValueTypeError
-from bloomish.notation.columns import column_type
+from bloomish.notation.column_types import column_type
 from bloomish.readers.text_decoding import file_lines
 from bloomish.runtime.input.json_values import json_shape
 from bloomish.runtime.input.row_reader import RowReader

@@ -8,7 +8,7 @@ import pytest
 
 from bloomish import ProgramError
 from bloomish.runtime.client.python_codegen import generate_python_client
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.pages import ROOT
 from tests.runtime.web.api.typescript import client_of, tsc
 

@@ -172,7 +172,7 @@ def test_a_stream_that_nobody_reads_runs_few_queries(board, monkeypatch):
 
 
 def test_one_caller_cannot_take_all_watches(board, monkeypatch):
-    monkeypatch.setattr("bloomish.runtime.web.api.watches.OF_A_CALLER", 2)
+    monkeypatch.setattr("bloomish.runtime.web.api.watch_streams.OF_A_CALLER", 2)
 
     async def main():
         api = asgi(board.node, caller=user)

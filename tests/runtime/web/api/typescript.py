@@ -9,7 +9,7 @@ from tempfile import mkdtemp
 import pytest
 
 from bloomish.runtime.client.typescript.codegen import generate_typescript
-from bloomish.targets.load import load
+from bloomish.targets.program_loading import load
 from tests.pages import ROOT
 
 VERSION = "7.1.2"

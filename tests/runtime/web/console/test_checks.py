@@ -6,7 +6,7 @@ import pytest
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.web.console import check_runner
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.target_spec import TargetSpec
 
 
 def test_the_end_answers_all_waiting_requests_and_begins_no_check(monkeypatch):

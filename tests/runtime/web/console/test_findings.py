@@ -10,9 +10,9 @@ import pytest
 
 from bloomish.ir.errors import HELP
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.status import clocks
+from bloomish.runtime.node.status import clock_status as clocks
 from bloomish.runtime.node.status.health import NoAnswer, assess_health
-from bloomish.runtime.node.status.latencies import BOUNDS, Histogram
+from bloomish.runtime.node.status.latency_histograms import BOUNDS, Histogram
 from bloomish.runtime.operate.cluster import status_polling
 from bloomish.runtime.web.console.cluster_overview import _failed_call_warnings, _finding_json
 from bloomish.runtime.web.console.traffic_history import TrafficHistory, latency_quantile

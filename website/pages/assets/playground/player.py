@@ -16,18 +16,18 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import bloomish.programs
-from bloomish.analysis.load import load_target
+from bloomish.analysis.load_with_coordination import load_target
 from bloomish.ir.errors import BloomishError, ProgramError
 from bloomish.ir.nodes import Span
 from bloomish.runtime.simulation.story.play import Played
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
-from bloomish.targets.load import Target
-from bloomish.targets.spec import TargetSpec
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
 from website.playing.scene import Scene, picture, play_text, scene
 
 if TYPE_CHECKING:
-    from bloomish.analysis.mode_inference import Inference
-    from bloomish.analysis.result import Report
+    from bloomish.analysis.check_result import Report
+    from bloomish.analysis.monotonicity_inference import Inference
 
 PROGRAMS = Path(bloomish.programs.__path__[0])
 SERVICE = "cinema.py"
@@ -75,9 +75,9 @@ def judge(asked: Mapping[str, Any]) -> dict[str, Any]:
     Otherwise it is the rule that makes the failed collection depend on the order, if there is one.
     """
     # Late, because it takes a second to load.
-    from bloomish.analysis.checking import analyse, load_for_analysis
+    from bloomish.analysis.check_pipeline import analyse, load_for_analysis
     from bloomish.analysis.fixes.fix_verification import with_verified_fixes
-    from bloomish.analysis.report.text import render
+    from bloomish.analysis.report.text_report import render
 
     texts, original = _texts(asked["texts"]), _texts(asked["original"])
     target = _target(asked["target"], texts)
@@ -100,7 +100,7 @@ def _diverging(inference: Inference, report: Report, differ: Sequence[str]) -> s
 
     Others differ for a good reason: each node has inputs of its own.
     """
-    from bloomish.analysis.verdicts.verdict_evidence import VerdictEvidence
+    from bloomish.analysis.verdicts.verdict_selection import VerdictEvidence
 
     evidence = VerdictEvidence(inference.system, report.replicas)
     diverging = (one.collection for one in report.verdicts if one.label == "Diverge")
@@ -110,7 +110,7 @@ def _diverging(inference: Inference, report: Report, differ: Sequence[str]) -> s
 
 def _to_blame(inference: Inference, report: Report, failed: set[str]) -> Iterator[dict[str, Any]]:
     """Yield the nearest point of order of each collection that failed or differs."""
-    from bloomish.analysis.modes import NONDET
+    from bloomish.analysis.monotonicity_modes import NONDET
     from bloomish.analysis.verdicts.blame import Blame
 
     system, blame = inference.system, Blame(inference)

@@ -1,0 +1,214 @@
+"""Guarantee 4: copies take their messages in one order, with one timer and one clock."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from bloomish import ir
+from bloomish.analysis.audit.mechanisms import (
+    COMMIT,
+    HARMLESS,
+    LOG,
+    Delivery,
+    Line,
+    Mechanisms,
+)
+from bloomish.analysis.audit.message_trees import Message, writers_of
+from bloomish.analysis.audit.required_guarantees import Need
+from bloomish.analysis.audit.row_effects import Arrival, Effect, reachable
+from bloomish.analysis.audit.symbolic_terms import HERE, Term
+from bloomish.analysis.audit.write_commutativity import do_conflict, is_merge
+from bloomish.ir.walk import mentions
+
+CLOCKS = (ir.Now, ir.Random, ir.TickNumber)
+
+
+def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]:
+    """Yield what copies need, and the tables for which the author must say whether they are."""
+    sizes = {name: role.size for name, role in mechanisms.rules.roles.items()}
+    for line in mechanisms.lines("copies"):
+        for table in sorted(line.names) if sizes[line.role] > 1 else ():
+            yield from _table_needs(mechanisms, messages, line, table)
+            yield from _clock_needs(mechanisms, line.role, table)
+    for message in messages:
+        if sizes[message.role] == 1:
+            continue
+        yield from _questions(mechanisms, message, messages)
+        if message.arrival.kind == "periodic" and mechanisms.order_of(message.arrival) == LOG:
+            yield _timer_need(mechanisms, message.arrival)
+
+
+# ---------------------------------------------------------------------- one order
+
+
+def _table_needs(
+    mechanisms: Mechanisms, messages: Sequence[Message], line: Line, table: str
+) -> Iterator[Need]:
+    """Yield what it takes for the copies of one table to end equal."""
+    rules = mechanisms.rules
+    writes = [write for arrival in rules.arrivals for write in arrival.writes]
+    deciding = reachable(
+        [table],
+        lambda name: (read for write in writes if write.head == name for read in write.reads),
+    )
+    for name in sorted(deciding - {table}):
+        varies = mechanisms.line_about(name, "varies")
+        if varies and varies.is_stated:
+            what = f"{name} varies, so it must not decide what is written to the copies of {table}"
+            yield Need("copies", what, varies.span, "let the message bring that value along")
+    writers = writers_of(messages, deciding)
+    proof = mechanisms.proof_for([table], *HARMLESS)
+    only_merges = not any(
+        do_conflict(rules, write, write) for write in writes if write.head in deciding
+    )
+    for message in writers:
+        order = mechanisms.order_of(message.arrival)
+        met_by = order if order in (LOG, COMMIT) else _lead_of(mechanisms, writers, deciding)
+        yield Need(
+            "copies",
+            f"all copies of {table} must take the rows of {message.name} in one order",
+            message.span,
+            'send all writes of a key through one node, or write `assume("varies", ...)`',
+            met_by or ("rules that only merge rows" if only_merges else proof),
+        )
+        if table in message.arrival.written:
+            yield from _reach_needs(mechanisms, message, messages, table)
+
+
+def _reach_needs(
+    mechanisms: Mechanisms, message: Message, messages: Sequence[Message], table: str
+) -> Iterator[Need]:
+    """Yield the need that a row which changes one copy also changes the others."""
+    if not message.cause and message.arrival.kind != "input":
+        return  # each node has the timer, and an outside sender chooses its receivers
+    for write in message.arrival.writes:
+        is_own = any(HERE in term.parts() for term in write.row)
+        if write.head == table and is_own and message.is_spread:
+            what = f"all copies of {table} must hold the same row, but each writes its own address"
+            yield Need("copies", what, write.rule.span, "leave out `here`")
+    related = [
+        other
+        for other in writers_of([*message.path[0].consequences()], {table})
+        if other.address != message.address and not other.excludes(message)
+        if not _has_a_reply_between(message, other)
+    ]
+    is_gossiped = any(
+        other.is_repeated and other.send and table in other.send.reads
+        for later in writers_of(messages, {table})
+        for other in later.path
+    )
+    reaches_all = related or any(hop.is_spread for hop in message.path) or is_gossiped
+    yield Need(
+        "copies",
+        f"a row of {message.name} must change all copies of {table}, and not only one",
+        message.span,
+        'send the row to all nodes that hold its key, or write `assume("varies", ...)`',
+        "the rules that send it" if reaches_all else "",
+    )
+
+
+def _has_a_reply_between(first: Message, second: Message) -> bool:
+    """Return whether one of two messages is part of a new request, and so no copy of the other."""
+    return any(hop.is_reply and hop.role != first.role for hop in {*first.path} ^ {*second.path})
+
+
+def _lead_of(mechanisms: Mechanisms, writers: Sequence[Message], tables: set[str]) -> str:
+    """Return the role whose order all copies follow, if all writes to a key pass one node of it."""
+    common: set[tuple[str, Term | None]] | None = None
+    for message in writers:
+        for write in message.arrival.writes:
+            if write.head in tables:
+                key = [message.value_of(term) for term in mechanisms.rules.key_of(write)]
+                leads = set(_possible_leads(mechanisms, message, key))
+                common = leads if common is None else common & leads
+    return f"the order of {min(role for role, _ in common)}" if common else ""
+
+
+def _possible_leads(
+    mechanisms: Mechanisms, message: Message, key: Sequence[Term]
+) -> Iterator[tuple[str, Term | None]]:
+    """Yield each node of a row's path that the key determines, and after which all is FIFO."""
+    for hop in reversed(message.path):
+        if mechanisms.order_of(hop.arrival) == LOG:
+            yield hop.role, None
+        elif address := hop.address_by_key(key):
+            yield hop.role, address
+        if not (hop.cause and mechanisms.delivery(hop, Delivery.FIFO)):
+            return
+
+
+def _timer_need(mechanisms: Mechanisms, arrival: Arrival) -> Need:
+    timer = mechanisms.rules.declared[arrival.name]
+    counter = f"firings_{timer.name.replace('.', '_')}"
+    program = mechanisms.programs[arrival.role]
+    is_counted = any(rule.origin and rule.head.startswith(counter) for rule in program.rules)
+    return Need(
+        "copies",
+        f"{arrival.name} must fire once for all replicas",
+        timer.span,
+        "let one node of another role send a message when its timer fires",
+        "a count of firings behind the log" if is_counted else "",
+    )
+
+
+def _clock_needs(mechanisms: Mechanisms, role: str, table: str) -> Iterator[Need]:
+    """Yield the need that no node's own clock or chance decides what a copy holds."""
+    rules = mechanisms.rules
+    local = reachable(
+        [table],
+        lambda name: (read for read in rules.sources(name) if rules.kind(read) != "channel"),
+    )
+    for rule in (rule for name in sorted(local) for _, rule in rules.producers[name]):
+        if mentions(rule, *CLOCKS):
+            is_own = any(mentions(copy, *CLOCKS) for copy in mechanisms.copies_of(role, rule))
+            yield Need(
+                "copies",
+                f"all copies of {table} must use the same time and chance",
+                rule.span,
+                "let the sender compute the value, and send it along",
+                "" if is_own else "the stamp of a log's command",
+            )
+
+
+# ---------------------------------------------------------------------- copies or not?
+
+
+def _questions(
+    mechanisms: Mechanisms, message: Message, messages: Sequence[Message]
+) -> Iterator[Need]:
+    """Yield a need for a line, for each table on which several nodes decide the same question."""
+    for write in message.arrival.writes:
+        if is_merge(write) and not mechanisms.rules.loses_rows(write.head):
+            continue
+        if not (message.is_spread or _has_rival_timers(message, write, messages)):
+            continue
+        line = mechanisms.line_about(write.head, "copies", "varies")
+        order = mechanisms.order_of(message.arrival)
+        met_by = str(line) if line else order if order in (LOG, COMMIT) else ""
+        met_by = met_by or _lead_of(mechanisms, writers_of(messages, {write.head}), {write.head})
+        met_by = met_by or mechanisms.proof_for([write.head], *HARMLESS)
+        name = mechanisms.rules.declared[write.head].name
+        yield Need(
+            "copies",
+            f"it must be known whether the nodes of {message.role} agree on {name}",
+            write.rule.span,
+            f'write `assume("copies", {name})` or `assume("varies", {name})`',
+            met_by or ("`--with`" if mechanisms.plan.is_forced else ""),
+        )
+
+
+def _has_rival_timers(timer: Message, write: Effect, messages: Sequence[Message]) -> bool:
+    """Return whether each node's timer decides from shared rows, and tells another role."""
+    if timer.arrival.kind != "periodic":
+        return False
+    feeding = writers_of(messages, {write.head, *write.reads})
+    if not all(row.is_spread or row.arrival.kind == "periodic" for row in feeding):
+        return False
+    if any(HERE in term.parts() for test in write.tests for term in test.terms):
+        return False
+    return any(
+        write.head in told.send.reads or (told.cause is timer and told.send.reads & write.reads)
+        for told in messages
+        if told.cause and told.send and told.cause.role == timer.role != told.role
+        if not (told.is_reply or told.signatures)
+    )

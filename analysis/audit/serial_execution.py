@@ -1,0 +1,197 @@
+"""Guarantee 2: messages take effect one at a time.
+
+Rows that share a tick see each other's `<=`, but no other write.  That equals some serial order,
+unless the rows form a cycle in which each must come before the next.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import product
+
+import networkx as nx
+
+from bloomish.analysis.audit.mechanisms import LOG, QUEUE, Delivery, Mechanisms
+from bloomish.analysis.audit.message_trees import Message
+from bloomish.analysis.audit.required_guarantees import Need
+from bloomish.analysis.audit.row_effects import Arrival, Rules
+from bloomish.analysis.audit.symbolic_terms import SEVERAL, Term
+from bloomish.analysis.audit.write_commutativity import do_conflict, increments
+
+PHASES = {"<=": 0, "<-": 1, "<+": 2, "<+-": 2}
+"""The order in which the writes of one tick take effect."""
+
+
+def needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]:
+    """Yield a need for each arrival on such a cycle, and for each message of several rows."""
+    arrivals = dict.fromkeys(message.arrival for message in messages)
+    graph = nx.DiGraph()
+    for first, second in product(arrivals, repeat=2):
+        if first.role == second.role and "standing" not in (first.kind, second.kind):
+            if tables := _tables_between(mechanisms.rules, first, second):
+                graph.add_edge(first, second, tables=tables)
+    for component in nx.strongly_connected_components(graph):
+        edges = graph.subgraph(component).edges(data="tables")
+        if tables := {table for _, _, between in edges for table in between}:
+            cycle = [arrival for arrival in arrivals if arrival in component]
+            yield from _cycle_needs(mechanisms, cycle, tables)
+    for arrival in arrivals:
+        yield from _settling_needs(mechanisms, arrival)
+    yield from _atomic_message_needs(mechanisms, messages)
+    for message in messages:
+        yield from _equal_row_needs(mechanisms, message)
+
+
+def _tables_between(rules: Rules, first: Arrival, second: Arrival) -> set[str]:
+    """Return the tables by which a row of `first` comes before one of `second` in the same tick."""
+    if first is second and first.kind == "periodic":
+        return set()  # a timer has one row in a tick
+    unseen = {write.head for write in second.writes if write.rule.op != "<="} & first.read
+    seen = {write.head for write in first.writes if write.rule.op == "<="} & second.read
+    # Two messages may have an order already, which one tick would lose.
+    are_messages = first.kind == second.kind == "channel"
+    overwritten = {
+        one.head
+        for one, other in product(first.writes, second.writes)
+        if one.head == other.head and do_conflict(rules, one, other)
+        if are_messages or PHASES[one.rule.op] <= PHASES[other.rule.op]
+    }
+    # A standing rule that updates a row once for two new rows loses an update.
+    updated = _updated_later(rules, first) & _updated_later(rules, second)
+    return unseen | seen | overwritten | updated
+
+
+def _updated_later(rules: Rules, arrival: Arrival) -> set[str]:
+    writes = rules.standing_writes_after(arrival)
+    return {write.head for write in writes if write.rule.op == "<+-" and write.head in write.reads}
+
+
+def _cycle_needs(
+    mechanisms: Mechanisms, cycle: Sequence[Arrival], tables: set[str]
+) -> Iterator[Need]:
+    table = min(tables)
+    effects = [effect for arrival in cycle for effect in arrival.effects]
+    affected = {effect.head for effect in effects if effect.reads & tables} | tables
+    # A client's operation on a CRDT may act on all that its node has seen.
+    is_read_by_a_message = any(arrival.read for arrival in cycle if arrival.kind == "channel")
+    # Two rows of one tick may each miss the other's write, although no result is wrong.
+    may_miss = any(
+        effect.rule.op == "<+" and effect.head not in effect.reads
+        for effect in effects
+        if effect.head in tables
+    )
+    words = [] if is_read_by_a_message else ["convergent"]
+    if not may_miss:
+        words.append("snapshot")
+    proof = mechanisms.proof_for(affected, *words)
+    orders = {mechanisms.order_of(arrival) for arrival in cycle} - {""}
+    for arrival in cycle:
+        touching = (
+            effect for effect in arrival.effects if effect.head in tables or effect.reads & tables
+        )
+        yield Need(
+            "one at a time",
+            f"a row of {arrival.name} must not share a tick with another row that uses {table}",
+            next(touching, arrival.effects[0]).rule.span,
+            f"only store the rows of {arrival.name} in a table, and let the other rules read that "
+            "table",
+            (mechanisms.order_of(arrival) if len(orders) == 1 else "") or proof,
+        )
+
+
+def _settling_needs(mechanisms: Mechanisms, arrival: Arrival) -> Iterator[Need]:
+    """Yield the need that a queue or a log waits for a row that takes several ticks."""
+    if mechanisms.order_of(arrival) not in (QUEUE, LOG):
+        return
+    rules = mechanisms.rules
+    ordered = [other for other in rules.arrivals if mechanisms.order_of(other)]
+    used = {table for other in ordered for table in other.read}
+    late = [write for write in rules.standing_writes_after(arrival) if write.rule.op != "<="]
+    late += (write for write in arrival.writes if any(rule.op == "<+" for rule in write.rules[:-1]))
+    program = mechanisms.programs[arrival.role]
+    waits = any(rule.origin and rule.head.endswith(".changing") for rule in program.rules)
+    for write in late:
+        if write.head in used:
+            yield Need(
+                "one at a time",
+                f"the next message must wait until {arrival.name} has changed {write.head}",
+                write.rule.span,
+                f"let a rule that reads {arrival.name} make that change",
+                "a wait until no table changes" if waits else "",
+            )
+
+
+def _equal_row_needs(mechanisms: Mechanisms, message: Message) -> Iterator[Need]:
+    """Yield a need if a relay makes equal rows of different ones, and a later node counts them."""
+    cause, send = message.cause, message.send
+    if not (cause and send and cause.arrival.kind == "channel") or message.is_repeated:
+        return
+    rules = mechanisms.rules
+    kept = {part for term in send.row for part in term.parts()}
+    conditions = (test.terms[0] for test in send.tests if not (test.collection or test.negated))
+    fixed = {side for term in conditions if term.name == "==" for side in term.args}
+    columns = {Term("column", str(place)) for place in range(1, len(cause.row))}
+    counts = [write for row in message.consequences() for write in increments(rules, row.arrival)]
+    if counts and columns - kept - fixed:
+        yield Need(
+            "one at a time",
+            f"two rows of {cause.name} in one tick must not become one row of {message.name}, "
+            f"because {counts[0].head} counts them",
+            message.span,
+            f"pass all columns of {cause.name} on in {message.name}",
+            mechanisms.order_of(cause.arrival) or _paced_by(mechanisms, cause),
+        )
+
+
+def _paced_by(mechanisms: Mechanisms, message: Message) -> str:
+    """Return the FIFO way on which one ordered sender hands over a row at a time, or ""."""
+    cause = message.cause
+    if not (cause and mechanisms.order_of(cause.arrival)):
+        return ""
+    is_alone = mechanisms.rules.roles[cause.role].size == 1 or mechanisms.is_deduplicated(message)
+    return mechanisms.delivery(message, Delivery.FIFO) if is_alone else ""
+
+
+def _atomic_message_needs(mechanisms: Mechanisms, messages: Sequence[Message]) -> Iterator[Need]:
+    """Yield a need if a queue or a log would split the FIFO rows that one row causes for a node."""
+    declared = mechanisms.rules.declared
+    for message in messages:
+        if not (message.send and declared[message.name].fifo) or message.is_repeated:
+            continue
+        if mechanisms.order_of(message.arrival) not in (QUEUE, LOG):
+            continue
+        address, *values = message.send.row
+        varying = {part for value in values for part in value.parts() if part.kind in SEVERAL}
+        has_more_rows = bool(varying - {*address.parts()}) or any(
+            other.role == message.role and declared[other.name].fifo
+            for other in message.siblings
+            if other.address == message.address
+            if (other.name, other.row) != (message.name, message.row)
+        )
+        if has_more_rows:
+            is_atomic = mechanisms.has_module(message.role, "whole:Unpacker")
+            is_atomic |= mechanisms.is_deduplicated(message)
+            yield Need(
+                "one at a time",
+                f"the rows of {message.name} that one row causes must take effect in one tick",
+                message.span,
+                "send them as one row, with a tuple",
+                "an atomic message" if is_atomic else "",
+            )
+            if mechanisms.has_module(message.role, "whole:Unpacker"):
+                yield from _merged_message_needs(mechanisms, message)
+
+
+def _merged_message_needs(mechanisms: Mechanisms, message: Message) -> Iterator[Need]:
+    """Yield a need if the FIFO rows of a sender's tick, which form one command, lose an update."""
+    assert message.cause
+    for write in message.arrival.writes:
+        if write.rule.op == "<+-" and write.head in write.reads:
+            yield Need(
+                "one at a time",
+                f"the rows of {message.name} that two rows of {message.cause.name} cause must "
+                f"change {write.head} one after the other",
+                message.span,
+                "send all that one row causes as one row, on one channel",
+                mechanisms.order_of(message.cause.arrival),
+            )

@@ -1,0 +1,91 @@
+"""The logs and queues that are inserted, but that the prover has not judged yet.
+
+A role's log changes what the roles behind it need.  So the prover judges all orders together.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from bloomish.analysis.check_result import Point
+from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
+from bloomish.analysis.coordination.message_paths.path_tracing import Logs
+from bloomish.analysis.coordination.plan import Insertion, InsertionResult, LogKind
+from bloomish.analysis.coordination.replica_output_analysis import ReplicatedSend
+from bloomish.analysis.coordination.replicated_tables import ReplicationAnalysis
+from bloomish.analysis.monotonicity_inference import Inference
+from bloomish.notation.cluster import CompiledCluster
+
+
+@dataclass(frozen=True, slots=True)
+class LogOptions:
+    """What kind of logs are inserted."""
+
+    channel_guarantees: ChannelGuarantees
+    logs: Logs
+    """The logs that the deployment already has."""
+    kind: LogKind = "paxos"
+    shards: int = 1
+    """The number of logs that share a role's work, if none of its rules combines two keys."""
+    proved: bool = True
+    """Whether to order every rule that lacks a proof.  If False, only known races count."""
+    only_logs: bool = False
+    """Whether even shards share a log."""
+    only_queues: bool = False
+    """Whether even replicas get queues, and follow the order of their one sender."""
+    queued: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    """The arrivals that a role's queue takes in any case: see `per_node_queue.py`."""
+
+    @property
+    def is_forced(self) -> bool:
+        return self.only_logs or self.only_queues
+
+    def copies(self, role: str) -> ReplicationAnalysis:
+        return self.channel_guarantees.replication_analysis(self.logs, role)
+
+    def wants_log(self, role: str, entries: Collection[str]) -> bool:
+        """Return whether these entries of a role need a log, and not only a queue at each node."""
+        if self.is_forced:
+            return self.only_logs
+        copies = self.copies(role)
+        # Whoever asks for several logs takes the nodes for replicas.
+        is_split = self.shards > 1 and copies.role_layout(role, [*entries]).kind == "followers"
+        is_kept = role in self.channel_guarantees.stored_plan.logs
+        return is_kept or is_split or not copies.logged(role).isdisjoint(entries)
+
+
+@dataclass(frozen=True, slots=True)
+class OrderedDeployment:
+    """A deployment with the orders that were inserted so far."""
+
+    real: InsertionResult
+    sketch: CompiledCluster
+    """The same with the logs of trials, which the prover judges in a tenth of the time."""
+
+
+@dataclass(slots=True)
+class OrderDraft:
+    """The orders for some `points`: what is `done`, and what is still to insert."""
+
+    points: Sequence[Point]
+    options: LogOptions
+    parts: Collection[str]
+    """The channels of transactions."""
+    done: OrderedDeployment
+    unordered: CompiledCluster
+    """The deployment with the new channels, but without any new order."""
+    inference: Inference
+    """The analysis of `unordered`."""
+    waiting_roles: dict[str, list[Point]]
+    """The roles that still wait for their order, each with its points."""
+    planned_logs: Logs
+    """The roles that get a log, from the inputs onwards."""
+    waiting_sends: list[ReplicatedSend]
+    """What these logs will send, if it must be deduplicated before any log is inserted."""
+    deduplications: list[Insertion] = field(default_factory=list)
+    """The insertions for such sends.  A plan lists them after the logs."""
+
+    def result(self) -> InsertionResult:
+        done = self.done.real
+        return replace(done, insertions=(*done.insertions, *self.deduplications))

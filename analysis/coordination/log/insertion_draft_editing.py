@@ -1,0 +1,151 @@
+"""Adds a log or a queue to a draft, after the changes of channels that must come before it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from bloomish.analysis.check_result import Point
+from bloomish.analysis.coordination.channel_guarantees import logged_arrivals_by_role
+from bloomish.analysis.coordination.log.insertion_draft import OrderDraft, OrderedDeployment
+from bloomish.analysis.coordination.log.log_insertion import insert_order
+from bloomish.analysis.coordination.log_placement import overtaking_fifo_channels
+from bloomish.analysis.coordination.mechanisms.queues_and_logs import Order
+from bloomish.analysis.coordination.message_bundling import (
+    deduplicate_replicated_send,
+    insert_atomic_messages,
+    insert_output_dedup,
+)
+from bloomish.analysis.coordination.plan import InsertionResult
+from bloomish.analysis.coordination.program_editing import without_unused_channels
+from bloomish.analysis.coordination.replica_output_analysis import ReplicatedSend
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+from bloomish.analysis.monotonicity_inference import infer_modes
+from bloomish.notation.cluster import CompiledCluster
+
+ChannelChange = Callable[[CompiledCluster], InsertionResult]
+
+
+def add_send_deduplication(draft: OrderDraft, send: ReplicatedSend) -> None:
+    """Deduplicate what a log will send to another log, or from only some of its replicas."""
+    change = partial(deduplicate_replicated_send, system=draft.inference.system, speech=send)
+    changed = _change_channels(draft, change)
+    _drop_unused_channels(draft, changed)
+    draft.deduplications += changed.insertions
+
+
+def add_log(
+    draft: OrderDraft, role: str, points: Sequence[Point], beside: Collection[str] = ()
+) -> None:
+    """Deduplicate what the replicas of a role send, and then add their log.
+
+    The rules `beside` stay out of the log.
+    """
+    system = draft.inference.system
+    options = draft.options
+    guarantees = options.channel_guarantees
+    logs = {**options.logs, role: options.copies(role).logged(role)}
+    # Several logs have no common order, and so cannot number their messages.
+    has_one_log = system.sizes[role] > 1 and options.shards == 1
+    wanted = guarantees.deduplicated_channels(role, logs, draft.parts) if has_one_log else {}
+    # `--with paxos` gives these roles a log, too.  The rows for them stay as they are.
+    logged_receivers = draft.planned_logs if options.is_forced else {}
+    reasons = {
+        channel: why
+        for channel, why in wanted.items()
+        if system.producers.get(channel)
+        if not any(unit.role in logged_receivers for unit in system.readers[channel])
+    }
+    if not reasons:
+        add_order(draft, role, points, beside)
+        return
+    replies = guarantees.reply_channels(role, logs)
+    change = partial(
+        insert_output_dedup, system=system, speaker=role, reasons=reasons, replies=replies
+    )
+    _order_after_change(draft, change, partial(add_order, draft, role, points, beside))
+
+
+def add_order(
+    draft: OrderDraft, role: str, points: Sequence[Point], beside: Collection[str] = ()
+) -> bool:
+    """Add a log or a queue, and return whether that was done.
+
+    A FIFO message that the order would tear becomes one row first.
+    """
+
+    def ordered() -> OrderedDeployment:
+        return insert_order(draft.done, draft.inference, role, points, draft.options, {*beside})
+
+    system = draft.inference.system
+    step = ordered()
+    entries = [entry for insertion in step.real.insertions for entry in insertion.entries]
+    sent = [entry for entry in entries if system.producers.get(entry)]
+    if not (torn := draft.options.channel_guarantees.multi_row_fifo_entries(role, sent)):
+        return _record_step(draft, step)
+    channels = (*sorted(torn), *overtaking_fifo_channels(system, role, torn))
+
+    def order_bundles() -> bool:
+        step = ordered()
+        insertions = tuple(
+            replace(insertion, bundled=channels) if isinstance(insertion, Order) else insertion
+            for insertion in step.real.insertions
+        )
+        return _record_step(draft, replace(step, real=replace(step.real, insertions=insertions)))
+
+    change = partial(insert_atomic_messages, system=system, channels=channels)
+    return _order_after_change(draft, change, order_bundles)
+
+
+def _order_after_change(
+    draft: OrderDraft, change: ChannelChange, order: Callable[[], bool]
+) -> bool:
+    """Change the channels, and then add an order.  If that fails, undo the change."""
+    before = replace(draft)
+    changed = _change_channels(draft, change)
+    if order():
+        _drop_unused_channels(draft, changed)
+        _update_result(draft, insertions=(*draft.done.real.insertions, *changed.insertions))
+        return True
+    refusals = draft.done.real.refusals
+    draft.done = before.done
+    draft.unordered = before.unordered
+    draft.inference = before.inference
+    _update_result(draft, refusals=refusals)
+    return False
+
+
+def _change_channels(draft: OrderDraft, change: ChannelChange) -> InsertionResult:
+    """Apply a change to each form of the deployment.  Return the result for the real one."""
+    done = draft.done
+    changed = change(done.real.deployed)
+    draft.options.channel_guarantees.carried |= changed.carried
+    draft.done = OrderedDeployment(
+        replace(done.real, deployed=changed.deployed), change(done.sketch).deployed
+    )
+    draft.unordered = change(draft.unordered).deployed
+    draft.inference = infer_modes(AnalysisGraph(draft.unordered.deployment))
+    return changed
+
+
+def _drop_unused_channels(draft: OrderDraft, changed: InsertionResult) -> None:
+    deployed = without_unused_channels(changed.deployed, draft.done.real.deployed)
+    _update_result(draft, deployed=deployed)
+
+
+def _update_result(draft: OrderDraft, **changes: Any) -> None:
+    draft.done = replace(draft.done, real=replace(draft.done.real, **changes))
+
+
+def _record_step(draft: OrderDraft, step: OrderedDeployment) -> bool:
+    """Add a step to what is done.  Return whether it has inserted anything."""
+    old = draft.done.real
+    new = step.real
+    insertions = (*old.insertions, *new.insertions)
+    refusals = (*old.refusals, *new.refusals)
+    draft.done = OrderedDeployment(InsertionResult(new.deployed, insertions, refusals), step.sketch)
+    logs = {**draft.options.logs, **logged_arrivals_by_role(new.insertions)}
+    draft.options = replace(draft.options, logs=logs)
+    return bool(new.insertions)

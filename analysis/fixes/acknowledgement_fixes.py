@@ -1,0 +1,134 @@
+"""Lets an acknowledgement name the whole row.
+
+    st(to, k, x) <~ have(k, x) & peers(to) & notin(acked(to, k))
+    ack(to, here, k) <~ st(_, k, _) & peers(to)
+    acked(who, k) <= ack(_, who, k)
+
+If `have` gets a second row with the same `k`, that row is never sent.  So the fix adds the missing
+column to `ack` and `acked`.  The rules that fill them take the column from `st`, and all other
+rules ignore it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, field, replace
+
+from bloomish import ir
+from bloomish.analysis.check_result import Edit, Fix
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
+from bloomish.ir.walk import variables_of
+
+
+def full_row_ack_fixes(system: AnalysisGraph, unit: RuleNode) -> Iterator[Fix]:
+    """Yield fixes for a rule that sends rows until they are acknowledged.
+
+    The first fix only adds the receiver, which is enough if the rest of the row follows from a key.
+    """
+    for negative in unit.negatives:
+        missing = [
+            number
+            for number, arg in enumerate(unit.rule.args)
+            if isinstance(arg, ir.Var) and arg not in negative.atom.args
+        ]
+        for added in dict.fromkeys((tuple(missing[: missing[:1] == [0]]), tuple(missing))):
+            widening = _AckWidening(system, unit, [*added])
+            if added and widening.mark_for_widening(negative.node):
+                columns = system.nodes[unit.head].columns
+                names = " and ".join(f"`{columns[number].name}`" for number in added)
+                where = " and ".join(system.nodes[id].collection.name for id in widening.widened)
+                whole = "acknowledge the whole row"
+                receiver = "let the acknowledgement say who has received the row"
+                yield Fix(
+                    "rewrite",
+                    f"{whole if len(added) == len(missing) else receiver}: add {names} to {where}",
+                    edits=tuple(widening.widening_edits()),
+                )
+
+
+@dataclass
+class _AckWidening:
+    """Adds the `missing` columns to the collections that acknowledge the rule `sending`."""
+
+    system: AnalysisGraph
+    sending: RuleNode
+    missing: list[int]
+    widened: dict[str, None] = field(default_factory=dict)
+
+    def mark_for_widening(self, id: str) -> bool:
+        """Mark a collection to get the missing columns, along with the collections that feed it.
+
+        Return whether they can all be filled.
+        """
+        node = self.system.nodes[id]
+        if id in self.widened:
+            return True
+        if node.keys or id in self.system.facts or not self.system.producers[id]:
+            return False
+        self.widened[id] = None
+        return all(self._can_fill_missing_columns(unit) for unit in self.system.producers[id])
+
+    def _can_fill_missing_columns(self, unit: RuleNode) -> bool:
+        """Return whether a rule can fill the missing columns, perhaps from widened inputs."""
+        if any(use.node == self.sending.head for use in unit.positives):
+            return True
+        return any(self.mark_for_widening(use.node) for use in unit.positives)
+
+    def missing_column_names(self, taken: Collection[str]) -> list[str]:
+        """Return a name for each missing column.  A name that is in `taken` gets an underscore."""
+        names = [
+            self.system.nodes[self.sending.head].columns[position].name for position in self.missing
+        ]
+        return [f"{name}_" if name in taken else name for name in names]
+
+    def widening_edits(self) -> Iterator[Edit]:
+        """Yield the wider declarations, and the rules that use them."""
+        head = self.system.nodes[self.sending.head]
+        for role in self.system.roles.values():
+            for collection in role.program.collections:
+                if self.system.collection_id(role.name, collection.name) in self.widened:
+                    names = self.missing_column_names(
+                        [column.name for column in collection.columns]
+                    )
+                    added = (
+                        replace(head.columns[number], name=name, key=False)
+                        for number, name in zip(self.missing, names, strict=True)
+                    )
+                    columns = (*collection.columns, *added)
+                    yield Edit(role.name, replace(collection, columns=columns))
+        for unit in self.system.units:
+            rule = self._widened_rule(unit)
+            if rule != unit.rule:
+                yield Edit(unit.role, rule)
+
+    def _widened_rule(self, unit: RuleNode) -> ir.Rule:
+        variables = tuple(map(ir.Var, self.missing_column_names(variables_of(unit.rule))))
+        values: tuple[ir.Expr, ...] = variables
+        derives = unit.head in self.widened
+        body = list(unit.rule.body)
+        named = False
+        for use in unit.uses:
+            atom = use.atom
+            if derives and not named and use.node == self.sending.head and not atom.negated:
+                args = list(atom.args)
+                for number, variable in zip(self.missing, variables, strict=True):
+                    if isinstance(args[number], ir.Wild):
+                        args[number] = variable
+                values = tuple(args[number] for number in self.missing)
+                body[use.index] = replace(atom, args=tuple(args))
+                named = True
+            elif use.node in self.widened:
+                added: tuple[ir.Expr, ...] = tuple(ir.Wild() for _ in self.missing)
+                if unit.id == self.sending.id:
+                    added = tuple(_as_expression(unit.rule.args[number]) for number in self.missing)
+                elif derives and not named and not atom.negated:
+                    added = variables
+                    named = True
+                body[use.index] = replace(atom, args=(*atom.args, *added))
+        head = (*unit.rule.args, *values) if derives else unit.rule.args
+        return replace(unit.rule, args=head, body=tuple(body))
+
+
+def _as_expression(arg: ir.HeadArg) -> ir.Expr:
+    assert not isinstance(arg, ir.Aggregate), "only variables are acknowledged"
+    return arg

@@ -1,0 +1,201 @@
+"""Load a target for running it: insert its coordination, or say that it is missing."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from bloomish.analysis.audit.required_guarantees import one_for_each_rule
+from bloomish.analysis.compile_target_services import target_for_cluster, with_compiled_services
+from bloomish.analysis.coordination.rule_locations import RuleLocations
+from bloomish.analysis.precomputed_plan import SPEC, shipped_plan
+from bloomish.analysis.result_cache import cached_json, cached_plan, plan_cache_file
+from bloomish.ir.errors import BloomishError, Message
+from bloomish.ir.json import to_json
+from bloomish.notation.cluster import CompiledCluster
+from bloomish.targets.program_loading import Target, load
+from bloomish.targets.target_spec import TargetSpec
+
+if TYPE_CHECKING:
+    from bloomish.analysis.check_pipeline import Checkable
+    from bloomish.analysis.coordinate import Coordinated
+    from bloomish.analysis.coordination.plan import InsertionRefusal, LogKind
+    from bloomish.analysis.coordination.stored_plan import StoredPlan
+
+OPEN_NEED = "WARNING: open need: "
+"""Begins the warning about a need that the audit has found open."""
+
+
+class CannotBeCoordinated(BloomishError):
+    """No plan gives a program the coordination that it needs."""
+
+
+def load_target(spec: TargetSpec, log: LogKind = "paxos") -> Target:
+    """Load a target and insert the coordination that its spec asks for.
+
+    A service is always compiled.  `log` selects the protocol for a log that several nodes keep.
+    Raise BloomishError if rules still need coordination afterwards.
+
+    The coordinated program is cached, because every node of a cluster, every restart and every
+    simulation loads the same program.
+    """
+    if spec == SPEC and log == "paxos" and (shipped := shipped_plan()):
+        return replace(target_for_cluster(spec, shipped[0]), warnings=shipped[1])
+    plain = load(spec.text)
+    if any(compiled.program.service for compiled in plain.programs):
+        return with_compiled_services(replace(plain, spec=spec))
+    if not spec.coordinate:
+        return plain
+    cluster, warnings = cached_plan(
+        plan_cache_file(plain, spec, log),
+        lambda: deployment_and_warnings(coordinate_or_raise(plain, spec, log), spec),
+    )
+    return replace(target_for_cluster(spec, cluster), warnings=warnings)
+
+
+def load_with_legacy_windows(spec: TargetSpec) -> Target | None:
+    """Load a target with the windows that release 0.7 gave it.  Return None if it gave none."""
+    return _load_for_store(spec, "earlier windows", earlier_windows=True)
+
+
+def without_waiting_lookups(spec: TargetSpec) -> Target | None:
+    """Load a target with the waits that release 0.8 gave it.  Return None if it refused it."""
+    return _load_for_store(spec, "lookups do not wait", lookups_wait=False)
+
+
+def load_with_stored_plan(spec: TargetSpec, kept: StoredPlan) -> Target | None:
+    """Load a target with the coordination that a store has.  Return None if no plan has it."""
+    return _load_for_store(spec, str(kept), kept=kept)
+
+
+def tables_logged_for_timers(spec: TargetSpec) -> dict[str, str]:
+    """Return the tables that get a log only because each node's timer decides them, by role."""
+    plain = load(spec.text)
+    if plain.cluster is None or any(compiled.program.service for compiled in plain.programs):
+        return {}
+    deployment = plain.cluster.deployment
+    several = (role.program for role in deployment.roles if role.size > 1)
+    if not any(
+        collection.kind == "periodic" for program in several for collection in program.collections
+    ):
+        return {}
+
+    def find() -> dict[str, str]:
+        # The analysis takes half a second to import, and most processes of nodes do not need it.
+        from bloomish.analysis.coordination.channel_guarantees import ChannelGuarantees
+        from bloomish.analysis.coordination.intent_guesses import rivals_by_role
+        from bloomish.analysis.dependency_graph_queries import AnalysisGraph
+
+        return rivals_by_role(ChannelGuarantees(AnalysisGraph(deployment)))
+
+    return dict(cached_json(f"rivals\n{to_json(deployment)}", find))
+
+
+def _load_for_store(spec: TargetSpec, key: str, **stored: Any) -> Target | None:
+    """Load a target as a store needs it.  `stored` has fields of `Request`; `key` names them."""
+    plain = load(spec.text)
+    try:
+        cluster, warnings = cached_plan(
+            plan_cache_file(plain, spec, "paxos", key),
+            lambda: deployment_and_warnings(coordinate_or_raise(plain, spec, **stored), spec),
+        )
+    except CannotBeCoordinated:
+        return None
+    return replace(target_for_cluster(spec, cluster), warnings=warnings)
+
+
+def load_coordinated(
+    program: Checkable, spec: TargetSpec, log: LogKind = "paxos", nodes: int = 1
+) -> Target:
+    """Insert coordination into a program, a cluster or a TARGET, as `spec` asks for it.
+
+    `nodes` is the number of nodes of a program that belongs to no cluster.
+    """
+    program = load(program) if isinstance(program, str) else program
+    cluster, warnings = deployment_and_warnings(
+        coordinate_or_raise(program, spec, log, nodes), spec
+    )
+    return replace(target_for_cluster(spec, cluster), warnings=warnings)
+
+
+def coordinate_or_raise(
+    program: Checkable,
+    spec: TargetSpec,
+    log: LogKind = "paxos",
+    nodes: int = 1,
+    **stored: Any,
+) -> Coordinated:
+    """Return a program with its coordination.  Raise CannotBeCoordinated if a race remains."""
+    # The analysis takes half a second to import, and most processes of nodes do not need it.
+    from bloomish.analysis.check_pipeline import as_deployment
+    from bloomish.analysis.coordinate import coordinate_deployment, make_request
+
+    request = replace(make_request(spec.mechanism, log, spec.shards), **stored)
+    found = coordinate_deployment(as_deployment(program, nodes), request)
+    if not found.runs:
+        raise cannot_coordinate_error(
+            spec, refusals_text(found.plan.refusals, found.plan.rule_locations)
+        )
+    return found
+
+
+def cannot_coordinate_error(spec: TargetSpec, why: str) -> CannotBeCoordinated:
+    return CannotBeCoordinated(f"{spec.text} cannot be coordinated: {why}")
+
+
+def deployment_and_warnings(
+    found: Coordinated, spec: TargetSpec
+) -> tuple[CompiledCluster, tuple[str, ...]]:
+    """Return a coordinated deployment, and the warnings that `coordinate` would print."""
+    plan = found.plan
+    warnings = [
+        f"WARNING: {insertion.role} has one log, not {spec.shards}: "
+        + plan.rule_locations.rewrite(insertion.why_whole, insertion.roles)
+        for insertion in plan.insertions
+        if insertion.whole
+    ]
+    warnings += (f"WARNING: {warning}" for warning in plan.warnings)
+    warnings += (f"{OPEN_NEED}{need}" for need in one_for_each_rule(found.open_needs))
+    if plan.not_proved:
+        names = ", ".join(gap.collection for gap in found.not_proved)
+        warnings.append(f"WARNING: even with `--coordinate`, these are not proved: {names}")
+    return found.deployed, tuple(map(plan.rule_locations.rewrite, warnings))
+
+
+def missing_coordination_warning(target: Target) -> str:
+    """Return a warning if a target runs without the coordination that it needs, else "".
+
+    The start of a cluster waits for this check.  So only collections with a point of order are
+    judged, and the answer is remembered.  A coordinated target was judged when its plan was made.
+    """
+    if all(compiled.program.service for compiled in target.programs):
+        return ""
+    if target.spec.coordinate:
+        help_ = f"  help: `bloomish coordinate --plan {target.spec.text}` says why"
+        return "\n".join((*target.warnings, help_)) if target.warnings else ""
+    data = target.cluster.deployment if target.cluster else target.programs[0].program
+    names = cached_json(f"races\n{to_json(data)}", lambda: _racy_collections(target))
+    if not names:
+        return ""
+    # `check` judges SQL as SQL, which knows no nodes and no races.
+    verb = "coordinate --plan" if target.spec.text.endswith(".sql") else "check"
+    return Message(
+        f"WARNING: running without the coordination that these need: {', '.join(names)}",
+        "add `--coordinate`, or `coordinate=True` in Python; "
+        f"`bloomish {verb} {target.spec.text}` says why",
+    )
+
+
+def _racy_collections(target: Target) -> list[str]:
+    from bloomish.analysis.check_pipeline import load_for_analysis, make_judge
+
+    return make_judge(load_for_analysis(target)).racy_collections()
+
+
+def refusals_text(
+    refusals: Sequence[InsertionRefusal], locations: RuleLocations | None = None
+) -> str:
+    """Return the refusals of a plan in one line."""
+    texts = (refusal.describe(locations or RuleLocations()) for refusal in refusals)
+    return "; ".join(texts) or "see `bloomish coordinate --plan`"

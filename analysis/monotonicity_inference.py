@@ -1,0 +1,245 @@
+"""The inference: find the mode of every collection.
+
+All collections start at the best mode that their declaration allows. The inference rules are then
+applied to every rule of the program until no mode gets worse. Collections that depend on each other
+are settled together, in the order of their dependencies. Modes only get worse and the transfer
+rules are monotone, so the process ends. It finds the best modes that fit.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Iterable, Sequence
+from dataclasses import dataclass
+
+from bloomish.analysis.check_progress import iterate_with_progress
+from bloomish.analysis.dependency_graph_queries import AnalysisGraph, RuleNode
+from bloomish.analysis.inference_rules import REFINEMENTS, TRANSFER
+from bloomish.analysis.inference_rules.rule_context import (
+    ProvedProperties,
+    RuleContext,
+    StaticProperties,
+)
+from bloomish.analysis.mode_read_tracking import ModesRead, ReadTrackingModes
+from bloomish.analysis.monotonicity_modes import (
+    CONST,
+    DET,
+    EVENT,
+    FLUX,
+    GROW,
+    NONDET,
+    SEQ,
+    Mode,
+    worst_mode,
+)
+from bloomish.analysis.points_of_order import DerivationStep, OrderFinding, RetractionOrigin
+
+
+@dataclass(frozen=True, slots=True)
+class Conclusion:
+    """What the inference says about one rule."""
+
+    unit: RuleNode
+    mode: Mode
+    findings: tuple[OrderFinding, ...]
+    origins: tuple[RetractionOrigin, ...]
+    steps: tuple[DerivationStep, ...]
+    settled: bool = False
+    """Whether the rule reads only complete or growing collections (see `r14_contract`)."""
+    trusted: bool = False
+    """Whether the rule is part of a module that seals its rows."""
+
+
+@dataclass(frozen=True, slots=True)
+class Inference:
+    """The modes of all collections, and the conclusions that led to them."""
+
+    system: AnalysisGraph
+    known: StaticProperties
+    modes: dict[str, Mode]
+    conclusions: tuple[Conclusion, ...]
+
+
+def infer_modes(
+    system: AnalysisGraph,
+    verbose: bool = False,
+    whole: StaticProperties | None = None,
+    prove: Callable[[str], ProvedProperties | None] | None = None,
+    doubted: Container[str] = (),
+) -> Inference:
+    """Infer the mode of every collection; `verbose` records each step of the derivation.
+
+    `whole` has the properties already found for the whole system, in which no collection is cut off
+    as `given`.  `prove` tries to prove facts about a collection.  It is called once for each
+    collection that would have a point of order, and for each collection in `doubted` that would
+    take rows back.  The rules that read a collection are evaluated afterwards, so they can use its
+    proof.
+    """
+    known = StaticProperties(system, whole)
+    modes = ReadTrackingModes({id: initial_mode(known, id) for id in system.nodes})
+    evaluation = ModeSolver(known, modes)
+    first_case: dict[int, RuleContext] = {}
+    logs = known.lineage.decided_logs
+    position = {id: number for number, id in enumerate(system.nodes)}
+    for component in system.strong_components:
+        # Findings depend on the order of evaluation, and a set has no stable order.
+        ids = sorted(component, key=position.__getitem__)
+        units = [
+            producer
+            for id in ids
+            for producer in system.producers[id]
+            if not _fills_a_log(producer, logs)
+        ]
+        flagged = evaluation.run_to_fixpoint(units)
+        unasked = ids
+        while prove is not None:
+            blamed = {case.unit.head for case in flagged.values()}
+            asked = [id for id in unasked if id in blamed or (id in doubted and modes[id] is FLUX)]
+            proved = {
+                id: found for id in iterate_with_progress("proving", asked) if (found := prove(id))
+            }
+            if not proved:
+                break
+            known.proved |= proved
+            modes.update({id: initial_mode(known, id) for id in ids})
+            evaluation.invalidate_rules(units)
+            flagged = evaluation.run_to_fixpoint(units)
+            unasked = [id for id in unasked if id not in asked]
+        first_case |= flagged
+    conclusions = []
+    for unit in system.judged_rules:
+        case = evaluation(unit, verbose)
+        if case.mode is NONDET and not case.findings and unit.id in first_case:
+            # In a cycle, every rule ends up reading a Nondet collection, which hides the cause. So
+            # report the findings of the first evaluation that had a point of order.
+            case.findings = first_case[unit.id].findings
+            case.origins = first_case[unit.id].origins
+        reported = not _fills_a_log(unit, logs)
+        conclusions.append(
+            Conclusion(
+                unit,
+                case.mode,
+                tuple(case.findings) if reported else (),
+                tuple(case.origins) if reported else (),
+                tuple(case.steps),
+                case.settled,
+                known.contracts.owning_module(unit) is not None,
+            )
+        )
+    return Inference(system, known, dict(modes), tuple(conclusions))
+
+
+def _mode_after_union(system: AnalysisGraph, id: str, before: Mode, new: Mode) -> Mode:
+    """Return the mode of the collection `id` after adding a rule that derives rows of mode `new`.
+
+    An output of events may be filled both by rules that follow a log and by rules that need no
+    order.  The two kinds of rows do not affect each other, unless a rule reads the output, or the
+    output has a key or a lattice column.
+    """
+    node = system.nodes[id]
+    if {before, new} == {SEQ, EVENT} and node.kind == "output" and id not in system.views:
+        if not (system.readers[id] or node.plain_value_columns or node.lattices):
+            return SEQ
+    return worst_mode((before, new))
+
+
+def _fills_a_log(unit: RuleNode, logs: frozenset[str]) -> bool:
+    """Return whether a rule inserts into a decided log.
+
+    The log's protocol guarantees its order.
+    """
+    return unit.head in logs and unit.op not in ("<-", "<+-")
+
+
+class ModeSolver:
+    """Evaluates the rules of a program.
+
+    A rule is evaluated again only if a mode that it has read has changed.
+    """
+
+    def __init__(self, known: StaticProperties, modes: ReadTrackingModes) -> None:
+        self._known = known
+        self._modes = modes
+        self._watched = (modes, known.cell_modes)
+        self._done: dict[int, tuple[RuleContext, list[ModesRead]]] = {}
+
+    def __call__(self, unit: RuleNode, verbose: bool = False) -> RuleContext:
+        """Return the evaluation of a rule; a verbose one has all steps."""
+        if not verbose and unit.id in self._done:
+            case, read = self._done[unit.id]
+            if all(map(ReadTrackingModes.are_unchanged, self._watched, read)):
+                return case
+        for modes in self._watched:
+            modes.take_reads()
+        case = apply_inference_rules(self._known, unit, self._modes, verbose)
+        self._done[unit.id] = case, [modes.take_reads() for modes in self._watched]
+        return case
+
+    def run_to_fixpoint(self, units: Sequence[RuleNode]) -> dict[int, RuleContext]:
+        """Evaluate the rules of one component until no mode gets worse.
+
+        Return the first evaluation of each rule that had a point of order.
+        """
+        system = self._known.system
+        modes = self._modes
+        cell_modes = self._known.cell_modes
+        heads = {unit.head for unit in units}
+        is_cycle = any(use.node in heads for unit in units for use in unit.uses)
+        flagged: dict[int, RuleContext] = {}
+        again = True
+        while again:
+            again = False
+            for unit in units:
+                case = self(unit)
+                if case.as_cell is not None:
+                    cell_modes[unit.head] = case.as_cell
+                else:
+                    cell_modes.pop(unit.head, None)
+                if case.findings:
+                    flagged.setdefault(unit.id, case)
+                union = _mode_after_union(system, unit.head, modes[unit.head], case.mode)
+                if union is not modes[unit.head]:
+                    modes[unit.head] = union
+                    again = is_cycle
+        return flagged
+
+    def invalidate_rules(self, units: Iterable[RuleNode]) -> None:
+        """Let these rules be evaluated again, because more is known about their heads."""
+        for unit in units:
+            self._done.pop(unit.id, None)
+
+
+def apply_inference_rules(
+    known: StaticProperties, unit: RuleNode, modes: ReadTrackingModes, verbose: bool
+) -> RuleContext:
+    """Apply all inference rules to one rule of the program."""
+    case = RuleContext(known, unit, modes, verbose)
+    promised = known.contracts.promised_mode(unit, modes)
+    if promised is not None:
+        case.set_mode(promised, "R14", "promised by the module that the rule belongs to")
+        return case
+    for refinement in REFINEMENTS:
+        refinement(case)
+    for transfer in TRANSFER:
+        transfer(case)
+    return case
+
+
+def initial_mode(known: StaticProperties, id: str) -> Mode:
+    """Return the mode of a collection before any rule: it follows from its kind and its facts."""
+    system = known.system
+    node = system.nodes[id]
+    if id in known.lineage.decided_logs:
+        return known.lineage.log_mode(id, node.persisted)
+    if node.kind in ("input", "channel") or id in system.given:
+        return GROW if node.persisted else EVENT
+    if node.kind == "periodic":
+        return EVENT
+    mode = CONST
+    for facts in system.facts.get(id, ()):
+        if facts.at is None and node.kind in ("table", "const"):
+            continue
+        if node.persisted:
+            mode = worst_mode((mode, CONST if facts.at in (None, 1) else GROW))
+        else:
+            mode = DET  # the facts are there in one tick only
+    return mode

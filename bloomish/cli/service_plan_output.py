@@ -1,0 +1,34 @@
+"""What `coordinate` prints for a target that has services."""
+
+from __future__ import annotations
+
+import click
+
+from bloomish.analysis.report import service_report as reports
+from bloomish.analysis.services.operation_classes import proved_plan
+from bloomish.analysis.services.plan_lock_file import save_lock_file
+from bloomish.cli.printing import print_json
+from bloomish.cli.progress import showing_progress
+from bloomish.runtime.simulation.explain.service_role_split import TargetParts
+
+
+def print_plan(parts: TargetParts, form: str) -> None:
+    """Print the classes of the services."""
+    with showing_progress():
+        services = parts.service_reports()
+    if form == "json":
+        print_json({"name": parts.name, "services": [*map(reports.as_data, services)]})
+    else:
+        click.echo("\n".join(map(reports.render_text, services)), nl=False)
+
+
+def save_plans(parts: TargetParts, to_errors: bool) -> None:
+    """Write the lock file of each service, and print each class that changes."""
+    for service in parts.services:
+        decisions = proved_plan(service).decisions
+        file, before = save_lock_file(service, decisions)
+        for name in dict.fromkeys((*decisions, *before)):
+            old, new = (plan[name].word if name in plan else "none" for plan in (before, decisions))
+            if old != new:
+                click.echo(f"{name}: {old} -> {new}" if before else f"{name}: {new}", err=to_errors)
+        click.echo(f"{service.program.name}: the plan is in {file}", err=to_errors)

@@ -1,0 +1,588 @@
+"""The join plans of one rule: the steps that the engine runs.
+
+A rule gets one plan for each way in which it runs: in full, driven by the changes of one literal,
+and backward from its head.  `order` decides which literal comes next, and where a plan forks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from copy import copy
+from functools import partial
+from itertools import islice
+from typing import Literal, NamedTuple
+
+from bloomish import ir
+from bloomish.ir.type_compatibility import without_none
+from bloomish.ir.variable_binding import as_assignment, evaluation_order, is_positive
+from bloomish.ir.walk import LEAVES, mentions, variables_of
+from bloomish.runtime.evaluate.plan.expression_encoding import (
+    ANY,
+    MOMENTARY,
+    has_exact_equality,
+    is_lookup_argument,
+)
+from bloomish.runtime.evaluate.plan.head_values import (
+    column_never_converts,
+    columns_without_conversion,
+)
+from bloomish.runtime.evaluate.plan.join_order import (
+    alternative_atoms,
+    equated_expression,
+    known_bounds,
+    rank_literal,
+)
+from bloomish.runtime.evaluate.plan.linear_comparisons import (
+    EXACT,
+    ShiftedComparison,
+    overflow_free_range,
+)
+from bloomish.runtime.evaluate.plan.plan_types import (
+    DELTA,
+    PRIMARY,
+    SCAN,
+    AtomStep,
+    Bound,
+    BoundPlan,
+    Data,
+    EachStep,
+    ForkStep,
+    HintStep,
+    Order,
+    RelationPlan,
+    Step,
+    TestStep,
+    TwinPlan,
+    ValueStep,
+)
+from bloomish.runtime.evaluate.plan.range_predicates import column_variable, head_variable
+from bloomish.runtime.evaluate.plan.range_scans import (
+    candidate_ranges,
+    range_column,
+    solve_for_variable,
+)
+from bloomish.runtime.evaluate.plan.rule_planning_context import PlannedRule
+
+WIDEST = 16
+"""The most columns that an index may have."""
+BRANCHES = (3, 1)
+"""The most branches of a fork in the main steps of a plan, and of a fork within a branch."""
+
+
+def full_steps(planned: PlannedRule) -> list[Step]:
+    """Return the steps that find all matches of the body."""
+    return _JoinPlanBuilder(planned).full_join_steps()
+
+
+def delta_steps(planned: PlannedRule, driver: int) -> list[Step]:
+    """Return the steps that find the matches with a changed row of one literal."""
+    return _JoinPlanBuilder(planned).run(driver)
+
+
+def twin_plan(planned: PlannedRule, driver: int, steps: Sequence[Step]) -> TwinPlan | None:
+    """Return how to find the changes of a literal that cancel, if its `steps` read many rows."""
+    atom = planned.literals[driver]
+    source = planned.rule.source
+    reads = (step.access for step in steps if isinstance(step, AtomStep) and step.kind == "rows")
+    if not is_positive(atom) or all(access in (DELTA, PRIMARY) for access in reads):
+        return None
+    if not all(isinstance(arg, LEAVES) for arg in atom.args):
+        return None
+    if source and mentions(source, *MOMENTARY):
+        return None
+    others = {place: literal for place, literal in enumerate(planned.literals) if place != driver}
+    tests = [
+        place
+        for place, literal in others.items()
+        if isinstance(literal, ir.Condition) and variables_of(literal) <= variables_of(atom)
+    ]
+    rest = (
+        *planned.rule.args,
+        *(literal for place, literal in others.items() if place not in tests),
+    )
+    needed = frozenset[str]().union(*map(variables_of, rest))
+    columns = [column for column, arg in enumerate(atom.args) if variables_of(arg) & needed]
+    if all(column in columns or isinstance(arg, ir.Const) for column, arg in enumerate(atom.args)):
+        return None
+    return TwinPlan(columns, _JoinPlanBuilder(planned).plan_filter(driver, tests))
+
+
+def head_lookup_plan(planned: PlannedRule, width: int) -> BoundPlan:
+    """Return the plan that asks whether a head row is derived, given its first columns."""
+    rule = planned.rule
+    start = planned.allocate_registers(planned.relations[rule.head].arity)
+    steps = _JoinPlanBuilder(planned)
+    same_form = columns_without_conversion(planned)
+    for place, arg in enumerate(rule.args[:width]):
+        assert not isinstance(arg, ir.Aggregate)
+        if isinstance(arg, ir.Var) and (
+            same_form[place]
+            or (arg.name in planned.ranged and column_never_converts(rule.head_types[place]))
+        ):
+            steps.bind_variable(arg, start + place)
+        else:
+            name = head_variable(place)
+            type_ = None if rule.raw else rule.head_types[place]
+            if name in planned.predicate_variables:
+                steps.bind_variable(ir.Var(name), start + place)
+            steps.defer_comparison(start + place, arg, type_, name)
+    return BoundPlan(width, start, steps.run())
+
+
+def has_single_derivation(planned: PlannedRule) -> bool:
+    """Return whether a head row determines its body rows, so that it has only one derivation."""
+    pairs = zip(planned.rule.args, columns_without_conversion(planned), strict=True)
+    shown = {arg for arg, in_form in pairs if in_form}
+    return all(
+        arg in shown or isinstance(arg, ir.Const) or (isinstance(arg, ir.Wild) and atom.negated)
+        for atom in planned.literals
+        if isinstance(atom, ir.Atom)
+        for arg in atom.args
+    )
+
+
+def has_exact_deltas(planned: PlannedRule) -> bool:
+    """Return whether the delta plans tell exactly which matches came and went.
+
+    The plan of a negated atom takes its variables from a changed row.  If an equation assigns such
+    a variable, `==` must mean identical values.  Otherwise 1.0 would seem to block a match with 1.
+    """
+    return not planned.is_recursive and all(
+        arg.name in planned.ranged
+        or (has_exact_equality(type_) and planned.rule.types.get(arg.name) == type_)
+        for atom, relation in planned.rule.body
+        if isinstance(atom, ir.Atom) and atom.negated
+        for arg, type_ in zip(atom.args, planned.column_types(atom, relation), strict=True)
+        if isinstance(arg, ir.Var)
+    )
+
+
+class _Lookup(NamedTuple):
+    """How the rows of an atom are found: see AtomStep."""
+
+    access: int
+    columns: list[int]
+    key: list[Data]
+    checks: list[tuple[int, Data]]
+
+
+class _JoinPlanBuilder:
+    """Builds one join plan."""
+
+    def __init__(self, planned: PlannedRule) -> None:
+        self._planned = planned
+        self._bound: set[str] = set()
+        self._steps: list[Step] = []
+        self._is_full = False
+        """Whether the plan finds all matches."""
+        self._is_in_loop = False
+        """Whether the next step may run several times."""
+        self._has_read_many = False
+        """Whether an earlier step may have read many stored rows."""
+        self._later: list[tuple[int, ir.Expr, ir.Type | None, str | None]] = []
+
+    def full_join_steps(self) -> list[Step]:
+        """Return the steps that find all matches."""
+        self._is_full = True
+        return self.run()
+
+    def run(self, driver: int | None = None) -> list[Step]:
+        """Return the steps of the whole body; `driver` is the literal whose changes it follows."""
+        planned = self._planned
+        done: tuple[int, ...] = ()
+        if driver is not None:
+            self._emit_atom(driver, driven=True)
+            # A changed row of a negated atom does not prove that no row matches, so test the atom,
+            # too.
+            done = (driver,) if is_positive(planned.literals[driver]) else ()
+        return self._add_remaining_literals(done, () if planned.stop_after else BRANCHES)
+
+    def plan_filter(self, driver: int, tests: Sequence[int]) -> list[Step]:
+        """Return the steps that apply some conditions to the changed rows of a literal."""
+        self._emit_atom(driver, driven=True)
+        for place in tests:
+            self._emit_literal(place)
+        return self._steps
+
+    def _add_remaining_literals(self, done: Sequence[int], widths: Sequence[int]) -> list[Step]:
+        """Add the literals that are not `done`.  `widths` limits the forks: see `BRANCHES`."""
+        planned = self._planned
+        places = evaluation_order(
+            planned.literals_for_ordering, partial(rank_literal, planned), self._bound, done
+        )
+        atoms = [place for place in places if is_positive(planned.literals[place])]
+        for number, place in enumerate(places):
+            self._emit_ready_comparisons()
+            has_choice = place in atoms[:-1] or len(planned.range_limits[place]) > 1
+            before = self._branch_plan() if widths and has_choice else None
+            self._emit_literal(place)
+            usual = self._steps[-1]
+            if isinstance(usual, AtomStep) and self._may_read_many(usual):
+                if before:
+                    joined = (*done, *places[:number])
+                    others = before._alternative_branches(
+                        joined, places[number:], usual, widths[1:]
+                    )
+                    self._insert_fork([*islice(others, widths[0])])
+                self._has_read_many = True
+        self._emit_ready_comparisons(all_rows=True)
+        return self._steps
+
+    def _insert_fork(self, branches: list[list[Step]]) -> None:
+        """Put a fork before the last step.
+
+        The engine compares lookups, so the values that a branch looks up are computed before it.
+        """
+        starts = [
+            next(index for index, step in enumerate(branch) if isinstance(step, AtomStep))
+            for branch in branches
+        ]
+        values = [
+            step for branch, start in zip(branches, starts, strict=True) for step in branch[:start]
+        ]
+        rests = [branch[start:] for branch, start in zip(branches, starts, strict=True)]
+        if branches:
+            self._steps[-1:-1] = [*values, ForkStep("fork", rests)]
+
+    def _branch_plan(self) -> _JoinPlanBuilder:
+        """Return a plan that begins where this one ends."""
+        other = copy(self)
+        other._bound = {*self._bound}
+        other._later = [*self._later]
+        other._steps = []
+        return other
+
+    def _is_full_scan(self, step: AtomStep) -> bool:
+        """Return whether a step reads all rows of a stored relation."""
+        return step.access == SCAN and not self._planned.relations[step.relation].ephemeral
+
+    def _may_read_many(self, step: AtomStep) -> bool:
+        """Return whether a step reads stored rows that another order of the atoms could spare.
+
+        A scan that only starts a view is not worth a fork, because an index reads all rows too.
+        """
+        if step.kind != "rows" or not step.binds:
+            return False
+        if self._planned.relations[step.relation].ephemeral or step.access == PRIMARY:
+            return False
+        return step.access != SCAN or self._planned.rule.each_tick or not self._is_full
+
+    def _alternative_branches(
+        self, done: Sequence[int], waiting: Sequence[int], usual: AtomStep, widths: Sequence[int]
+    ) -> Iterator[list[Step]]:
+        """Yield the remaining steps for each atom that could run in place of the `usual` step.
+
+        The atom of that step is its own rival if it has a second range.
+
+        A scan of stored rows is no rival of a lookup.  It is mostly a table of one row, such as a
+        setting, which narrows nothing and would only cost another index.  A lookup by a computed
+        value is a rival only while there are few matches, because each of them computes that value.
+        """
+        planned = self._planned
+        own = waiting[0]
+        choices = [(rival, 0) for rival in alternative_atoms(planned, own, waiting, self._bound)]
+        if usual.order and len(candidate_ranges(planned, own, self._bound, usual.columns)) > 1:
+            choices.append((own, 1))
+        for rival, choice in choices:
+            branch = self._branch_plan()
+            branch._emit_atom(rival, choice=choice)
+            branch._has_read_many = True
+            *values, first = branch._steps
+            assert isinstance(first, AtomStep)
+            if self._has_read_many and any(isinstance(step, ValueStep) for step in values):
+                continue
+            takes_scans = not usual.columns and (planned.rule.each_tick or usual.order)
+            if takes_scans or not self._is_full_scan(first):
+                yield branch._add_remaining_literals((*done, rival), widths)
+
+    def bind_variable(self, variable: ir.Var, register: int) -> None:
+        """Take a variable's value from a register; if it is bound already, compare the two."""
+        if variable.name in self._bound:
+            self._emit_equality(register, variable, None)
+        else:
+            self._emit_let(variable.name, ("reg", register), [])
+
+    def defer_comparison(
+        self, register: int, expr: ir.Expr, type_: ir.Type | None, source: str | None = None
+    ) -> None:
+        """Compare a register with an expression as soon as the expression's variables are bound."""
+        self._later.append((register, expr, type_, source))
+
+    def _emit_ready_comparisons(self, all_rows: bool = False) -> None:
+        waiting = []
+        for register, expr, type_, source in self._later:
+            if variables_of(expr) <= self._bound and (all_rows or not mentions(expr, ir.Random)):
+                self._emit_equality(register, expr, type_, source)
+            else:
+                waiting.append((register, expr, type_, source))
+        self._later = waiting
+
+    def _emit_equality(
+        self, register: int, expr: ir.Expr, type_: ir.Type | None, source: str | None = None
+    ) -> None:
+        planned = self._planned
+        form = None if type_ is None else planned.type_data(type_)
+        value = planned.compile(expr)
+        self._steps.append(
+            ValueStep("same", register, value, form, planned.registers_read(expr), source)
+        )
+
+    def _emit_let(self, name: str, value: Data, uses: list[int]) -> None:
+        self._steps.append(
+            ValueStep("let", self._planned.variable_register(name), value, None, uses)
+        )
+        self._bound.add(name)
+
+    # ------------------------------------------------------------- literals
+
+    def _emit_literal(self, place: int) -> None:
+        planned = self._planned
+        literal, relation = planned.rule.body[place]
+        if isinstance(literal, ir.Atom):
+            if literal.negated:
+                self._emit_negation(place, literal, relation)
+            else:
+                self._emit_atom(place)
+        elif isinstance(literal, ir.Each):
+            self._emit_each(place, literal)
+        elif (pair := as_assignment(literal, self._bound)) is not None:
+            name, value = pair
+            self._emit_let(name, planned.compile(value), planned.registers_read(value))
+        else:
+            test = planned.compile(literal.test)
+            self._steps.append(TestStep("test", test, planned.registers_read(literal.test), place))
+
+    def _emit_atom(self, place: int, driven: bool = False, choice: int = 0) -> None:
+        """Add the step that reads an atom.  `choice` says which of its ranges to read."""
+        planned = self._planned
+        atom, relation = planned.rule.body[place]
+        assert isinstance(atom, ir.Atom)
+        spec = planned.relations[relation]
+        types = planned.column_types(atom, relation)
+        known: dict[int, Data] = {}
+        binds: list[tuple[int, int]] = []
+        equal: list[tuple[int, int]] = []
+        first: dict[str, int] = {}
+        for column, arg in enumerate(atom.args):
+            if planned.needs_all_values and is_positive(atom):
+                binds.append((column, planned.row_value_register(place, column)))
+            if isinstance(arg, ir.Wild):
+                continue
+            if isinstance(arg, ir.Var) and arg.name not in self._bound:
+                if arg.name in first:
+                    equal.append((first[arg.name], column))
+                    continue
+                first[arg.name] = column
+                if not driven:
+                    value = equated_expression(planned, arg, types[column], self._bound)
+                    if value is not None:
+                        known[column] = self._argument_operand(value, types[column])
+                    elif equation := solve_for_variable(planned, place, arg, self._bound):
+                        known[column] = self._known_side_operand(equation)
+                binds.append((column, planned.variable_register(arg.name)))
+            elif is_lookup_argument(arg, self._bound):
+                known[column] = self._argument_operand(arg, types[column])
+            else:
+                first[name := column_variable(place, column)] = column
+                binds.append((column, planned.variable_register(name)))
+                self.defer_comparison(planned.variable_register(name), arg, types[column], name)
+        # Reading the rows of an event once is quicker than building an index for them.
+        read_once = planned.rule.each_tick and spec.ephemeral and not self._is_in_loop
+        in_order = None
+        if not (driven or read_once):
+            # A rule that stops early must keep the compiler's order.  Other rules prefer a range.
+            in_order = self._choose_order(atom, relation, known) if planned.stop_after else None
+            in_order = in_order or self._choose_range(place, relation, known, choice)
+            in_order = in_order or self._choose_order(atom, relation, known)
+        self._bound |= first.keys()
+        if driven or read_once:
+            lookup = _Lookup(DELTA if driven else SCAN, [], [], list(known.items()))
+        elif in_order is not None:
+            columns = sorted(known)
+            lookup = _Lookup(
+                spec.ensure_index(columns), columns, [known[column] for column in columns], []
+            )
+        else:
+            lookup = _choose_lookup(spec, known)
+        self._is_in_loop |= bool(binds) or planned.rule.grouping is not None
+        ordered = relation in planned.stratum and spec.kind == "view"
+        self._atom_step("rows", place, relation, ordered, lookup, binds, equal, in_order)
+
+    def _choose_order(self, atom: ir.Atom, relation: int, known: dict[int, Data]) -> Order | None:
+        """Return how to read an atom in sorted order, if requested and if fewer rows are read."""
+        planned = self._planned
+        advice = atom.order
+        spec = planned.relations[relation]
+        if advice is None or spec.ephemeral or not planned.rule.each_tick:
+            return None
+        by_key = known.keys() >= set(range(spec.key))
+        if by_key or advice.column in known or len(known) > WIDEST:
+            return None
+        stop = planned.stop_after if self._bound >= set(advice.after) else None
+        found = known_bounds(planned, atom.args[advice.column], self._bound)
+        if not (found or stop):
+            return None
+        begin = stop and (advice.begin if advice.breaks_ties else stop.start)
+        start = self._argument_operand(ir.Var(begin), ANY) if begin else None
+        first = stop.rows if stop else 0
+        order = Order(advice.column, advice.descending, first, start=start)
+        return self._add_bounds(order, found, planned.column_types(atom, relation)[advice.column])
+
+    def _choose_range(
+        self, place: int, relation: int, known: dict[int, Data], choice: int
+    ) -> Order | None:
+        """Return how to read only a range of an atom's rows, if it has limits."""
+        planned = self._planned
+        by_key = known.keys() >= set(range(planned.relations[relation].key))
+        if by_key or len(known) > WIDEST:
+            return None
+        if not (ranges := candidate_ranges(planned, place, self._bound, known)):
+            return None
+        limits, is_hashed, _ = ranges[choice]
+        column, tests = range_column(planned, place, ranges[choice])
+        atom = planned.literals[place]
+        solves = (*tests, *(limit.source for limit in limits))
+        is_asked_for = isinstance(atom, ir.Atom) and atom.order and atom.order.column == column
+        order = Order(column, is_lazy=not is_asked_for, solves=solves)
+        lazy = relation if order.is_lazy else None
+        comparisons = [limit.comparison for limit in limits]
+        if is_hashed:
+            return order._replace(
+                equal=tuple(
+                    self._known_side_operand(comparison, lazy) for comparison in comparisons
+                )
+            )
+        return self._add_bounds(order, comparisons, limits[0].type, lazy)
+
+    def _add_bounds(
+        self,
+        order: Order,
+        found: Sequence[ShiftedComparison],
+        type_: ir.Type,
+        lazy: int | None = None,
+    ) -> Order:
+        """Add the bounds that comparisons put on a value of this type.
+
+        For `lazy`, see `_known_side_operand`.
+        """
+        shifts = [comparison.shift for comparison in found if comparison.shift is not None]
+        is_exact = without_none(type_) in EXACT and not shifts
+        strict = ("<", ">")
+        ends = [
+            (
+                comparison.op,
+                Bound(
+                    self._known_side_operand(comparison, lazy),
+                    is_exact and comparison.op in strict,
+                    comparison.shift or 0.0,
+                ),
+            )
+            for comparison in found
+        ]
+        return order._replace(
+            least=tuple(end for op, end in ends if "<" not in op),
+            most=tuple(end for op, end in ends if ">" not in op),
+            safe=overflow_free_range(type_, shifts) if shifts else None,
+            reads_ties=not is_exact and any(comparison.op in strict for comparison in found),
+        )
+
+    def _known_side_operand(self, comparison: ShiftedComparison, lazy: int | None = None) -> Data:
+        """Return a register or constant with the known side of a comparison.
+
+        If `lazy` names a relation, the engine skips the computation while that has few rows.
+        """
+        planned = self._planned
+        known = comparison.known
+        if isinstance(known, LEAVES):
+            return self._argument_operand(known, ANY)
+        register = planned.allocate_registers()
+        value = planned.compile(known)
+        amount = planned.compile(comparison.amount) if comparison.amount else None
+        self._steps.append(
+            HintStep("hint", register, value, amount, planned.registers_read(known), lazy)
+        )
+        return ("reg", register)
+
+    def _emit_negation(self, place: int, atom: ir.Atom, relation: int) -> None:
+        planned = self._planned
+        types = planned.column_types(atom, relation)
+        known = {
+            column: self._argument_operand(arg, types[column])
+            for column, arg in enumerate(atom.args)
+            if not isinstance(arg, ir.Wild)
+        }
+        lookup = _choose_lookup(planned.relations[relation], known)
+        self._atom_step("absent", place, relation, False, lookup, [], [])
+
+    def _atom_step(
+        self,
+        kind: Literal["rows", "absent"],
+        place: int,
+        relation: int,
+        ordered: bool,
+        lookup: _Lookup,
+        binds: list[tuple[int, int]],
+        equal: list[tuple[int, int]],
+        in_order: Order | None = None,
+    ) -> None:
+        same = relation in self._planned.stratum
+        access, columns, key, checks = lookup
+        found = (access, columns, key, binds, checks, equal, in_order)
+        self._steps.append(AtomStep(kind, place, relation, same, ordered, *found))
+
+    def _emit_each(self, place: int, literal: ir.Each) -> None:
+        planned = self._planned
+        binds: list[tuple[int, int]] = []
+        same: list[tuple[int, Data]] = []
+        equal: list[tuple[int, Data]] = []
+        first: set[str] = set()
+        for at, item in enumerate(literal.items):
+            if planned.needs_all_values:
+                binds.append((at, planned.row_value_register(place, at)))
+            if isinstance(item, ir.Wild):
+                continue
+            if isinstance(item, ir.Var) and item.name not in self._bound | first:
+                first.add(item.name)
+                binds.append((at, planned.variable_register(item.name)))
+            elif isinstance(item, ir.Const):
+                equal.append((at, planned.compile(item)))
+            elif isinstance(item, ir.Var):
+                same.append((at, planned.compile(item)))
+            else:
+                register = planned.allocate_registers()
+                binds.append((at, register))
+                self.defer_comparison(register, item, ANY)
+        source = planned.compile(literal.source)
+        uses = planned.registers_read(literal.source)
+        width = len(literal.items)
+        self._steps.append(EachStep("each", place, source, width, binds, same, equal, uses))
+        self._bound |= first
+        self._is_in_loop = True
+
+    def _argument_operand(self, arg: ir.Expr, type_: ir.Type) -> Data:
+        """Return a register or constant with a known argument, converted to its column's type."""
+        planned = self._planned
+        if isinstance(arg, ir.Var):
+            return ("reg", planned.variable_register(arg.name))
+        if isinstance(arg, ir.Const):
+            return planned.typed_constant(arg.value, type_)
+        register = planned.allocate_registers()
+        form = planned.type_data(type_)
+        value = planned.compile(arg)
+        self._steps.append(ValueStep("let", register, value, form, planned.registers_read(arg)))
+        return ("reg", register)
+
+
+def _choose_lookup(spec: RelationPlan, known: dict[int, Data]) -> _Lookup:
+    """Choose how to find the rows with known values in some columns."""
+    columns: list[int] = []
+    if known.keys() >= set(range(spec.key)) and spec.key <= WIDEST:
+        access = PRIMARY
+        columns = list(range(spec.key))
+    elif known:
+        columns = sorted(known)[:WIDEST]
+        access = spec.ensure_index(columns)
+    else:
+        access = SCAN
+    checks = [(column, value) for column, value in known.items() if column not in columns]
+    return _Lookup(access, columns, [known[column] for column in columns], checks)

@@ -1,0 +1,66 @@
+"""Lets a replica offer a version only when the receivers of its messages can read that version.
+
+A new release may deduplicate a channel.  A receiver with an earlier release cannot read those
+messages.  So the replica goes on with its old rules while such a node answers.  A node that is down
+holds nothing up, because it may have left for good.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from bloomish import ir
+from bloomish.ir.rule_origins import OUTPUT_DEDUPLICATION
+from bloomish.ir.walk import walk_expressions
+from bloomish.programs.log.interface import OFFERS
+from bloomish.runtime.node.replica.log_discovery import membership_inputs
+from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
+from bloomish.runtime.store.upgrade import release_numbers
+from bloomish.version import __version__
+
+if TYPE_CHECKING:
+    from bloomish.runtime.node.node import Node
+
+POLL_SECONDS = 1.0
+
+
+def gains_output_deduplication(running: ir.Program, newest: ir.Program) -> bool:
+    """Return whether a new version deduplicates a channel, and the running one does not."""
+    if running is newest:
+        return False
+    return bool(_voiced_channels(newest) - _voiced_channels(running))
+
+
+def _voiced_channels(program: ir.Program) -> set[object]:
+    """Return the labels of the deduplicated channels on which a program sends."""
+    rules = [rule for rule in program.rules if rule.origin == OUTPUT_DEDUPLICATION]
+    sending = [rule for rule in rules if rule.head.endswith((".say", ".reply"))]
+    constants = [
+        part.value
+        for rule in sending
+        for part in walk_expressions(rule)
+        if isinstance(part, ir.Const)
+    ]
+    return {value for value in constants if isinstance(value, str)}
+
+
+async def offer_when_receivers_are_updated(
+    node: Node, receivers: Sequence[str], version: str
+) -> None:
+    """Offer a version to the log, as soon as no receiver answers with an earlier release."""
+    context = node.transport.context
+    while True:
+        statuses = await ask_all_nodes(context, receivers, lambda receiver: receiver.status())
+        context.outdated_receivers = [
+            name
+            for name, status in statuses.items()
+            if release_numbers(status.get("release", "")) < release_numbers(__version__)
+        ]
+        if not context.outdated_receivers:
+            break
+        await asyncio.sleep(POLL_SECONDS)
+    for collection in membership_inputs(node.program, OFFERS):
+        node.evaluator.insert(collection, [(version,)])
+    node.loop.schedule_tick()

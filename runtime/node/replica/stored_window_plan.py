@@ -1,0 +1,66 @@
+"""Lets a node keep the windows, and the order of arrival, that its store was written with.
+
+Release 0.7 took a rule's first window, such as the day, where a new cluster takes the hour.  The
+store records the last window that was emitted, so the node cannot change to another one.  It goes
+on with its windows, and still gets all corrections to how they are computed.
+
+Release 0.8 let no lookup wait that could only miss a row.  A cluster without any waits gains these
+waits in place.  One with other waits cannot, because its nodes have stored how far they have come.
+"""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import replace
+from pathlib import Path
+
+from bloomish.analysis.load_with_coordination import (
+    load_with_legacy_windows,
+    without_waiting_lookups,
+)
+from bloomish.checks.watermark_declarations import declared_watermarks
+from bloomish.ir.inserted_waits import inserted_paths
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.replica.program_versions import Version, program_version
+from bloomish.runtime.store.upgrade import saved_program
+from bloomish.runtime.store.window_compatibility import has_same_windows
+from bloomish.targets.roles_and_nodes import target_roles
+
+log = logging.getLogger("bloomish.coordination")
+KEPT = (
+    "keeps the windows and the order that its data was written with; a new cluster would take a "
+    "shorter window, take rows in the order of time, or wait for quiescence"
+)
+KEPT_LOOKUPS = (
+    "keeps the waits that its data was written with, so a final output may lack a row; a new "
+    "cluster would let each lookup wait for the watermark"
+)
+
+
+def with_stored_windows(
+    newest: Version, file: ClusterFile, name: str, data: Path | None
+) -> Version:
+    """Return the program with the waits of an earlier release, if only these fit the store."""
+    if data is None or not file.spec.coordinate:
+        return newest
+    if not (inserted_paths(newest.program) or declared_watermarks(newest.program)):
+        return newest
+    saved = saved_program(data / f"{name}.sqlite")
+    if saved is None or has_same_windows(saved, newest.program):
+        return newest
+    for load_earlier, remark in (
+        (without_waiting_lookups, KEPT_LOOKUPS),
+        (load_with_legacy_windows, KEPT),
+    ):
+        if (target := load_earlier(file.spec)) is None:
+            continue
+        declared = target_roles(target, tuple(file.nodes))
+        role = declared.role_of_node(name)
+        if not has_same_windows(saved, role.program):
+            continue
+        has_waits = any(inserted_paths(other.program) for other in declared.roles)
+        if load_earlier is without_waiting_lookups and not has_waits:
+            return newest
+        log.warning("%s %s", name, remark)
+        return replace(program_version(role.program, role.externals), remark=remark)
+    return newest  # `open_version` reports what does not fit

@@ -1,0 +1,163 @@
+"""Runs the checks of the judge on a run so far, and says what they cannot judge."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence, Set
+from typing import NamedTuple
+
+from bloomish.runtime.simulation.coordinated.judge.atomicity import AtomicityChecker
+from bloomish.runtime.simulation.coordinated.judge.author_intent import AuthorIntent
+from bloomish.runtime.simulation.coordinated.judge.copy_equality import (
+    find_differing_copies,
+    find_unstated_differences,
+)
+from bloomish.runtime.simulation.coordinated.judge.exactly_once import LossFinder, find_surplus
+from bloomish.runtime.simulation.coordinated.judge.final_outputs import find_wrong_final_outputs
+from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import TaggedRun
+from bloomish.runtime.simulation.coordinated.judge.message_order import (
+    find_overtaking,
+    find_wrong_times,
+)
+from bloomish.runtime.simulation.coordinated.judge.observations import (
+    Deviation,
+    ObservedNode,
+    wire_name,
+)
+from bloomish.runtime.simulation.coordinated.judge.serial_run import CannotJudge, SerialNode
+from bloomish.runtime.simulation.coordinated.judge.timer_rate_checks import (
+    find_fast_timers,
+    find_slow_timers,
+)
+from bloomish.runtime.simulation.coordinated.judge.triggered_rules import rules_of
+
+
+class Conditions(NamedTuple):
+    """What the simulator knows of a run so far."""
+
+    seconds: float
+    is_healed: bool
+    """Whether all faults are over, and all nodes are up with their disks."""
+    is_calm: bool
+    """Whether the network has lost nothing, and no node has crashed."""
+    is_faultless: bool
+    has_right_clocks: bool
+    inserted_wires: Set[str]
+    """The channels on which a test has put rows, although some role sends on them, too."""
+
+
+class Verdict(NamedTuple):
+    """What the judge says about a run so far."""
+
+    broken: Sequence[Deviation] = ()
+    """The guarantees that are broken, whatever happens next."""
+    open: Sequence[Deviation] = ()
+    """What would be wrong if the run ended now."""
+    doubts: Sequence[str] = ()
+    """What may be wrong, depending on a line that the author has not written."""
+    unjudged: Sequence[str] = ()
+    """What the judge could not judge, each with its reason."""
+
+
+class Judge:
+    """Judges one run.  The run may go on between two verdicts."""
+
+    def __init__(self, nodes: Sequence[ObservedNode], intent: AuthorIntent) -> None:
+        self._observed = nodes
+        self._intent = intent
+        self._serial: dict[str, SerialNode] = {}
+
+    def judge(self, conditions: Conditions) -> Verdict:
+        reasons = {node.name: why for node in self._observed if (why := self._catch_up(node))}
+        nodes = {name: node for name, node in self._serial.items() if name not in reasons}
+        unjudged = [
+            f"the messages of {node.role}, because {reasons[node.name]}"
+            for node in self._observed
+            if node.name in reasons
+        ]
+        unjudged += (f"at {node.role}, {doubt}" for node in nodes.values() for doubt in node.doubts)
+        unjudged += self._hidden_collections(nodes)
+        broken: list[Deviation] = []
+        missing: list[Deviation] = []
+        doubts: list[str] = []
+        try:
+            run = TaggedRun(nodes, self._intent, self._untraced(nodes) | conditions.inserted_wires)
+            broken += self._find_broken(run, conditions)
+            if conditions.is_healed and not reasons:
+                doubts += find_unstated_differences(run)
+                missing += self._find_missing(run, conditions)
+            else:
+                unjudged.append(
+                    "lost messages, transactions and the equality of copies, in runs that did not "
+                    "end with all nodes up, followed and quiescent"
+                )
+        except CannotJudge as reason:
+            unjudged.append(str(reason))
+        return Verdict(broken, missing, [*dict.fromkeys(doubts)], [*dict.fromkeys(unjudged)])
+
+    def _catch_up(self, observed: ObservedNode) -> str:
+        """Let the serial run of a node catch up.  Return why it cannot, or ""."""
+        name = observed.name
+        if observed.why_unobserved:
+            return observed.why_unobserved
+        if observed.program.guards:
+            return "it has a `protocol` of its own"
+        if name not in self._serial:
+            self._serial[name] = SerialNode(observed, self._intent)
+        self._serial[name].catch_up()
+        return self._serial[name].why_stopped
+
+    @staticmethod
+    def _hidden_collections(nodes: dict[str, SerialNode]) -> Iterator[str]:
+        for node in nodes.values():
+            names = sorted(node.observed.hidden & {*node.rules.tables})
+            names += sorted(
+                wire
+                for wire in node.rules.sent_wires
+                if node.rules.sources[wire].name in node.observed.hidden
+            )
+            if names:
+                why = "they depend on chance, a seal or a merge"
+                yield f"the single rows of {', '.join(names)} at {node.role}, because {why}"
+
+    def _untraced(self, followed: dict[str, SerialNode]) -> set[str]:
+        """Return the channels on which rows may arrive before any step has sent them."""
+        wires: set[str] = set()
+        sent = {wire for node in self._observed for wire in rules_of(node.program).sent_wires}
+        for node in self._observed:
+            rules = rules_of(node.program)
+            if node.name not in followed:
+                wires |= rules.sent_wires
+            hidden = (rules.declared[name] for name in node.hidden)
+            wires |= {wire_name(source) for source in hidden if source.kind == "channel"}
+            if self._intent.may_have_log(node.role):  # a row from outside is for all copies
+                channels = {wire for wire, read in rules.sources.items() if read.kind == "channel"}
+                wires |= channels - sent
+            # A row that is a part of its own transaction takes effect after it has sent the others.
+            parts = set[str]().union(*self._intent.transactions[node.role])
+            if self._intent.forced == "2pc":
+                parts.update(filter(rules.writers, rules.sources))
+            for wire in parts:
+                wires |= rules.wires_of(rules.rules_fired_by(wire))
+        return wires
+
+    @staticmethod
+    def _find_broken(run: TaggedRun, conditions: Conditions) -> Iterator[Deviation]:
+        for node in run.nodes.values():
+            yield from node.objections
+            yield from find_fast_timers(node, conditions.seconds)
+        yield from find_surplus(run)
+        yield from find_overtaking(run)
+        if conditions.has_right_clocks:
+            yield from find_wrong_times(run)
+
+    @staticmethod
+    def _find_missing(run: TaggedRun, conditions: Conditions) -> Iterator[Deviation]:
+        transactions = AtomicityChecker(run)
+        yield from transactions.find()
+        yield from LossFinder(run, conditions.is_calm, transactions.parts).find()
+        yield from find_differing_copies(run, conditions.is_calm)
+        for node in run.nodes.values():
+            yield from find_slow_timers(node, conditions.is_faultless)
+        yield from find_wrong_final_outputs(run, conditions.is_calm)
+        if not transactions.is_decided:
+            raise CannotJudge("some transactions, because too many of them have equal parts")

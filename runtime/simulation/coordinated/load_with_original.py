@@ -1,0 +1,102 @@
+"""Loads a target with its coordination, and with the original program to compare it with."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import cache
+from typing import TYPE_CHECKING
+
+from bloomish.analysis.compile_target_services import target_for_cluster
+from bloomish.analysis.load_with_coordination import (
+    coordinate_or_raise,
+    deployment_and_warnings,
+    load_target,
+)
+from bloomish.analysis.result_cache import cached_json, cached_plan, plan_cache_file
+from bloomish.notation.cluster import CompiledCluster
+from bloomish.runtime.simulation.coordinated.batch_oracle import BatchOracle, has_waits
+from bloomish.runtime.simulation.coordinated.judge.author_intent import AuthorIntent, GuessedLines
+from bloomish.runtime.simulation.coordinated.original_program import (
+    OriginalCluster,
+    PromisedVerdict,
+)
+from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
+from bloomish.targets.program_loading import load
+from bloomish.targets.target_spec import TargetSpec
+
+if TYPE_CHECKING:
+    from bloomish.analysis.check_pipeline import Checkable
+    from bloomish.analysis.coordinate import Coordinated
+
+Verdicts = Sequence[tuple[str, str, str, bool]]
+"""Each verdict as (role, collection, verdict word, whether the verdict is `per node`)."""
+
+
+def load_with_original(
+    spec: TargetSpec, nodes: Sequence[str] = (), several: int = 1
+) -> SimulatedCluster:
+    """Return the nodes of a target.  Any inserted coordination is tested against the original.
+
+    For `nodes` and `several`, see `cluster_of_target`.
+    """
+    plain = load(spec.text) if spec.coordinate else None
+    if plain is None or any(compiled.program.service for compiled in plain.programs):
+        return cluster_of_target(load_target(spec), nodes, several)
+    found = cache(lambda: coordinate_or_raise(plain, spec))
+    file = plan_cache_file(plain, spec, "paxos")
+    after, _ = cached_plan(file, lambda: deployment_and_warnings(found(), spec))
+    verdicts = cached_json(f"verdicts\n{file.name}", lambda: verdicts_of(found()))
+    guesses = cached_json(f"guesses\n{file.name}", lambda: guesses_of(found()))
+    return attach_original(plain, after, verdicts, spec, nodes, guesses)
+
+
+def coordinate_with_original(target: Checkable, spec: TargetSpec) -> SimulatedCluster:
+    """Like `load_with_original`, but for a cluster or a program that is already in memory."""
+    found = coordinate_or_raise(target, spec)
+    return attach_original(target, found.deployed, verdicts_of(found), spec, (), guesses_of(found))
+
+
+def verdicts_of(found: Coordinated) -> Verdicts:
+    """Return the verdicts of `check` on a coordinated program."""
+    return [
+        (
+            verdict.role,
+            verdict.collection.removeprefix(f"{verdict.role}."),
+            verdict.word,
+            verdict.own,
+        )
+        for verdict in found.after.verdicts
+    ]
+
+
+def guesses_of(found: Coordinated) -> GuessedLines:
+    """Return the lines that a plan has guessed, each with its role."""
+    return [(guess.role, guess.taken.line) for guess in found.plan.guesses]
+
+
+def attach_original(
+    original: Checkable,
+    after: CompiledCluster,
+    verdicts: Verdicts,
+    spec: TargetSpec,
+    nodes: Sequence[str] = (),
+    guesses: GuessedLines = (),
+) -> SimulatedCluster:
+    """Return the nodes of a deployment that claims to be the coordinated form of a target."""
+    from bloomish.analysis.check_pipeline import as_deployment  # late: the prover is slow to import
+
+    cluster = cluster_of_target(target_for_cluster(spec, after), nodes)
+    if any(member.program.service for member in cluster.members):
+        return cluster
+    promises: dict[str, dict[str, PromisedVerdict]] = {}
+    for role, name, word, per_node in verdicts:
+        promises.setdefault(role, {})[name] = PromisedVerdict(word, per_node)
+    before = as_deployment(original)
+    was_printed = any(has_waits(role.program) for role in before.deployment.roles)
+    if not was_printed and any(has_waits(member.program) for member in cluster.members):
+        return replace(cluster, batch=BatchOracle(before, after, promises))
+    plain = cluster_of_target(target_for_cluster(spec, before), nodes)
+    programs = {role.name: role.program for role in before.deployment.roles}
+    intent = AuthorIntent(programs, guesses, spec.mechanism)
+    return replace(cluster, original=OriginalCluster(before, after, promises, intent), plain=plain)

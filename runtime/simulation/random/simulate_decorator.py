@@ -1,0 +1,351 @@
+"""`@simulate` turns a test into many runs of a cluster, one per seed, under random faults.
+
+    from bloomish import simulate
+    from bloomish.runtime.simulation.random.simulate_decorator import SimulatedRun
+
+    @simulate(cluster, seeds=200, faults="loss=0.2,restart=1")
+    def test_everything_arrives(run):
+        run.insert("client-0", "want", (1, "k", "v"))
+        run.quiet()
+        assert run.rows("server-0", "store") == [("k", "v")]
+
+The test also fails if an `invariant` gets a row, or if an `eventually` is still empty after
+`run.quiet()`, or if one machine could not have given the answers of a service.  When a run fails,
+the decorator looks for the fewest faults that still cause the same failure, and says how to repeat
+them.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+import traceback
+from collections.abc import Callable, Iterable, Sequence
+from copy import copy
+from datetime import UTC, datetime, timedelta
+from typing import TYPE_CHECKING, Any
+
+from bloomish import ir
+from bloomish.deprecated import former_name
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.json_documents import decode_all, has_json
+from bloomish.notation.cluster import Cluster
+from bloomish.notation.elaborate import compiled
+from bloomish.notation.program import ProgramMeta
+from bloomish.runtime.client.json_argument_conversion import with_encoded_json
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.inspect.why.backward_matching import SourceRules
+from bloomish.runtime.inspect.why.explanation_builder import RowExplainer
+from bloomish.runtime.inspect.why.explanation_tree import render_lines
+from bloomish.runtime.inspect.why.node_state import DerivableState, InMemorySource
+from bloomish.runtime.inspect.why.question_parsing import answer_question, parse_question
+from bloomish.runtime.inspect.why.row_patterns import WorkBudget
+from bloomish.runtime.simulation.coordinated.load_with_original import (
+    coordinate_with_original,
+    load_with_original,
+)
+from bloomish.runtime.simulation.coordinated.shadowed_simulation import JudgedWorld
+from bloomish.runtime.simulation.random.delta_debugging import shrink
+from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults, parse_rates
+from bloomish.runtime.simulation.random.final_properties import (
+    compare_replicas,
+    final_violations,
+    run_until_quiet,
+)
+from bloomish.runtime.simulation.random.pre_post_conditions import promised_rows
+from bloomish.runtime.simulation.random.seeded_run import FAULTY_TIME
+from bloomish.runtime.simulation.services.service_simulation import ServiceWorld
+from bloomish.runtime.simulation.world.convergence_check import with_converged
+from bloomish.runtime.simulation.world.fault_schedule import (
+    SECOND,
+    FaultSchedule,
+    ScheduledFault,
+    format_schedule,
+    parse_schedule,
+)
+from bloomish.runtime.simulation.world.simulated_cluster import (
+    EPOCH,
+    SimulatedCluster,
+    cluster_of_target,
+    with_claims,
+)
+from bloomish.runtime.simulation.world.world import Violation, World
+from bloomish.targets.program_loading import Target
+from bloomish.targets.target_spec import TargetSpec
+
+if TYPE_CHECKING:
+    from bloomish.runtime.client.service.call_results import Ok
+    from bloomish.runtime.simulation.services.clients import SimulatedCall
+
+logger = logging.getLogger("bloomish.simulation")
+AFTER_JUMP = 8.0
+"""The last seconds of a `jump` are simulated, so that replicas compare clocks and fire timers."""
+START_YEARS = range(1971, 2200)
+"""The years in which a run may start.  Later, a float of seconds would lose microseconds."""
+
+
+class SimulatedRun:
+    """One run of a test: insert rows, let time pass, and look at the nodes."""
+
+    def __init__(self, world: ServiceWorld, ticks: int) -> None:
+        self.world = world
+        self._ticks = ticks
+        self._healed = False
+        self._caller: dict[str, str] = {}
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        """The names of all nodes."""
+        return self.world.cluster.nodes
+
+    @property
+    def now(self) -> datetime:
+        """The simulated time, in UTC.  The faults `skew` and `jump` move only a node's clock."""
+        skipped = max(node.skipped for node in self.world.nodes.values())
+        start = datetime.fromtimestamp(self.world.epoch, UTC)
+        return start + timedelta(seconds=(self.world.now + skipped) / SECOND)
+
+    def insert(self, node: str, collection: str, *rows: Row) -> None:
+        """Insert rows into a node now, as a client would."""
+        if types := self._types_with_json(node, collection):
+            rows = tuple(with_encoded_json(row, ir.TupleOf(types)) for row in rows)
+        self.world.insert(node, collection, rows)
+
+    def _types_with_json(self, node: str, collection: str) -> tuple[ir.Type, ...]:
+        """Return the types of a collection's columns if one of them has `Json`; otherwise ()."""
+        for declared in self.world.cluster.member(node).program.collections:
+            if declared.name == collection:
+                types = tuple(column.type for column in declared.columns)
+                return types if any(map(has_json, types)) else ()
+        return ()
+
+    def _decoded(self, node: str, collection: str, rows: Iterable[Row]) -> list[Row]:
+        return [*map(decode_all, rows)] if self._types_with_json(node, collection) else [*rows]
+
+    def call(
+        self, node: str, name: str, /, *values: object, session: str | None = None, **named: Any
+    ) -> SimulatedCall:
+        """Begin a call of a service.
+
+        `session` may be any name.  Calls with the same `session` share their session token.
+
+        The call may go on at other replicas.  Its `result()` lets time pass until it has ended.
+        """
+        return self.world.clients_of(node).call(session, node, name, values, named | self._caller)
+
+    def acting_as(self, caller: str) -> SimulatedRun:
+        """Return this run with an `ask` and a `call` that act as this user: see `caller()`."""
+        from bloomish.runtime.client.service.acting_as_user import (
+            caller_option,  # most tests never need it
+        )
+
+        acting = copy(self)
+        acting._caller = caller_option(caller)
+        return acting
+
+    def ask(self, node: str, name: str, /, *values: object, **named: Any) -> Ok[Any]:
+        """Call a service, and return or raise what a real client would."""
+        return self.call(node, name, *values, **{"session": "test"} | named).result()
+
+    def invent(self, each: int = 3) -> None:
+        """Let other clients make invented calls from now on, `each` for every operation."""
+        self.world.invent(each, FAULTY_TIME / SECOND)
+
+    def go(self, seconds: float) -> None:
+        """Let this much virtual time pass, however many ticks that takes; faults may happen."""
+        self.world.run(self.world.now + round(seconds * SECOND))
+
+    def jump(self, seconds: float | timedelta) -> None:
+        """Let a long time pass at once.  Only its last 8 seconds are simulated.
+
+        All clocks move on, so the timers that become due fire.  A `periodic` does not make up
+        the firings of the skipped time.
+        """
+        seconds = seconds.total_seconds() if isinstance(seconds, timedelta) else seconds
+        if not 0 <= seconds < math.inf:
+            raise ValueError(f"a run cannot jump by {seconds} seconds\n  help: give a time ahead")
+        simulated = min(seconds, AFTER_JUMP)
+        for node in self.world.nodes.values():
+            node.skipped += round((seconds - simulated) * SECOND)
+        self.go(simulated)
+
+    def quiet(self) -> None:
+        """Let the planned faults happen, end them all, and run until nothing changes any more."""
+        if not self._healed:
+            limit = None if self.world.services else self._ticks  # a service's heartbeats never end
+            self.world.run(max(FAULTY_TIME, self.world.now), limit)
+            self.world.heal()
+            self._healed = True
+        for clients in self.world.services:
+            self.world.settle(clients)
+        if not self.world.services:
+            run_until_quiet(self.world, self._ticks)
+
+    def rows(self, node: str, collection: str) -> list[Row]:
+        """Return the rows that a collection holds."""
+        return self._decoded(node, collection, self.world.rows(node, collection))
+
+    def outputs(self, node: str, output: str) -> list[Row]:
+        """Return all rows that an output has handed over so far."""
+        return self._decoded(node, output, self.world.outputs(node, output))
+
+    shown = former_name("shown", "outputs")
+
+    def why(self, node: str, row: str) -> str:
+        """Return why a node has a row now, or why not.  `row` is as for `bloomish why`."""
+        member = self.world.cluster.member(node)
+        world = self.world
+        service = member.program.service
+        program = service.source if service and service.source else member.program
+        rules = SourceRules(program, member.externals, world.cluster.rosters, world.seed)
+        budget = WorkBudget()
+        held = {
+            name: world.rows(node, name)
+            for name in rules.schemas
+            if service is None or rules.kind(name) == "table"
+        }
+        state = DerivableState(
+            rules, InMemorySource(None, held), budget, node, world.nodes[node].clock(world.now)
+        )
+        found = answer_question(parse_question(row, rules), [state], RowExplainer())
+        return "\n".join(map(str, render_lines(found.steps)))
+
+    def check(self) -> None:
+        """Raise AssertionError if a property that the program states does not hold."""
+        if self._healed and isinstance(self.world, JudgedWorld):
+            self.world.judge_at_rest()
+        elif isinstance(self.world, JudgedWorld):
+            self.world.judge_so_far()
+        unmet = final_violations(self.world, promised_rows(self.world)) if self._healed else []
+        if self.world.services and not all(verdict.decided for verdict in self.world.verdicts()):
+            raise AssertionError("the run has too many calls at once to be judged")
+        if self._healed:
+            unmet += compare_replicas(self.world, self._ticks).violations
+        violations = [*self.world.violations, *unmet]
+        if violations:
+            raise BrokenProperties(violations)
+
+
+class BrokenProperties(AssertionError):
+    """The test itself passed, but an `invariant` or `eventually` does not hold."""
+
+    def __init__(self, violations: Sequence[Violation]) -> None:
+        super().__init__("; ".join(map(str, violations)))
+        self.properties = [violation.property for violation in violations]
+
+
+Attempt = Callable[[int, FaultSchedule | None], tuple[Exception | None, World]]
+"""Runs the test with a seed and a schedule; returns what it raised, and the world."""
+
+
+def run_seeds(
+    test: Callable[[SimulatedRun], None],
+    cluster: SimulatedCluster,
+    *,
+    seeds: int | Sequence[int],
+    faults: str,
+    ticks: int,
+    converged: Sequence[str],
+    schedule: str | None,
+    evaluator: str,
+    start: datetime | None,
+) -> None:
+    """Run a test once per seed, and raise AssertionError for the first run that fails.
+
+    `bloomish.simulate` explains the options.
+    """
+    __tracebackhide__ = True
+    epoch = _epoch_of(start)
+    simulated = with_claims(with_converged(cluster, converged), evaluator)
+    rates = parse_rates(faults)
+
+    def attempt(seed: int, repeated: FaultSchedule | None) -> tuple[Exception | None, JudgedWorld]:
+        if repeated is None:
+            drawn = draw_faults(rates, simulated.nodes, FAULTY_TIME, seed)
+            world = JudgedWorld(simulated, seed, rates, drawn, evaluator, epoch=epoch)
+        else:
+            world = JudgedWorld(simulated, seed, FaultRates(), repeated, evaluator, epoch=epoch)
+        run = SimulatedRun(world, ticks)
+        try:
+            test(run)
+            run.check()
+        except Exception as failure:  # whatever the test raises is its failure
+            return failure, world
+        return None, world
+
+    repeated = None if schedule is None else parse_schedule(schedule, simulated.nodes)
+    seeds_to_try = range(seeds) if isinstance(seeds, int) else seeds
+    unjudged: dict[str, None] = {}
+    for seed in seeds_to_try:
+        failure, world = attempt(seed, repeated)
+        if failure is not None:
+            raise _shrink_failure(attempt, seed, failure, world) from failure
+        unjudged |= dict.fromkeys(world.unjudged)
+    for text in unjudged:
+        logger.warning("not judged: %s", text)
+
+
+def _epoch_of(start: object) -> float:
+    """Return the seconds since 1970 at which the clocks start, or raise BloomishError."""
+    if start is None:
+        return EPOCH
+    cure = "write `start=datetime(2030, 1, 31, tzinfo=UTC)`, or `start=datetime.now(UTC)`"
+    if not isinstance(start, datetime) or start.utcoffset() is None:
+        raise BloomishError(f"`start` is {start!r}, not a datetime with a time zone", cure=cure)
+    if start.year not in START_YEARS:
+        years = f"{START_YEARS[0]} to {START_YEARS[-1]}"
+        raise BloomishError(f"`start` is in the year {start.year}, not in {years}", cure=cure)
+    return start.timestamp()
+
+
+def _shrink_failure(
+    attempt: Attempt, seed: int, failure: Exception, world: World
+) -> AssertionError:
+    """Return the failure with the fewest faults, and the line that repeats it."""
+
+    def fails(candidate: Sequence[ScheduledFault]) -> bool:
+        return _is_same_failure(failure, attempt(seed, tuple(candidate))[0])
+
+    faults = tuple(shrink(world.schedule(), fails))
+    last = attempt(seed, faults)[0]
+    if not _is_same_failure(failure, last):
+        last = failure
+    text = format_schedule(faults)
+    options = f'seeds=[{seed}], schedule="{text}"'
+    if world.epoch != EPOCH:  # the test may have started at `datetime.now()`
+        options += f', start=datetime.fromisoformat("{datetime.fromtimestamp(world.epoch, UTC)}")'
+    return AssertionError(
+        f"{last}\nseed {seed}, faults: {text or 'none'}\nreplay: @simulate(..., {options})"
+    )
+
+
+def _is_same_failure(first: Exception, other: Exception | None) -> bool:
+    """Return whether the other failure breaks the same property, or was raised at the same place.
+
+    If the first failure broke several properties, the first of them counts.
+    """
+    if isinstance(first, BrokenProperties):
+        return isinstance(other, BrokenProperties) and first.properties[0] in other.properties
+    return type(first) is type(other) and _failure_location(first) == _failure_location(other)
+
+
+def _failure_location(failure: Exception | None) -> list[tuple[str, int | None]]:
+    """Return the files and lines that led to the exception."""
+    frames = traceback.extract_tb(failure.__traceback__ if failure else None)
+    return [(frame.filename, frame.lineno) for frame in frames]
+
+
+def cluster_for_test(
+    target: Any, coordinate: bool, mechanism: str, shards: int
+) -> SimulatedCluster:
+    """Return the nodes for the target of `bloomish.simulate`, with the coordination it asks for."""
+    name = "cluster" if isinstance(target, Cluster) else getattr(target, "__name__", str(target))
+    spec = TargetSpec(name, coordinate, mechanism, shards)
+    if not isinstance(target, (Cluster, ProgramMeta)):
+        return load_with_original(spec)
+    if coordinate:
+        return coordinate_with_original(target, spec)
+    if isinstance(target, ProgramMeta):
+        return cluster_of_target(Target(spec, (compiled(target),)))
+    programs = {id(role.program): compiled(role.program) for role in target.roles.values()}
+    return cluster_of_target(Target(spec, tuple(programs.values()), target.compile()))
