@@ -20,6 +20,7 @@ from bloomish.ir.scalars import BY_NAME, from_tagged
 from bloomish.ir.sets import set_of
 from bloomish.lattices.builtin_lattice_types import is_optional
 from bloomish.lattices.values import DEPTH, truncated_repr
+from bloomish.runtime.input.day_parsing import AmbiguousCell, with_iso_day
 from bloomish.runtime.input.json_values import FLOAT, INFINITIES, SET, json_shape
 from bloomish.runtime.input.time_parsing import TimeParser
 
@@ -32,8 +33,6 @@ _HEX = re.compile(r'\\x((?:[0-9a-f]{2})*)|\{"bytes": ?"((?:[0-9a-f]{2})*)"\}')
 _NULLS_OF_NUMBERS = ("null", "na", "n/a", "#n/a")
 _WITHOUT_NULL_WORDS = ("str", "Address", "bytes", "Any", "Json")
 _NOT_JSON = {"str", "Address", "bytes", "int", "float", "bool", "Bool", *BY_NAME}
-_DATE = re.compile(r"(\d{4}|\d\d?)([-./]) ?(\d\d?)\2 ?(\d{4}|\d\d?)((?:[ T].*)?)", re.ASCII)
-_ISO_DAY = re.compile(r"\d{4}-\d\d-\d\d", re.ASCII)
 _PLAIN_NUMBER = re.compile(r"-?\d{1,40}(\.\d{1,40})?", re.ASCII)
 _NEGATIVE = re.compile(r"\((.*)\)|-(.*)|(.*)-", re.DOTALL)
 
@@ -53,10 +52,6 @@ _MARKS = {".": "point", ",": "comma"}
 
 class QuotedCell(str):
     """A cell that is text because of its quotes, and would be None without them."""
-
-
-class AmbiguousNumber(ValueError):
-    """A cell is a different number depending on the decimal mark, such as `1,234`."""
 
 
 class NumberParser:
@@ -142,7 +137,7 @@ class NumberParser:
             self._mark = "."
             self._example = cell
         if not self._mark or (kind == "a Decimal" and self._is_guess and len(readings) == 2):
-            raise AmbiguousNumber(
+            raise AmbiguousCell(
                 Message(
                     f"{cell!r} is ambiguous: it can be {readings['.']} or {readings[',']}",
                     "save the numbers without separators of thousands; if this is a decimal "
@@ -238,6 +233,12 @@ def holds_numbers(column: ir.Column) -> bool:
     )
 
 
+def holds_days(column: ir.Column) -> bool:
+    """Return whether the cells of a column are dates or times."""
+    type_ = _non_null_type(column) or column.type
+    return isinstance(type_, ir.Plain) and type_.name in ("date", "datetime")
+
+
 def _parser_for_type(
     type_: ir.Type, numbers: NumberParser, times: TimeParser | None
 ) -> Callable[[str], object]:
@@ -258,39 +259,14 @@ def _parser_for_type(
         "Any": _parse_any,
         **{name: scalar.read for name, scalar in BY_NAME.items()},
         "Decimal": numbers.parse_decimal,
-        "date": partial(_parse_date, BY_NAME["date"].read),
-        "datetime": partial(_parse_date, (times or BY_NAME["datetime"]).read),
+        "date": (times or TimeParser()).read_date,
+        "datetime": times.read if times else _parse_zoned_time,
     }
     return parsers.get(type_.name, partial(_parse_json_cell, type_=type_, times=times))
 
 
-def _parse_date(read: Callable[[str], object], cell: str) -> object:
-    """Read a date or a time.  Also accept dates such as `31.1.2030` or `1/31/2030`."""
-    found = None if _ISO_DAY.match(cell) else _DATE.fullmatch(cell.strip())
-    if found is None:
-        return read(cell)
-    first, mark, second, last, rest = found.groups()
-    if len(first) == 4:
-        year = first
-        month = second
-        day = last
-    elif len(last) < 4:
-        return read(cell)
-    elif mark == "." or int(first) == int(second):  # a date with points always has the day first
-        year = last
-        month = second
-        day = first
-    elif max(int(first), int(second)) > 12:
-        year = last
-        month, day = sorted((first, second), key=int)
-    else:
-        raise AmbiguousNumber(
-            Message(
-                f"{cell!r} is ambiguous: the day or the month can come first",
-                "write dates like 2030-01-31",
-            )
-        )
-    return read(f"{year}-{month:0>2}-{day:0>2}{rest}")
+def _parse_zoned_time(cell: str) -> object:
+    return BY_NAME["datetime"].read(with_iso_day(cell))
 
 
 def _parse_bytes(cell: str) -> bytes:
@@ -364,6 +340,8 @@ def json_to_typed_value(
     if isinstance(type_, ir.Plain) and type_.of is None:
         if times and type_.name == "datetime" and type(value) in (str, int, float, _LongFloat):
             return times.read(getattr(value, "digits", None) or str(value))
+        if times and type_.name == "date" and isinstance(value, str):
+            return times.read_date(value)
         return _json_to_scalar(value, type_.name)
     kind, parts = json_shape(type_)
     if kind == "optional":

@@ -27,9 +27,9 @@ from bloomish.readers.text_decoding import lowercase_suffix, open_maybe_gzipped
 from bloomish.readers.text_decoding import stream_lines as text_lines
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.cell_parsing import (
-    AmbiguousNumber,
     NumberParser,
     cell_parser,
+    holds_days,
     holds_numbers,
     json_to_typed_value,
     may_be_empty,
@@ -43,6 +43,7 @@ from bloomish.runtime.input.csv_layout import (
     format_names,
     normalize_name,
 )
+from bloomish.runtime.input.day_parsing import AmbiguousCell
 from bloomish.runtime.input.json_values import json_shape, json_value
 from bloomish.runtime.input.record_splitting import CellGrid, CsvDialect, Line, Record, json_records
 from bloomish.runtime.input.time_parsing import TimeParser
@@ -58,7 +59,8 @@ SUFFIXES: dict[str, Format] = {
     ".jsonl": "jsonl",
     ".ndjson": "jsonl",
 }
-# How much of a table is searched for its separator, its header and its decimal mark.
+# How much of a table is searched for its separator, its header, its decimal mark and the order
+# of day and month.
 HEAD_LINES = 200
 HEAD_CHARACTERS = 2**20
 BATCH = 1000
@@ -123,10 +125,9 @@ class RowReader:
         optional = {column.name for column in columns if column.default and for_table}
         self.names = ColumnNames([column.name for column in columns], optional)
         self.conform = [_column_converter(column, values) for column in columns]
-        self.from_json = [
-            partial(json_to_typed_value, type_=column.nullable or column.type, times=self.times)
-            for column in columns
-        ]
+        self._json_times = [self.times] * len(columns)
+        self.from_json = self._json_parsers()
+        self.day_columns = [at for at, column in enumerate(columns) if holds_days(column)]
         self._durations = [
             at
             for at, column in enumerate(columns)
@@ -161,7 +162,7 @@ class RowReader:
         if not head:
             found: Iterator[RowBatch | Row | BadRow] = iter(())
         elif form in ("json", "jsonl") or (not form and head[0][1].lstrip()[0] in "[{"):
-            found = self._read_json(json_records(numbered), form)
+            found = self._read_json(head, json_records(numbered), form)
         else:
             found = self._read_table(head, numbered, form)
         empty = True
@@ -208,7 +209,7 @@ class RowReader:
             for value, parse, conform in zip(given, parsers, self.conform, strict=True):
                 row.append(conform(parse(value)))
         except ValueError as fault:
-            kind = AmbiguousNumber if isinstance(fault, AmbiguousNumber) else ValueError
+            kind = AmbiguousCell if isinstance(fault, AmbiguousCell) else ValueError
             raise kind(f"column {self.columns[len(row)].name}: {fault}") from None
         return tuple(row)
 
@@ -230,7 +231,31 @@ class RowReader:
 
     # ------------------------------------------------------------------ JSON
 
-    def _read_json(self, records: Iterable[Record], form: Format) -> Iterator[Row | BadRow]:
+    def _json_parsers(self) -> list[Callable[[Any], object]]:
+        return [
+            partial(json_to_typed_value, type_=column.nullable or column.type, times=times)
+            for column, times in zip(self.columns, self._json_times, strict=True)
+        ]
+
+    def _learn_day_orders(self, values: Iterable[Any]) -> None:
+        """Note the order of day and month in JSON values that may be rows."""
+        for value in values if self.day_columns else ():
+            cells = value if isinstance(value, list) else [value]
+            if isinstance(value, dict):
+                with suppress(ValueError):
+                    places, _ = self.names.match_header([*value])
+                    given = [*value.values()]
+                    cells = [None if place == ABSENT else given[place] for place in places]
+            if len(cells) == len(self.columns):
+                for at in self.day_columns:
+                    self._json_times[at].learn_day_order(cells[at])
+
+    def _read_json(
+        self, head: Sequence[Line], records: Iterable[Record], form: Format
+    ) -> Iterator[Row | BadRow]:
+        self._json_times = [self.times.for_one_column() for _ in self.columns]
+        self.from_json = self._json_parsers()
+        self._learn_day_orders(record.value for record in json_records(iter(head)))
         for line, value, fault in records:
             self.line = line
             if fault:
@@ -240,6 +265,7 @@ class RowReader:
             if not self._may_be_rows(value, form):
                 yield row
                 continue
+            self._learn_day_orders(value)
             rows = [self._json_row(line, item, f"item {at}: ") for at, item in enumerate(value, 1)]
             all_fit = bool(rows) and not any(isinstance(parsed_row, BadRow) for parsed_row in rows)
             if isinstance(row, BadRow):
@@ -307,8 +333,10 @@ class _TableReader:
         self._reader = reader
         self._dialect = dialect
         self._numbers = NumberParser(dialect.separator)
+        self._times = [reader.times.for_one_column() for _ in reader.columns]
         self._parsers = [
-            cell_parser(column, self._numbers, reader.times) for column in reader.columns
+            cell_parser(column, self._numbers, times)
+            for column, times in zip(reader.columns, self._times, strict=True)
         ]
         self._order: Sequence[int] = range(len(reader.columns))
         self._least = len(reader.columns)
@@ -339,6 +367,9 @@ class _TableReader:
             if not record.fault and len(record.value) >= self._least:
                 for at in self._sums:
                     self._numbers.learn_decimal_mark(record.value[self._order[at]])
+                for at in reader.day_columns:
+                    if self._order[at] != ABSENT:
+                        self._times[at].learn_day_order(record.value[self._order[at]])
         if not reader.for_table:
             yield from self._parse_row_by_row(records, layout)
         for batch in dialect.read_batches(rest, BATCH):
@@ -446,7 +477,7 @@ class _TableReader:
                 record.line, f"in the header, {fault}\n  help: {fix}"
             ) from None
         for at, (column, place) in enumerate(zip(self._reader.columns, self._order, strict=True)):
-            self._parsers[at] = cell_parser(column, self._numbers, self._reader.times)
+            self._parsers[at] = cell_parser(column, self._numbers, self._times[at])
             if place == ABSENT:
                 self._parsers[at] = partial(_default_value, column)
                 self._sums.pop(at, None)
@@ -479,7 +510,7 @@ class _TableReader:
         try:
             self.parse_row(cells)
         except ValueError as fault:
-            return isinstance(fault, AmbiguousNumber)
+            return isinstance(fault, AmbiguousCell)
         return True
 
     def _reject_total_row(self, record: Record, headed: bool) -> Row:

@@ -7,18 +7,18 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
-from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta, tzinfo
+from dataclasses import dataclass, replace
+from datetime import UTC, date, datetime, timedelta, tzinfo
 from decimal import Decimal
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from bloomish.ir.errors import Message
 from bloomish.ir.scalars import BY_NAME, EPOCH, EXACT
 from bloomish.lattices.values import truncated_repr
+from bloomish.runtime.input.day_parsing import MONTHS, DayOrder, with_iso_day
 
 UNITS = {"s": 6, "ms": 3, "us": 0, "ns": -3}
 """The length of each unit, as a power of ten of microseconds."""
-_MONTHS = "jan feb mar apr may jun jul aug sep oct nov dec".split()
 _OF_MAIL = {"EST": -5, "EDT": -4, "CST": -6, "CDT": -5, "MST": -7, "MDT": -6, "PST": -8, "PDT": -7}
 """The hours of the zones that RFC 5322 names.  Outside mail, `CST` may also be China's time."""
 _NUMBER = re.compile(r"-?\d{1,25}(\.\d{1,12})?", re.ASCII)
@@ -27,7 +27,7 @@ _OFFSET = r"(?:UTC|GMT)?([-+])(\d\d?)(?::?([0-5]\d))?"
 _CLOCK = r"(?P<clock>\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?)(?:\s?(?P<half>[AP])\.?M\.?)?"
 _ZONE = r"\s*(?P<zone>\S.*?)??"
 _DAY = r"(?P<day>\d\d?)"
-_MONTH = r"(?P<month>[a-z]{3})"
+_MONTH = rf"(?P<month>{'|'.join(MONTHS)})"
 _YEAR = r"(?P<year>\d{4})"
 _WEEKDAY = r"(?:(?:mon|tue|wed|thu|fri|sat|sun),?\s+)?"
 _FORMS = [
@@ -66,6 +66,22 @@ class TimeParser:
 
     zone: tzinfo | None = None
     unit: str | None = None
+    day_order: DayOrder | None = None
+    """What the cells of one column have shown.  Without it, each cell is read by itself."""
+
+    def for_one_column(self) -> TimeParser:
+        """Return a parser that learns from its cells whether the day or the month comes first."""
+        return replace(self, day_order=DayOrder())
+
+    def learn_day_order(self, cell: object) -> None:
+        """Note the order of a cell that will be read later."""
+        if self.day_order and isinstance(cell, str):
+            self.day_order.learn(cell)
+
+    def read_date(self, text: str) -> date:
+        """Return the day that a text names.  Raise ValueError."""
+        day: date = BY_NAME["date"].read(with_iso_day(text, self.day_order))
+        return day
 
     def read(self, text: str) -> datetime:
         """Return the moment that a text names, in UTC.  Raise ValueError."""
@@ -74,7 +90,7 @@ class TimeParser:
             moment = (
                 self._parse_epoch_number(text)
                 if _NUMBER.fullmatch(text)
-                else _parse_known_formats(text)
+                else _parse_known_formats(text, self.day_order)
             )
             if moment.tzinfo is None:
                 moment = self._apply_default_zone(text, moment)
@@ -118,13 +134,15 @@ def _require_unambiguous(text: str, moment: datetime) -> datetime:
     return moment
 
 
-def _parse_known_formats(text: str) -> datetime:
+def _parse_known_formats(text: str, day_order: DayOrder | None) -> datetime:
     with suppress(ValueError):
         return datetime.fromisoformat(text.upper())
     for found in filter(None, (form.fullmatch(text) for form in _FORMS if len(text) < 100)):
         zone = _parse_zone(found)
         with suppress(ValueError):
             return _local_datetime(found).replace(tzinfo=zone)
+    if (spelled := with_iso_day(text, day_order)) != text:
+        return _parse_known_formats(spelled, None)
     example = BY_NAME["datetime"].text(BY_NAME["datetime"].example(1))
     raise ValueError(Message(f"{text[:100]!r} is not a datetime", f"write it like {example}"))
 
@@ -132,7 +150,7 @@ def _parse_known_formats(text: str) -> datetime:
 def _local_datetime(found: re.Match[str]) -> datetime:
     month = found["month"]
     hour, rest = found["clock"].split(":", 1)
-    number = int(month) if month.isdecimal() else _MONTHS.index(month.lower()) + 1
+    number = int(month) if month.isdecimal() else MONTHS[month.lower()]
     if half := found["half"]:
         if not 1 <= int(hour) <= 12:
             raise ValueError(hour)

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from bloomish import ir
 from bloomish.ir import limits
 from bloomish.lattices.values import Values
-from bloomish.runtime.input import cell_parsing, row_reader
+from bloomish.runtime.input import cell_parsing, day_parsing, row_reader
 from bloomish.runtime.input.row_reader import BadRow, RowReader
 
 
@@ -328,7 +328,7 @@ def test_the_shortcuts_for_times_and_decimals_change_no_row_and_no_error(monkeyp
             rows.append(total if chance.random() < 0.1 else row)
         lines = [";".join(row) + "\n" for row in rows]
         with monkeypatch.context() as slow:
-            for name in ("_ISO_DAY", "_PLAIN_NUMBER"):
-                slow.setattr(cell_parsing, name, re.compile("(?!)"))
+            slow.setattr(cell_parsing, "_PLAIN_NUMBER", re.compile("(?!)"))
+            slow.setattr(day_parsing, "_ISO", re.compile("(?!)"))
             wanted = outcome(lines, False)
         assert outcome(lines, True) == wanted, lines
