@@ -11,5 +11,7 @@ A node only selects rows.  Everything else is computed in the process that asks.
 | `prepared_query.py` | what `bloomish query` asks: a collection, a rule body, or SQL |
 | `rule_parser.py` | reads a rule body, and never runs it as Python |
 | `sql_select.py`, `sqlite_decimals.py` | answer a SELECT with SQLite |
+| `ungrouped_columns.py` | finds the columns that SQLite would take from an arbitrary row |
+| `postgresql_idioms.py`, `distinct_on.py` | spell PostgreSQL's SQL for SQLite |
 | `type_rewriting.py`, `sqlite_functions.py` | keep the types of columns through all expressions |
 """

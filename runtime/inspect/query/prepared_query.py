@@ -147,14 +147,19 @@ class PreparedQuery:
         return ask
 
     def _prepare_sql(self, text: str) -> Callable[[], Awaitable[QueryResult]]:
-        from bloomish.runtime.inspect.query.sql_select import Select  # sqlglot takes long to import
+        # sqlglot takes long to import.
+        from bloomish.runtime.inspect.query.postgresql_idioms import refuse_postgresql
+        from bloomish.runtime.inspect.query.sql_select import Select
 
         source = self._source
+        refuse_postgresql(text, [text], source.collections)
         select = Select(text, source.collections, Values(source.program.lattices))
         for name in (*select.unknown, *select.tables):
             self._check_holds_rows(name)
         for warning in select.warnings:
             self._warn(warning)
+        if select.ungrouped:
+            self._warn(select.ungrouped)
 
         async def ask() -> QueryResult:
             if (

@@ -156,6 +156,21 @@ def merges_columns(join: exp.Expr) -> bool:
     return bool(join.args.get("method") or join.args.get("using"))
 
 
+def conjuncts(test: exp.Expr | None) -> Iterator[exp.Expr]:
+    """Yield the tests that must all hold for a condition to hold."""
+    match test:
+        case exp.Paren():
+            yield from conjuncts(test.this)
+        case exp.And():
+            for part in test.flatten():
+                yield from conjuncts(part)
+        case exp.Between():
+            yield exp.GTE(this=test.this.copy(), expression=test.args["low"].copy())
+            yield exp.LTE(this=test.this.copy(), expression=test.args["high"].copy())
+        case exp.Expr():
+            yield test
+
+
 def _from_clause_sources(node: exp.Expr) -> Iterator[exp.Expr]:
     """Yield the tables and the subqueries of a FROM, also from joins in brackets."""
     first = node.args.get("from_")

@@ -1,14 +1,14 @@
 """Answers a SQL SELECT with SQLite, in this process, over the rows that the statement needs.
 
 The node applies the comparisons with constants in each WHERE.  `type_rewriting.py` and
-`rewrite_for_decimals.py` rewrite a statement where SQLite alone would get one of our types wrong.
+`decimal_rewriting.py` rewrite a statement where SQLite alone would get one of our types wrong.
 """
 
 from __future__ import annotations
 
 import sqlite3
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress
 from decimal import Decimal
 from itertools import islice
@@ -25,7 +25,7 @@ from bloomish.runtime.evaluate.row_selection import AMONG, Comparison, Selection
 from bloomish.runtime.input.cell_parsing import json_to_typed_value
 from bloomish.runtime.inspect.query import sqlite_decimals
 from bloomish.runtime.inspect.query.decimal_rewriting import rewrite_for_decimals
-from bloomish.runtime.inspect.query.sql_scopes import ANY_COLUMNS, merges_columns
+from bloomish.runtime.inspect.query.sql_scopes import ANY_COLUMNS, conjuncts, merges_columns
 from bloomish.runtime.inspect.query.sqlite_dialect import (
     HELP,
     name_quoted_expressions,
@@ -39,6 +39,7 @@ from bloomish.runtime.inspect.query.sqlite_types import (
     sql_type,
 )
 from bloomish.runtime.inspect.query.type_rewriting import TypeRewriter
+from bloomish.runtime.inspect.query.ungrouped_columns import ungrouped_column
 from bloomish.runtime.inspect.query.view_evaluation import (
     MIRRORED,
     comparison_to_filter,
@@ -84,6 +85,8 @@ class Select:
             elif table.name and table.name.lower() not in own:
                 self.unknown.append(table.name)
         try:
+            self.ungrouped = ungrouped_column(self._tree, self.tables)
+            """What is wrong, if the value of a column comes from an arbitrary row."""
             self._typing = TypeRewriter(self._tree, self.tables, values)
         except RecursionError:
             raise BloomishError(
@@ -111,10 +114,10 @@ class Select:
     def _pushed_down_selection(self, table: exp.Table, collection: ir.Collection) -> Selection:
         """Return the rows to fetch for one use of a table, narrowed by its WHERE and LIMIT."""
         select = _enclosing_select(table)
-        conjuncts, names = _where_conditions(table)
+        conditions, names = _where_conditions(table)
         if select is None:
             return Selection(collection.name)
-        found = [self._as_comparison(expr, names, collection) for expr in conjuncts]
+        found = [self._as_comparison(expr, names, collection) for expr in conditions]
         tests = tuple(filter(None, found))
         limit = select.args.get("limit")
         clauses = {name for name, clause in select.args.items() if clause}
@@ -284,21 +287,7 @@ def _where_conditions(table: exp.Table) -> tuple[list[exp.Expr], set[str]]:
     where = select.args.get("where")
     merged = any(map(merges_columns, joins))
     names = {table.alias_or_name.lower(), *(() if merged else ("",))}
-    return [*_conjuncts(where and where.this)], names
-
-
-def _conjuncts(test: exp.Expr | None) -> Iterator[exp.Expr]:
-    match test:
-        case exp.Paren():
-            yield from _conjuncts(test.this)
-        case exp.And():
-            for part in test.flatten():
-                yield from _conjuncts(part)
-        case exp.Between():
-            yield exp.GTE(this=test.this.copy(), expression=test.args["low"].copy())
-            yield exp.LTE(this=test.this.copy(), expression=test.args["high"].copy())
-        case exp.Expr():
-            yield test
+    return [*conjuncts(where and where.this)], names
 
 
 def _table_signature(table: ir.Collection) -> str:

@@ -14,6 +14,7 @@ from sqlglot import Dialect, TokenType, exp, parse_one
 from sqlglot.errors import SqlglotError
 
 from bloomish.ir.errors import BloomishError
+from bloomish.runtime.inspect.query.distinct_on import rewrite_distinct_on
 from bloomish.runtime.inspect.query.sqlite_functions import cast_target
 from bloomish.runtime.inspect.query.sqlite_types import MONTHS, SECONDS
 
@@ -43,6 +44,7 @@ def parse_statements(text: str, kind: str = "query", help_: str = HELP) -> list[
     for tree in trees:
         for node in reversed([*tree.find_all(exp.Interval, exp.DateAdd, exp.ToChar)]):
             _rewrite_foreign_construct(node, kind)
+        rewrite_distinct_on(tree)
     return trees
 
 

@@ -27,6 +27,7 @@ from bloomish.runtime.input.cell_parsing import (
     holds_json,
     json_to_typed_value,
 )
+from bloomish.runtime.inspect.query.postgresql_idioms import refuse_postgresql
 from bloomish.runtime.inspect.query.sql_select import Select
 from bloomish.runtime.inspect.query.sqlite_dialect import parse_statements, statement_text
 from bloomish.runtime.inspect.query.sqlite_types import parse_value, sql_type
@@ -43,11 +44,28 @@ _HELP = (
     "help: write `INSERT INTO t (a, b) VALUES ...` or `... SELECT ...`, `UPDATE t SET a = ... "
     "WHERE ...`, or `DELETE FROM t WHERE ...`"
 )
+_INSTEAD_OF = {
+    "conflict": "help: for an upsert, write a rule: `t(key, value) <+- ...`; or write an UPDATE, "
+    "and then an `INSERT ... SELECT ... WHERE NOT EXISTS (...)`",
+    "returning": "help: leave out RETURNING; this command prints the rows that it changes",
+    "using": "help: write `DELETE FROM t WHERE EXISTS (SELECT 1 FROM other WHERE ...)`",
+}
 
 
 async def run_statements(draft: EditDraft, text: str) -> None:
     """Add the changes of some statements to a draft, one after the other."""
-    for tree in parse_statements(text, "statement", _HELP):
+    statements: list[str] = []
+    try:
+        trees = parse_statements(text, "statement", _HELP)
+        statements = [*map(statement_text, trees)]
+        await _run_trees(draft, trees)
+    except BloomishError:
+        refuse_postgresql(text, statements, draft.editor.source.collections)
+        raise
+
+
+async def _run_trees(draft: EditDraft, trees: Sequence[exp.Expr]) -> None:
+    for tree in trees:
         if type(tree) not in _CLAUSES:
             raise BloomishError(
                 f"`{tree.sql('sqlite')[:60]}` is no INSERT, UPDATE or DELETE",
@@ -56,7 +74,7 @@ async def run_statements(draft: EditDraft, text: str) -> None:
         if other := sorted({*filter(tree.args.get, tree.args)} - _CLAUSES[type(tree)]):
             raise BloomishError(
                 f"this {tree.key.upper()} has a clause that is not supported: "
-                f"{other[0].strip('_')}\n  {_HELP}"
+                f"{other[0].strip('_')}\n  {_INSTEAD_OF.get(other[0], _HELP)}"
             )
         await (_run_insert if isinstance(tree, exp.Insert) else _run_update_or_delete)(draft, tree)
 
@@ -169,6 +187,8 @@ async def _run_select(
             raise BloomishError(f"{name} is no table and no view\n  {_HELP}")
     if numbered and select.columns_and_rows([[] for _ in select.needed], draft.seconds)[1]:
         raise BloomishError("SET has an aggregate", cure="put it into a subquery: `(SELECT ...)`")
+    if select.ungrouped:
+        raise BloomishError(select.ungrouped)
     found = await draft.rows(select.needed) if select.needed else []
     if untyped := [at for at, column in enumerate(columns) if sql_type(column.type) == "Any"]:
         # In an UPDATE, only the SET clause decides the values.  In an INSERT, any part of the query
