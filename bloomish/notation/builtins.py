@@ -66,9 +66,15 @@ def now() -> Term:
     return Expression(ir.Now())
 
 
+class CallerReference(Reference):
+    """Tells `caller()` from an ordinary variable of the same name, which compiled services have."""
+
+    __slots__ = ()
+
+
 def caller() -> Term:
     """Return the name of the user who makes the current call of a service."""
-    return Expression(CALLER)
+    return Expression(CALLER, frozenset({CallerReference()}))
 
 
 def tick_number() -> Term:

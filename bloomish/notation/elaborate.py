@@ -21,7 +21,7 @@ from bloomish.ir.walk import walk_expressions
 from bloomish.lattices.builtin_lattice_types import expand_named_lattice
 from bloomish.lattices.values import Values, ValueTypeError
 from bloomish.notation.aggregate_defaults import expand_or_zero
-from bloomish.notation.builtins import LatticeReferences
+from bloomish.notation.builtins import CallerReference, LatticeReferences
 from bloomish.notation.class_body_records import (
     Reference,
     StatedAnnotation,
@@ -77,15 +77,11 @@ def _class_docstring(cls: type[Any]) -> str:
     return inspect.cleandoc(vars(cls).get("__doc__") or "")
 
 
-def _calls_caller(rule: ir.Rule, owner: type[Any]) -> bool:
-    """Return whether a rule calls `caller()`.
-
-    A compiled service is a Program, whose rules bind an ordinary variable with the same name.  So
-    in a Program, only the very term that `caller()` has returned counts.
-    """
-    if hasattr(owner, "_bloomish_service"):
-        return CALLER in walk_expressions(rule)
-    return any(part is CALLER for part in walk_expressions(rule))
+def _calls_caller(rule: ir.Rule, uses: frozenset[Reference], owner: type[Any]) -> bool:
+    """Return whether a rule calls `caller()`.  In a service, no other variable has that name."""
+    is_service = hasattr(owner, "_bloomish_service")
+    may_call = is_service or any(isinstance(used, CallerReference) for used in uses)
+    return may_call and CALLER in walk_expressions(rule)
 
 
 def _with_protocol_owner(owner: type[Any], statements: Sequence[Statement]) -> Sequence[Statement]:
@@ -259,7 +255,7 @@ class _Elaborator:
             for arg, column in zip(stated.args, stated.head.columns, strict=True)
         )
         rule = ir.Rule("", stated.head.name, args, stated.op, stated.body, span=stated.span)
-        if _calls_caller(rule, owner):
+        if _calls_caller(rule, stated.uses, owner):
             rule = replace(rule, body=(READS_CALLER, *rule.body))
             self.collections.setdefault(CALLER.name, replace(CALLERS, span=rule.span))
         built = (used for used in stated.uses if isinstance(used, RecordReference))
