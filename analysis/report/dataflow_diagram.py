@@ -16,8 +16,10 @@ from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.analysis.monotonicity_modes import NONDET, Mode
 from bloomish.analysis.report.text_formatting import verdict_word_text
 from bloomish.ir.errors import pluralize
+from bloomish.ir.origins import ORDER
 from bloomish.ir.text import collection_text, rule_text
 from bloomish.notation.printer_layout import INSERTED
+from bloomish.programs.log.interface import NEW_DISK
 
 READABLE = 80
 """The maximum number of boxes in one group of the picture.  A larger group is split."""
@@ -173,10 +175,10 @@ def _with_one_box_per_protocol(picture: Picture, origins: Mapping[str, str]) -> 
 
 def _protocol_name(origin: str, parts: Sequence[Box]) -> str:
     """Return what a picture calls the protocol that a mechanism has inserted into one role."""
+    if origin == ORDER:  # logs and queues have one origin, but only a log has members with disks
+        is_log = any(part.id.endswith(NEW_DISK) for part in parts)
+        return "inserted log" if is_log else "inserted queue"
     name = origin.removeprefix(INSERTED).strip(": ") or "protocol"
-    if name == "order":  # logs and queues have one origin
-        is_log = any(PurePath(part.span.file).stem == "ordering" for part in parts)
-        name = "log" if is_log else "queue"
     return f"inserted {PROTOCOL_NAMES.get(name, name)}"
 
 
