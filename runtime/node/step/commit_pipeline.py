@@ -90,14 +90,21 @@ class CommitPipeline:
                 self._start(store, wait or not store.is_slow)
             if is_needed and self._syncing is not None:
                 self._needed = last + 1 + self._is_due
-            is_on_disk = self._syncing is None and not store.has_uncommitted
-            is_awaited = self._needed > store.last_commit + store.has_uncommitted
-            is_safe = is_on_disk or (not wait and (is_awaited or not is_needed))
-            require_invariant(is_safe, "nothing leaves before its commit is on disk", store.path)
+            self._check_commit_is_awaited(store, wait, is_needed)
         acknowledgements = core.mark_synced()
         if self.is_holding or self._syncing is not None:
             self._release_held_messages()
         return acknowledgements
+
+    def _check_commit_is_awaited(self, store: Store, wait: bool, is_needed: bool) -> None:
+        """Check that nothing can leave that depends on a commit which is not on disk yet."""
+        if self._syncing is None and not store.has_uncommitted:
+            return
+        require_invariant(not wait, "a commit that was waited for is on disk", store.path)
+        if is_needed:
+            unfinished_commit = store.last_commit + 1 + store.has_uncommitted
+            is_awaited = self._needed >= unfinished_commit
+            require_invariant(is_awaited, "nothing leaves before its commit is on disk", store.path)
 
     def finish_synced_commit(self) -> bool:
         """Finish the commit that is synced.  Return whether the next one is due."""
