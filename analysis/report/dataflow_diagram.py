@@ -16,7 +16,7 @@ from bloomish.analysis.monotonicity_inference import Inference
 from bloomish.analysis.monotonicity_modes import NONDET, Mode
 from bloomish.analysis.report.text_formatting import verdict_word_text
 from bloomish.ir.errors import pluralize
-from bloomish.ir.origins import ORDER
+from bloomish.ir.rule_origins import ORDER
 from bloomish.ir.text import collection_text, rule_text
 from bloomish.notation.printer_layout import INSERTED
 from bloomish.programs.log.interface import NEW_DISK

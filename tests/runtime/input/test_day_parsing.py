@@ -7,8 +7,8 @@ import pytest
 
 from bloomish import ir
 from bloomish.lattices.values import Values
+from bloomish.runtime.input.record_parsing import RecordReader, UnreadableRecord
 from bloomish.runtime.input.row_reader import BadRow, RowReader
-from bloomish.runtime.input.stream_records import RecordReader, UnreadableRecord
 from bloomish.runtime.input.time_parsing import TimeParser
 from tests.runtime.input.test_tables import read
 
