@@ -5,18 +5,24 @@ next primary starts the node from the same rows, as a restart would. A *reign* l
 claim to the next claim. The log takes a commit only from the present reign, and only in order. So
 a deposed primary changes nothing, and it learns of that before it says anything.
 
+A member claims only if a majority reports that the primary is silent. So a member that is cut off
+deposes nobody. A member that hears the primary again *retracts* its reports, through the log.
+Reports and claims name the number of retractions so far. So the next retraction voids them, however
+late they arrive.
+
 A *cell* holds one row of the node as bytes, under a hash of the row's key. A long row has several
 pieces. Other cells hold the changes of a recent commit. `runtime/node/group` makes the cells, the
 claims and the commits.
 
 Sources: Oki, Liskov, "Viewstamped Replication" (PODC 1988); Bolosky and others, "Paxos Replicated
-State Machines as the Basis of a High-Performance Data Store" (NSDI 2011).
+State Machines as the Basis of a High-Performance Data Store" (NSDI 2011); Ongaro, "Consensus:
+Bridging Theory and Practice" (2014), section 9.6, for the pre-vote.
 """
 
 from typing import NamedTuple
 
 from bloomish import (
-    Address, Any, Key, Program, _, as_record, channel, each, either, here, input, notin, protocol,
+    Address, Any, Key, Program, _, as_record, channel, count, each, here, input, notin, protocol,
     scratch, table, use, variables,
 )
 from bloomish.programs.log.ordering import ReplicatedPeer
@@ -24,13 +30,20 @@ from bloomish.programs.log.ordering import ReplicatedPeer
 beats, cell, cells, command, content, holder, key, life, number, parts, peer = variables(
     "beats cell cells command content holder key life number parts peer"
 )
-is_last, patience, piece, reign, row = variables("is_last patience piece reign row")
+is_last, least, patience, piece, reign, retractions, row = variables(
+    "is_last least patience piece reign retractions row"
+)
 
-CLAIM, COMMIT = "claim", "commit"
+CLAIM, COMMIT, RETRACTION = "backed claim", "commit", "retraction"
+"""The kinds of commands. A "claim" of release 0.8.0 has no majority behind it, and is ignored."""
 GONE = -1
 """The piece number of a cell that says that its row is deleted."""
 LONG = 30
 """After this many beats without a sign, the primary is replaced although its process is up."""
+SHORT = 2
+"""After this many beats without a sign, a member reports the silence. That is sooner than any
+member suspects the primary, so a failover does not wait for the reports.
+"""
 
 
 class Claim(NamedTuple):
@@ -41,6 +54,15 @@ class Claim(NamedTuple):
     holder: Address
     life: str
     patience: int
+    retractions: int
+
+
+class Retraction(NamedTuple):
+    """A member hears the primary again, after it has reported its silence."""
+
+    kind: str
+    reign: int
+    member: Address
 
 
 class Commit(NamedTuple):
@@ -71,6 +93,13 @@ class SavedHead(NamedTuple):
     number: int
 
 
+class SavedCount(NamedTuple):
+    """The row of `retracted` in a snapshot."""
+
+    table: str
+    retractions: int
+
+
 class SavedCell(NamedTuple):
     """A row of `stored` or `staged` in a snapshot."""
 
@@ -81,7 +110,8 @@ class SavedCell(NamedTuple):
 
 
 as_claim, as_commit = as_record(command, Claim), as_record(command, Commit)
-as_cell = as_record(cell, Cell)
+as_retraction, as_cell = as_record(command, Retraction), as_record(cell, Cell)
+saved_count = as_record(row, SavedCount)
 saved_head, saved_cell = as_record(row, SavedHead), as_record(row, SavedCell)
 
 
@@ -96,18 +126,36 @@ class Keeper(Program):
     head = table(one=Key(int), reign=int, holder=Address, life=str, number=int, durable=True)
     stored = table(key=Key(bytes), piece=Key(int), content=bytes, durable=True)
     staged = table(key=Key(bytes), piece=Key(int), content=bytes, durable=True)  # of earlier parts
+    retracted = table(one=Key(int), retractions=int, durable=True)
     vacancy = scratch(reign=int)        # this member should claim this reign
 
     head <= [(0, 0, "", "", 0)]
+    retracted <= [(0, 0)]
 
     # --- claims
 
+    candidacy = table(one=Key(int), reign=int, life=str, patience=int)  # the last row of `claim`
+    submitted = table(one=Key(int), life=str, retractions=int)
+    claiming = scratch(claim=Claim)     # this member submits a claim, at first or after a void one
+    entitled = scratch(reign=int)
+    delivered_claim = scratch(claim=Claim)
     claimed = scratch(claim=Claim)      # the log begins a reign
 
-    order.submit(Claim(CLAIM, reign, here, life, patience)) <= claim(reign, life, patience)
-    claimed(as_claim) <= (
-        order.deliver(_, command) & (as_claim.kind == CLAIM)
-        & head(0, reign, _, _, _) & (as_claim.reign == reign + 1)
+    candidacy(0, reign, life, patience) <+- claim(reign, life, patience)
+    entitled(reign) <= vacancy(reign)
+    # A primary that has restarted or stepped down deposes only itself.
+    entitled(reign) <= candidacy(0, reign, _, _) & head(0, reign - 1, here, _, _)
+    claiming(Claim(CLAIM, reign, here, life, patience, retractions)) <= (
+        candidacy(0, reign, life, patience) & entitled(reign) & retracted(0, retractions)
+        & notin(submitted(0, life, retractions))
+    )
+    order.submit(command) <= claiming(command)
+    submitted(0, command.life, command.retractions) <+- claiming(command)
+
+    delivered_claim(as_claim) <= order.deliver(_, command) & (as_claim.kind == CLAIM)
+    claimed(command) <= (
+        delivered_claim(command) & head(0, command.reign - 1, _, _, _)
+        & retracted(0, command.retractions)
     )
     head(0, command.reign, command.holder, command.life, 0) <+- claimed(command)
 
@@ -136,7 +184,7 @@ class Keeper(Program):
     stored(key, piece, content) <- written(key, _, _) & stored(key, piece, content)
     stored(key, piece, content) <+ written(key, piece, content) & (piece != GONE)
 
-    # --- the log's leader claims if the primary is gone. This matters only for progress
+    # --- the log's leader claims if a majority misses the primary. This matters only for progress
 
     sign = channel(to=Address, reign=int)                   # the node of this reign runs
     hosted = table(one=Key(int), reign=int)
@@ -158,13 +206,51 @@ class Keeper(Program):
         order.log.detector.beat(_) & head(0, reign, _, _, _) & silence(0, reign, beats)
         & (beats <= LONG) & notin(sign(_, reign)) & notin(claimed(_))
     )
+
+    silence_report = channel(to=Address, member=Address, reign=int, retractions=int)
+    reports = table(member=Address, reign=int, retractions=int)
+    reported = scratch(reign=int, members=int)
+    missed_by_majority = scratch(reign=int)
+
+    silence_report(peer, here, reign, retractions) <~ (
+        order.log.detector.beat(_) & silence(0, reign, beats) & (beats > SHORT) & (reign > 0)
+        & retracted(0, retractions) & order.log.acting(_) & order.log.members(peer)
+    )
+    reports(peer, reign, retractions) <+ (
+        silence_report(_, peer, reign, retractions) & silence(0, reign, _)
+        & retracted(0, retractions)
+    )
+    reports(peer, reign, retractions) <- reports(peer, reign, retractions) & sign(_, reign)
+    reports(peer, reign, retractions) <- (
+        reports(peer, reign, retractions) & notin(silence(0, reign, _))
+    )
+    reports(peer, reign, retractions) <- (
+        reports(peer, reign, retractions) & notin(retracted(0, retractions))
+    )
+    reported(reign, count(peer)) <= (
+        reports(peer, reign, retractions) & retracted(0, retractions) & order.log.members(peer)
+    )
+    missed_by_majority(reign) <= (
+        reported(reign, number) & order.log.quorum(_, least) & (number >= least)
+    )
+
+    order.submit(Retraction(RETRACTION, reign, here)) <= (
+        sign(_, reign) & silence(0, reign, beats) & (beats > SHORT)
+    )
+    retracted(0, retractions + 1) <+- (
+        order.deliver(_, command) & (as_retraction.kind == RETRACTION)
+        & head(0, as_retraction.reign, _, _, _) & retracted(0, retractions)
+    )
+
+    vacancy(1) <= silence(0, 0, _) & order.log.detector.leader(here)
     vacancy(reign + 1) <= (
-        silence(0, reign, beats) & order.log.detector.leader(here)
-        & either(reign == 0, beats > LONG)
+        missed_by_majority(reign) & silence(0, reign, beats) & (beats > LONG)
+        & order.log.detector.leader(here)
     )
     vacancy(reign + 1) <= (
-        silence(0, reign, beats) & (beats > 0) & order.log.detector.leader(here)
-        & order.log.detector.suspect(holder) & head(0, reign, holder, _, _)
+        missed_by_majority(reign) & silence(0, reign, beats) & (beats > 0)
+        & order.log.detector.leader(here) & order.log.detector.suspect(holder)
+        & head(0, reign, holder, _, _)
     )
 
     # --- snapshots
@@ -174,6 +260,12 @@ class Keeper(Program):
     )
     head(0, saved_head.reign, saved_head.holder, saved_head.life, saved_head.number) <+- (
         order.installed(_, parts) & each(row, parts) & (saved_head.table == "head")
+    )
+    order.part(SavedCount("retracted", retractions)) <= (
+        order.copying(_) & retracted(0, retractions)
+    )
+    retracted(0, saved_count.retractions) <+- (
+        order.installed(_, parts) & each(row, parts) & (saved_count.table == "retracted")
     )
     for name, kept in (("stored", stored), ("staged", staged)):
         order.part(SavedCell(name, key, piece, content)) <= (

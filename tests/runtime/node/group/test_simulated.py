@@ -28,13 +28,14 @@ def test_the_log_takes_only_whole_commits_of_the_present_reign_in_order(run):
     assert after(A, "commit", 1, 2, ((b"early", 0, b"x"),), True) == {}
     assert after(A, "commit", 1, 1, ((b"k", 0, b"old"),), True) == {b"k": b"old"}
     assert after(A, "commit", 1, 2, ((b"half", 0, b"x"),), False) == {b"k": b"old"}
-    after(B, "claim", 3, "too far", 0)
-    after(B, "claim", 2, "second", 0)
+    after(A, "claim", 3, "too far", 0)
+    after(B, "claim", 2, "not its turn", 0)
+    after(A, "claim", 2, "second", 0)
     after(A, "claim", 2, "too late", 0)
     assert after(A, "commit", 1, 3, ((b"k", GONE, b""),), True) == {b"k": b"old"}
-    after(B, "commit", 2, 1, ((b"k", GONE, b""),), False)
-    assert after(B, "commit", 2, 2, ((b"new", 0, b"y"),), True) == {b"new": b"y"}
-    assert run.rows(A, "head") == [(0, 2, B, "second", 2)] and row_encoding.GONE == GONE
+    after(A, "commit", 2, 1, ((b"k", GONE, b""),), False)
+    assert after(A, "commit", 2, 2, ((b"new", 0, b"y"),), True) == {b"new": b"y"}
+    assert run.rows(A, "head") == [(0, 2, A, "second", 2)] and row_encoding.GONE == GONE
     run.go(4)  # the process of the primary is up, but it gives no sign
     assert run.rows(A, "vacancy") == [(3,)]
 
