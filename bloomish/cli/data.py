@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
-from tempfile import TemporaryDirectory
+from tempfile import TemporaryDirectory, mkdtemp
 
 import click
 
@@ -19,7 +19,13 @@ from bloomish.output_files import resolve_links
 from bloomish.readers.text_decoding import input_lines
 from bloomish.runtime.input.record_splitting import json_records
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.group.standalone_store import is_member_store
+from bloomish.runtime.network.node_directory import role_name
+from bloomish.runtime.node.group.standalone_store import (
+    is_member_store,
+    read_survivor,
+    survivor_text,
+    write_hosted_state,
+)
 from bloomish.runtime.node.replica.program_versions import Version, version_adoption_row_rewrites
 from bloomish.runtime.node.startup import load_node_program
 from bloomish.runtime.node.step.durable_delivery import TABLES
@@ -33,7 +39,7 @@ from bloomish.runtime.store.missing_commits import (
     incompleteness_reason,
     missing_file_suffixes,
 )
-from bloomish.runtime.store.upgrade import is_format_2
+from bloomish.runtime.store.upgrade import is_format_2, saved_note
 
 
 @click.command()
@@ -68,7 +74,7 @@ def data(
 
     STORE is the node's file in the folder of `--data`. Each row is a line of JSON. Use this when a
     new version of a program cannot take over the data by itself: export, change the lines with any
-    tool, import.
+    tool, import. For a member of a group, `export` writes the rows of the replicated node.
 
     A replica imports only its own latest rows. With older rows, or another replica's, it could vote
     twice. For a backup, use `bloomish backup` and `bloomish restore`.
@@ -79,11 +85,11 @@ def data(
     store = resolve_links(store)  # the other files of a store lie beside it, not beside a link
     missing = missing_file_suffixes(store)
     try:
-        if is_member_store(store):
+        if action == "import" and is_member_store(store):
             raise BloomishError(
-                f"{store} is the store of a member of a group, which keeps its rows packed",
+                f"{store} is the store of a member of a group, whose rows only its log may change",
                 cure="take a `bloomish backup`, and restore it into a new folder. That has the "
-                "store NODE.sqlite of each node, for `export` and `import`",
+                "store NODE.sqlite of each node, for `import`",
             )
         if action == "export":
             running = None
@@ -129,14 +135,24 @@ def data(
 
 @contextmanager
 def _open_store_or_copy(store: Path, missing: Sequence[str], accepts_loss: bool) -> Iterator[Path]:
-    """Yield a store, or a copy if it may lack commits.  Once opened, it would look complete."""
-    if (gap := incompleteness_reason(store, store, missing)) is None:
+    """Yield a store, or a copy if it may lack commits.  Once opened, it would look complete.
+
+    For a member of a group, yield the store that the replicated node would have alone.
+    """
+    gap = incompleteness_reason(store, store, missing)
+    if gap is None and not is_member_store(store):
         yield store
         return
     with TemporaryDirectory() as folder:
         copy = copy_store(store, Path(folder), store.stem)
-        accept_missing_commits(copy, gap, accepts_loss, TABLES, print_warning)
+        if gap is not None:
+            accept_missing_commits(copy, gap, accepts_loss, TABLES, print_warning)
         with suppress_marker_warning():
+            if is_member_store(copy):
+                node = role_name(saved_note(copy, "node"))
+                head, stored = read_survivor(copy)
+                print_warning(survivor_text(store, node, head))
+                copy = write_hosted_state(node, stored, Path(mkdtemp(dir=folder)))
             yield copy
 
 

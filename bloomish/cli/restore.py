@@ -23,6 +23,7 @@ from bloomish.ir.errors import BloomishError, pluralize
 from bloomish.output_files import resolve_links
 from bloomish.runtime.input.time_parsing import TimeParser
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.group.standalone_store import is_member_store
 from bloomish.runtime.operate.backup import BackupReplicas
 from bloomish.runtime.operate.backup_files import is_cluster_backup
 from bloomish.runtime.operate.backup_restore import restore_backup
@@ -40,7 +41,8 @@ from bloomish.runtime.operate.continuous.restore_points import (
     restorable_spans,
     time_text,
 )
-from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.operate.group_rebuild import GroupRebuild, rebuild_group, send_rebuilt_group
+from bloomish.runtime.store.errors import StoreError, StoreInUse
 from bloomish.targets.roles_and_nodes import target_roles
 
 PATIENCE = 600.0
@@ -95,7 +97,8 @@ def _parse_until(until: str, times: TimeParser) -> float:
 @click.option(
     "--accept-loss",
     is_flag=True,
-    help="Restore the store of a replica although files with its latest commits are missing.",
+    help="Restore a store although it may lack acknowledged commits: files of it are missing, or "
+    "it is that of a member of a group.",
 )
 @click.option(
     "--until",
@@ -154,6 +157,10 @@ def restore(
     A store is several files: name NODE.sqlite, with all other files NODE.* beside it. If they do
     not show that the store has every commit, the command names the missing files, and refuses.
 
+    The store of a member of a `replicated` node rebuilds only that group. Stop its members first;
+    all other nodes keep running, with their data. The member may lack the group's last commits, so
+    this needs --accept-loss.
+
     A backup of all nodes needs a cluster file with the same nodes. Each of them may be `replicated`
     or not, whatever it was before.
 
@@ -182,6 +189,10 @@ def restore(
                 f"{source} has the stores of all nodes, and no tasks", cure="leave out `--new-salt`"
             )
         return _restore_all_nodes(source, file, data)
+    if isinstance(source, Path) and _is_member_store(source):
+        if new_salt:
+            raise BloomishError("a replicated node has no tasks", cure="leave out `--new-salt`")
+        return _rebuild_group(source, file, data, accept_loss)
     replicas = BackupReplicas.from_cluster_file(file)
     warnings: list[str] = []
     with _destination_stores(file, replicas, data) as (stores, deliver):
@@ -225,6 +236,32 @@ def _restore_all_nodes(backup: Path, file: ClusterFile, data: str | None) -> int
             f"the backup lacks the replica {name}\n  help: start it with an empty data folder, and "
             f"then run `bloomish members replace {name}`"
         )
+    return 0
+
+
+def _is_member_store(source: Path) -> bool:
+    try:
+        return is_member_store(source)
+    except StoreInUse as fault:
+        raise BloomishError(f"{source}: its node is running", cure="stop the node first") from fault
+    except StoreError as fault:
+        raise BloomishError(str(fault)) from fault
+
+
+def _rebuild_group(store: Path, file: ClusterFile, data: str | None, accepts_loss: bool) -> int:
+    declared = target_roles(load_target(file.spec), tuple(file.nodes))
+    order = GroupRebuild(store, file, declared, accepts_loss, print_warning)
+    try:
+        if data is None:
+            with ProgressLine() as line:
+                send_rebuilt_group(order, PATIENCE, line)
+        else:
+            for name, folder in rebuild_group(order, data).items():
+                click.echo(f"{name}: {folder}")
+    except StoreError as fault:
+        raise BloomishError(str(fault)) from fault
+    start = "" if data is None else "; start all its members with these folders"
+    click.echo(f"rebuilt the group {order.node}{start}")
     return 0
 
 

@@ -273,6 +273,8 @@ class GuardsStatus(TypedDict):
     history: NotRequired[str | None]
     witnesses: Sequence[str]
     known: Mapping[str, str]
+    rebuilt_peers: NotRequired[Mapping[str, Sequence[int]]]
+    """The gaps that no operator has accepted: see `node/group/rebuilt_peers.py`."""
 
 
 # -- traffic

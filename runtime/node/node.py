@@ -27,6 +27,7 @@ from bloomish.runtime.node.clients.backup_barrier import BackupBarriers
 from bloomish.runtime.node.clients.request_handlers import ClientRequests
 from bloomish.runtime.node.clients.store_copy_requests import StoreCopyServer
 from bloomish.runtime.node.group.fenced_commits import GroupCommits
+from bloomish.runtime.node.group.rebuilt_peers import Progress, progress_with
 from bloomish.runtime.node.group.replicated_disk import GroupDisk
 from bloomish.runtime.node.pipes.sink_requests import SinkRequests
 from bloomish.runtime.node.pipes.source_requests import SourceRequests
@@ -44,7 +45,7 @@ from bloomish.runtime.node.status.traffic_counters import TrafficCounters
 from bloomish.runtime.node.step.commit_pipeline import CommitPipeline
 from bloomish.runtime.node.step.commit_schedule import CommitSchedule
 from bloomish.runtime.node.step.core import Core
-from bloomish.runtime.node.step.durable_delivery import Frames
+from bloomish.runtime.node.step.durable_delivery import OUTBOX, SENT, TAKEN, Frames
 from bloomish.runtime.node.step.failed_view_suspension import SuspendedViews
 from bloomish.runtime.node.step.frame_sender import FrameSender
 from bloomish.runtime.node.step.retransmission import Retransmitter
@@ -172,6 +173,9 @@ class Node:
             clients.verbs |= self.copies.request_handlers | self.holds.request_handlers
         context.loop = loop
         context.clients = loop.audience = clients
+        if greetings is not None:
+            greetings.rebuilds.progress_with = partial(self._delivery_progress, disk)
+            greetings.on_retired = self.stop
         self._periodics = [
             PeriodicTimer(collection.period, partial(loop.on_timer, collection.name))
             for collection in program.collections
@@ -196,6 +200,23 @@ class Node:
         self.clients.take_early_requests()
         if self.stopped is None:
             self._repeats.send_loaded_messages()
+
+    def _delivery_progress(self, disk: GroupDisk | None, peer: str) -> Progress:
+        """Return how far the durable channels have come with a peer.  Only the store can tell."""
+        store = self.upkeep.store
+        oldest = self.core.delivery.unacknowledged().get(peer)
+        if disk is not None:
+            tables = disk.find_rows((SENT.name, TAKEN.name), peer)
+        elif (
+            store is None or store.is_new or (self.begun and not self.commits.commit_for_clients())
+        ):
+            return Progress()
+        else:
+            store.empty_journals()
+            tables = store.lazy_rows()
+        if self.begun:  # the outbox in memory is newer
+            tables = {name: rows for name, rows in tables.items() if name != OUTBOX.name}
+        return progress_with(peer, tables, oldest)
 
     def why_not_ready(self) -> str:
         """Return why this node should get no requests now, or ""."""

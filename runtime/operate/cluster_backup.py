@@ -30,6 +30,7 @@ from bloomish.runtime.client.store_download import (
 )
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.node_status import Status, Statuses
+from bloomish.runtime.node.group.rebuilt_peers import rebuild_fix
 from bloomish.runtime.node.group.standalone_store import is_member_store, write_standalone_store
 from bloomish.runtime.node.group.storage_program import machine_independent_version_name
 from bloomish.runtime.node.replica.log_bootstrap import IDENTITY
@@ -125,7 +126,8 @@ def _choose_stores_to_copy(declared: Roles, statuses: Statuses) -> tuple[list[st
         elif logs or log_prefixes(role.program):
             voting = [name for name in role.nodes if name in up and has_votes(up[name])]
             members = max((log["members"] for log in logs), key=len, default=role.nodes)
-            _require_majority(f"the replicas of {role.name}", members, voting)
+            cure = f"{SEE_STATUS}, or a majority of its group"
+            _require_majority(f"the replicas of {role.name}", members, voting, cure)
             sources += voting
             absent += (name for name in role.nodes if name not in voting)
         else:
@@ -138,18 +140,17 @@ def _choose_stores_to_copy(declared: Roles, statuses: Statuses) -> tuple[list[st
     return sources, absent
 
 
-def _require_majority(who: str, members: Sequence[str], up: Sequence[str]) -> None:
+def _require_majority(who: str, members: Sequence[str], up: Sequence[str], cure: str) -> None:
     if 2 * len({*members}.intersection(up)) <= len(members):
         missing = ", ".join(member for member in members if member not in up) or "its replicas"
-        raise BloomishError(
-            f"{who} have no majority without {missing}",
-            cure=f"{SEE_STATUS}, or a majority of its group",
-        )
+        raise BloomishError(f"{who} have no majority without {missing}", cure=cure)
 
 
 def _find_primary(node: str, members: Sequence[str], statuses: Statuses) -> str:
-    up = [name for name in members if not isinstance(statuses[name], str)]
-    _require_majority(f"the members of {node}", members, up)
+    up = {name: status for name in members if not isinstance(status := statuses[name], str)}
+    voting = [name for name, status in up.items() if has_votes(status)]
+    cure = rebuild_fix(node, min(voting, default="MEMBER"))
+    _require_majority(f"the members of {node}", members, voting, cure)
     if (name := primary_by_node(statuses).get(node)) is None:
         raise _RetryableFailure(
             f"{node} has no primary", cure=f"{SEE_STATUS}, or a majority of its group"

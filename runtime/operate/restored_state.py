@@ -14,8 +14,9 @@ Each new replica gets the same state, but nothing that belonged to the old disk:
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
+from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
@@ -55,6 +56,19 @@ def number_beyond_lost_cluster(number: int, now: float) -> int:
     """
     clock = int(now * 1e6)
     return clock if clock > number else number + LEAP
+
+
+def advanced_fences(
+    program: ir.Program, tables: Mapping[str, Iterable[Any]], now: float
+) -> dict[str, list[tuple[int]]]:
+    """Return each table of a fencing token, with a token that the lost cluster has not issued."""
+    return {
+        table.name: [
+            (number_beyond_lost_cluster(row[0], now),) for row in tables.get(table.name, ())
+        ]
+        for table in program.collections
+        if table.kind == "table" and table.durable and table.columns == FENCE
+    }
 
 
 def own_counter_tables(program: ir.Program) -> Iterator[str]:
@@ -98,11 +112,7 @@ def restored_replica_tables(
     shared = {**tables, **{table.name: [] for table in TABLES}}
     shared |= {name: [] for name in (CLOSING, OUTCOME) if name in tables}
     shared |= {name: [] for name in own_counter_tables(program)}
-    for table in program.collections:
-        if table.kind == "table" and table.durable and table.columns == FENCE:
-            shared[table.name] = [
-                (number_beyond_lost_cluster(row[0], now),) for row in tables.get(table.name, ())
-            ]
+    shared |= advanced_fences(program, tables, now)
     for name in agreed_time_tables(program):
         shared[name] = [(min(row[0], now),) for row in tables.get(name, ())]
     logs = log_prefixes(program)

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.json import parse_stored_program
 from bloomish.ir.python_references import Externals
 from bloomish.ir.service_structure import SERVING
 from bloomish.lattices.values import Values
@@ -18,9 +20,13 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.row_selection import Selection
 from bloomish.runtime.inspect.query.pending_writes import UNLOGGED
 from bloomish.runtime.inspect.query.row_source import RowSource
+from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.clients.incremental_reads import source_form
+from bloomish.runtime.node.group.standalone_store import read_survivor
+from bloomish.runtime.node.group.storage_program import hosted_program_text
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.errors import StoreError, StoreInUse
+from bloomish.runtime.store.sqlite_database import PROGRAM
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import saved_note, saved_program
 
@@ -49,7 +55,10 @@ def open_stopped_store(
 
 
 def read_store(path: Path) -> tuple[str, ir.Program, dict[str, list[Row]]]:
-    """Return node, program and tables of a store.  Opening a store writes, so this opens a copy."""
+    """Return node, program and tables of a store.  Opening a store writes, so this opens a copy.
+
+    For a member of a group, return those of the replicated node.
+    """
     path = resolve_links(path)
     with TemporaryDirectory(prefix="bloomish-") as folder:
         copy = Path(folder) / "copy.sqlite"
@@ -66,11 +75,14 @@ def read_store(path: Path) -> tuple[str, ir.Program, dict[str, list[Row]]]:
                     f"{path}: this is no store of a node, or it is damaged",
                     cure="name a node's `.sqlite` file in the folder of `--data`",
                 )
-            store = Store(copy, node, program, Values(program.lattices), TABLES)
-            try:
-                tables = store.tables() or {}
-            finally:
-                store.close()
+            if hosted_program_text(program):
+                _, stored = read_survivor(copy)
+                node = role_name(node)
+                program = parse_stored_program(stored.notes[PROGRAM])
+                tables = {name: [*rows] for name, rows in stored.tables.items()}
+            else:
+                with closing(Store(copy, node, program, Values(program.lattices), TABLES)) as store:
+                    tables = store.tables() or {}
         except StoreInUse as fault:
             raise BloomishError(
                 f"{path}: its node runs", cure="ask the node, with `--cluster FILE`"

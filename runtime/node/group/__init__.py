@@ -15,4 +15,6 @@ the *hosted* node, in the same event loop and behind the same port.
 | `frame_batching.py` | lets a busy primary wake its followers less often |
 | `initial_store.py` | lets a group begin with the store of a single node |
 | `standalone_store.py` | makes such a store from that of a member, for backups and tools |
+| `unapplied_commits.py` | adds the commits that a stopped member has only in its log |
+| `rebuilt_peers.py` | after a rebuild: lets peers refuse the old members, and report the gaps |
 """

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import traceback
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import parse_stored_program
 from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.row_selection import Comparison, Selection
 from bloomish.runtime.network.connection_context import NOT_PRIMARY
 from bloomish.runtime.network.inbound_connections import Inbound
 from bloomish.runtime.network.node_status import GroupStatus
@@ -254,6 +255,7 @@ class GroupMember:
         path = (hosting.data or Path()) / f"{keeper.address}.sqlite"
         stored = decode_cells(keeper.evaluator.contents(STORED))
         disk = GroupDisk(hosting.version, stored, reign, partial(self._insert, COMMIT), path)
+        disk.find_cells = self._find_cells
         if disk.is_new and self._seed is None:
             await self._require_no_initial_store()
         elif (
@@ -263,6 +265,11 @@ class GroupMember:
         if NOTE not in disk.notes():  # peers must not hear of a name that the group may forget
             disk.set_note(NOTE, json.dumps({"disk": token_hex(8)}))
         return disk
+
+    def _find_cells(self, keys: Iterable[bytes]) -> list[Row]:
+        wanted = [Selection(STORED, (Comparison(0, "==", key),)) for key in keys]
+        found = self._keeper.evaluator.select(wanted)
+        return [cell for steps in found for step in steps for cell in step]
 
     async def _require_no_initial_store(self) -> None:
         """Raise BloomishError if this member would begin empty, and another one has the rows."""

@@ -12,7 +12,14 @@ from pathlib import Path
 from bloomish.ir.json import parse_stored_program
 from bloomish.runtime.evaluate.changes import join_changes
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.node.group.row_encoding import NOTES, Cell, CellWrites, HostedState
+from bloomish.runtime.node.group.row_encoding import (
+    NOTES,
+    Cell,
+    CellWrites,
+    HostedState,
+    decode_cells,
+    keys_to_read,
+)
 from bloomish.runtime.node.group.storage_program import LogHead, machine_independent_text
 from bloomish.runtime.node.replica.program_versions import Version
 from bloomish.runtime.store.invariant_assertions import require_invariant
@@ -66,6 +73,8 @@ class GroupDisk:
         self.is_committing = False
         self.on_note: Callable[[], None] = lambda: None
         """Called when a note needs a commit."""
+        self.find_cells: Callable[[Iterable[bytes]], Iterable[Row]] = lambda keys: ()
+        """Returns the committed cells with these keys."""
         self._parts = deque[tuple[Cell, ...]]()
         self._pending: list[Mapping[str, bytes]] = []
         self._writes = CellWrites(version.program)
@@ -104,6 +113,10 @@ class GroupDisk:
         """Return the rows of each table once, or None if the node has never begun."""
         rows, self._rows = self._rows, {}
         return None if self.is_new else rows
+
+    def find_rows(self, tables: Iterable[str], key: object) -> Mapping[str, Iterable[Row]]:
+        """Return committed rows, among them the row with this key in each of some tables."""
+        return self._rows or decode_cells(self.find_cells(keys_to_read(tables, key))).tables
 
     def notes(self) -> dict[str, str]:
         """Return the notes."""

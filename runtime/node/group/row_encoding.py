@@ -77,6 +77,16 @@ def decode_cells(cells: Iterable[Any]) -> HostedState:
     return HostedState(dict(tables), notes, folding)
 
 
+def keys_to_read(tables: Iterable[str], key: object) -> list[bytes]:
+    """Return the cells that `decode_cells` needs for the row with this key in some tables."""
+    rows = [(NOTES, PROGRAM), *((table, key) for table in tables)]
+    journal = (number.to_bytes(_NUMBER) for number in range(ENTRIES))
+    return [
+        *(_cell_key(msgpack.packb(name) + msgpack.packb([key])) for name, key in rows),
+        *journal,
+    ]
+
+
 def _unpack_rows(contents: Iterable[bytes]) -> list[tuple[str, Any]]:
     return unpack_changes(b"".join(contents))
 

@@ -12,7 +12,8 @@ from bloomish.lattices.values import Values
 from bloomish.runtime.network.node_directory import role_name
 from bloomish.runtime.node.group.replicated_disk import BEGUN
 from bloomish.runtime.node.group.row_encoding import HostedState, decode_cells
-from bloomish.runtime.node.group.storage_program import STORED, hosted_program_text
+from bloomish.runtime.node.group.storage_program import STORED, LogHead, hosted_program_text
+from bloomish.runtime.node.group.unapplied_commits import cells_with_log_tail
 from bloomish.runtime.node.safety_checks.disk_handshake import NOTE
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.sqlite_database import PROGRAM
@@ -29,12 +30,36 @@ def is_member_store(store: Path) -> bool:
 
 def read_member_store(store: Path) -> HostedState:
     """Return the rows of the replicated node in the closed store of a member."""
+    with closing(_open_member_store(store)) as opened:
+        return decode_cells(() if opened.is_new else opened.lazy_rows()[STORED])
+
+
+def read_survivor(store: Path) -> tuple[LogHead, HostedState]:
+    """Return the latest state that the closed store of a member has, with its unapplied commits."""
+    with closing(_open_member_store(store)) as opened:
+        head, cells = cells_with_log_tail(opened.lazy_rows())
+    stored = decode_cells(cells)
+    if BEGUN not in stored.notes:
+        member = saved_note(store, "node")
+        raise BloomishError(
+            f"this store of {member} has no rows of {role_name(member)}",
+            cure="name the store of a member that has kept its disk, or a backup",
+        )
+    return head, stored
+
+
+def survivor_text(store: Path, node: str, head: LogHead) -> str:
+    """Return how far the store of a member has come."""
+    return (
+        f"{store} has the rows of {node} up to command {head.number} of term {head.reign}; its "
+        "group may have acknowledged later commits"
+    )
+
+
+def _open_member_store(store: Path) -> Store:
     keeper = saved_program(store)
     assert keeper is not None
-    with closing(
-        Store(store, saved_note(store, "node"), keeper, _values(keeper), TABLES)
-    ) as opened:
-        return decode_cells(() if opened.is_new else opened.lazy_rows()[STORED])
+    return Store(store, saved_note(store, "node"), keeper, _values(keeper), TABLES)
 
 
 def write_standalone_store(store: Path, folder: Path) -> Path:
@@ -45,6 +70,11 @@ def write_standalone_store(store: Path, folder: Path) -> Path:
         raise BloomishError(
             f"this member has no rows of {node} yet", cure="wait until its group has a primary"
         )
+    return write_hosted_state(node, stored, folder)
+
+
+def write_hosted_state(node: str, stored: HostedState, folder: Path) -> Path:
+    """Write the store NODE.sqlite into a folder.  Return its path."""
     path = folder / f"{node}.sqlite"
     program = parse_stored_program(stored.notes[PROGRAM])
     durable = [

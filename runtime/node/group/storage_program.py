@@ -32,6 +32,7 @@ COMMIT = "commit"
 HOSTING = "hosting"
 HEAD = "head"
 STORED = "stored"
+STAGED = "staged"
 VACANCY = "vacancy"
 ACCEPT, DECIDE, SUSPECT = (LOG + name for name in ("accept", "decide", "detector.suspect"))
 """The collections of the storage node that the runtime uses."""

@@ -18,6 +18,7 @@ send it a row.  With an empty disk, it does so before its first tick, but does n
 that are down.  A replicated node greets all peers, too, so that they learn of its new primary.
 
 A restore gives all disks a new *history*.  Disks of different histories exchange no rows.
+`group/rebuilt_peers.py` has the part of a handshake that is about rebuilt groups.
 """
 
 from __future__ import annotations
@@ -31,6 +32,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, cast
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.connection_context import ConnectionContext, Primary
 from bloomish.runtime.network.node_status import GuardsStatus
+from bloomish.runtime.node.group.rebuilt_peers import RebuiltPeers, retired_disk_message
 from bloomish.runtime.node.replica.bootstrap_wait import BootstrapWait
 from bloomish.runtime.node.replica.peer_requests import ask_all_nodes
 from bloomish.runtime.node.safety_checks.disk_and_roster_requirements import Rosters
@@ -104,10 +106,13 @@ class DiskHandshake:
         self._store = store
         self._rosters = needs.rosters
         self.on_loss: Callable[[], None] = lambda: None
-        """Called when a guarded node learns that it has lost its disk."""
+        """Called when a guarded node learns that it has lost its disk, or a peer is rebuilt."""
+        self.on_retired: Callable[[str], None] = lambda why: None
+        """Called when a node learns that its group has been rebuilt without it."""
         self.on_primary: Callable[[str, Primary], None] = lambda peer, primary: None
         """Called when a replicated peer says which member runs it."""
         kept = json.loads(store.notes().get(NOTE, "{}")) if store else {}
+        self.rebuilds = RebuiltPeers(kept, context.log.warning)
         self._known: dict[str, str] = kept.get("known", {})
         """The disk of each peer."""
         self._lost: dict[str, str] = {} if has_log else kept.get("lost", {})
@@ -149,7 +154,7 @@ class DiskHandshake:
         if self._store is not None:
             own = {"disk": self._disk, "lost": self._lost, "replaces": self._replaces}
             more = {"known": self._known, **({"history": self._history} if self._history else {})}
-            self._store.set_note(NOTE, json.dumps(own | more))
+            self._store.set_note(NOTE, json.dumps(own | more | self.rebuilds.note()))
 
     # -- what others are told
 
@@ -177,6 +182,7 @@ class DiskHandshake:
         found = self._own_handshake_fields() | {
             "witnesses": sorted(self._lost),
             "known": self._known,
+            "rebuilt_peers": self.rebuilds.unaccepted_gaps(),
         }
         return cast(GuardsStatus, found)
 
@@ -194,6 +200,7 @@ class DiskHandshake:
     def handshake_fields(self, peer: str) -> dict[str, Any]:
         """Return this node's part of the handshake with a peer."""
         more = {"lost": bool(self._lost), "yours": self._known.get(peer, "")}
+        more |= self.rebuilds.handshake_fields(peer)
         if (
             self.waiting.is_receiving_store or self.waiting.restored
         ):  # no peer may remember this disk
@@ -217,15 +224,16 @@ class DiskHandshake:
             self.waiting.adopt_restored_store([self._history])
         if self.waiting.restored:
             return f"{self._context.address} is about to start with the store of a restore"
+        if why := self._check_rebuilds(peer, greeting):
+            return why
         if primary := greeting.get("primary"):
             self.on_primary(peer, Primary(int(primary[0]), str(primary[1])))
-        self._check_own_disk(peer, yours)
+        # Otherwise the peer knows an earlier rebuild of this disk, and is about to retire it.
+        if not (self.rebuilds.is_rebuilt and {*greeting.get("retired", ())} & {*self._replaces}):
+            self._check_own_disk(peer, yours)
         is_other = self._record_peer_disk(peer, disk, greeting["replaces"], greeting["lost"])
         if before != (self._known, self._lost, self._history):
-            try:
-                self._save_known_disks()
-            except StoreError as fault:  # the next commit stops the node, if the fault stays
-                self._context.warn("greeting", f"cannot write down the disk of {peer}: {fault}")
+            self._save_after_handshake(peer)
         rosters = {role: [*map(str, nodes)] for role, nodes in dict(greeting["rosters"]).items()}
         if found := roster_difference(rosters, self._rosters):
             self._other_rosters = (
@@ -236,6 +244,28 @@ class DiskHandshake:
         if greeting["guarded"] and (is_other or greeting["lost"]):
             return f"{peer} has lost its disk, so it gets no rows\n  help: {disk_loss_fix(peer)}"
         return self.refusal_reason
+
+    def _save_after_handshake(self, peer: str) -> None:
+        try:
+            self._save_known_disks()
+        except StoreError as fault:  # the next commit stops the node, if the fault stays
+            self._context.warn("greeting", f"cannot write down the disk of {peer}: {fault}")
+
+    def _check_rebuilds(self, peer: str, greeting: Mapping[str, Any]) -> str:
+        """Take note of a rebuild of either node.  Return why no rows may flow, or ""."""
+        if self._disk in greeting.get("retired", ()):
+            why = retired_disk_message(self._context.address)
+            self.on_retired(why)
+            return why
+        before = json.dumps(self.rebuilds.note())
+        if self.rebuilds.on_handshake(peer, greeting, self._known.get(peer)):
+            self._known[peer] = str(greeting["disk"])
+            self._context.primaries.pop(peer, None)  # the new group counts its terms from 1
+            self.on_loss()
+        if before != json.dumps(self.rebuilds.note()):
+            self._save_after_handshake(peer)
+        is_retired = greeting["disk"] in self.rebuilds.retired_disks(peer)
+        return retired_disk_message(peer) if is_retired else ""
 
     def _record_peer_history(self, peer: str, history: str | None) -> str:
         """Take note of the history of a peer's disk.  Return why no rows may flow, or ""."""
@@ -325,9 +355,12 @@ class DiskHandshake:
 
         Raise StoreError if that cannot be written down.
         """
+        if is_rebuilt := self.rebuilds.is_rebuilt:
+            self.rebuilds.accept_gaps()
+            self._save_known_disks()
         await self._shake_hands_with(self._peers)
         if not self._lost:
-            return False
+            return is_rebuilt
         self._replaces = sorted({*self._replaces, *self._lost.values()})
         self._lost = {}
         self._save_known_disks()
