@@ -27,7 +27,7 @@ from bloomish.runtime.node.clients.backup_barrier import BackupBarriers
 from bloomish.runtime.node.clients.request_handlers import ClientRequests
 from bloomish.runtime.node.clients.store_copy_requests import StoreCopyServer
 from bloomish.runtime.node.group.fenced_commits import GroupCommits
-from bloomish.runtime.node.group.rebuilt_peers import Progress, progress_with
+from bloomish.runtime.node.group.rebuilt_peers import DeliveryTables, Progress, progress_with
 from bloomish.runtime.node.group.replicated_disk import GroupDisk
 from bloomish.runtime.node.pipes.sink_requests import SinkRequests
 from bloomish.runtime.node.pipes.source_requests import SourceRequests
@@ -52,6 +52,7 @@ from bloomish.runtime.node.step.retransmission import Retransmitter
 from bloomish.runtime.node.step.store_maintenance import StoreMaintenance
 from bloomish.runtime.node.step.tick_loop import TickLoop
 from bloomish.runtime.node.step.timers import PeriodicTimer
+from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.trace.trace import TraceFile
 
@@ -204,19 +205,19 @@ class Node:
     def _delivery_progress(self, disk: GroupDisk | None, peer: str) -> Progress:
         """Return how far the durable channels have come with a peer.  Only the store can tell."""
         store = self.upkeep.store
-        oldest = self.core.delivery.unacknowledged().get(peer)
+        tables: DeliveryTables = {}
         if disk is not None:
             tables = disk.find_rows((SENT.name, TAKEN.name), peer)
-        elif (
-            store is None or store.is_new or (self.begun and not self.commits.commit_for_clients())
-        ):
-            return Progress()
-        else:
-            store.empty_journals()
-            tables = store.lazy_rows()
+        elif store is not None and (not self.begun or self.commits.commit_for_clients()):
+            try:
+                store.empty_journals()
+            except StoreError as fault:
+                self.stop(f"cannot commit: {fault}")
+            else:
+                tables = store.lazy_rows()
         if self.begun:  # the outbox in memory is newer
             tables = {name: rows for name, rows in tables.items() if name != OUTBOX.name}
-        return progress_with(peer, tables, oldest)
+        return progress_with(peer, tables, self.core.delivery.unacknowledged().get(peer))
 
     def why_not_ready(self) -> str:
         """Return why this node should get no requests now, or ""."""

@@ -212,6 +212,6 @@ def _give_up(path: str, tables: Tables, now: float) -> list[Any]:
             ]
     waiting = [*tables.pop(f"{path}waiting", ())]
     queued = [*tables.pop(f"{path}queue", ())]
-    aborts = [(submitter, number, False) for _, _, submitter, number, _ in queued]
-    tables[f"{path}answered"] = [*tables.get(f"{path}answered", ()), *aborts]
+    if aborts := [(submitter, number, False) for _, _, submitter, number, _ in queued]:
+        tables[f"{path}answered"] = [*tables.get(f"{path}answered", ()), *aborts]
     return [*dict.fromkeys(row[-1] for row in (*queued, *waiting))]

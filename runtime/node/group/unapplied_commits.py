@@ -29,11 +29,12 @@ def cells_with_log_tail(tables: Tables) -> tuple[LogHead, list[Cell]]:
     }
     staged: list[Cell] = [*tables[STAGED]]
     written: dict[bytes, list[Cell]] = {}
-    while part := parts.get(head.number + 1):
+    number = head.number
+    while part := parts.get(number := number + 1):
         cells, is_last = part
-        head = head._replace(number=head.number + 1)
         staged += cells
         if is_last:
+            head = head._replace(number=number)
             written |= {key: [] for key, _, _ in staged}
             for cell in staged:
                 written[cell[0]].append(cell)

@@ -34,6 +34,7 @@ from bloomish.runtime.network.node_status import (
     Statuses,
 )
 from bloomish.runtime.network.tls import RENEW, expiry_warning
+from bloomish.runtime.node.group.rebuilt_peers import rebuild_reports
 from bloomish.runtime.node.replica.command_retention import lost_rows_warning
 from bloomish.runtime.node.replica.divergence_checksums import differences_text
 from bloomish.runtime.node.replica.log_state import SAME_VERSION, STUCK
@@ -349,6 +350,8 @@ def _disk_and_roster_findings(guards: Mapping[str, GuardsStatus]) -> Iterator[Fi
         if witnesses := sorted({*own["witnesses"], *(untold if own["disk"] else ())}):
             text = disk_loss_text(witnesses, own["guarded"])
             yield Finding(text, disk_loss_fix(name), name, is_warning=not own["guarded"])
+        for report, is_warning in rebuild_reports(own):
+            yield Finding(report.what, report.cure, name, is_warning)
     histories = {guards_status.get("history"): name for name, guards_status in guards.items()}
     histories.pop(None, None)
     if len(histories) > 1:
