@@ -4,6 +4,9 @@
 
 Each result is appended to a record.  The next run skips the seeds that the record has, so several
 processes can share the work by ranges of seeds.  Only a green plan is judged: one with status 0.
+
+The folder `cache` beside the record keeps the solver's answers, which take about a third of the
+time.  An answer depends only on its question, so it stays valid when bloomish changes.
 """
 
 from __future__ import annotations
@@ -13,7 +16,6 @@ import gc
 import json
 import os
 import sys
-import tempfile
 import time
 import traceback
 import warnings
@@ -103,11 +105,10 @@ def main():
     options = parser.parse_args()
     gc.set_threshold(200_000, 20, 100)
     warnings.simplefilter("ignore", ProgramWarning)
-    with tempfile.TemporaryDirectory() as cache:
-        os.environ["XDG_CACHE_HOME"] = cache
-        if options.show is not None:
-            return show(options.show, options.basic)
-        return run(range(options.first, options.last + 1), options.record, options.again)
+    os.environ["XDG_CACHE_HOME"] = str(options.record.absolute().with_name("cache"))
+    if options.show is not None:
+        return show(options.show, options.basic)
+    return run(range(options.first, options.last + 1), options.record, options.again)
 
 
 if __name__ == "__main__":

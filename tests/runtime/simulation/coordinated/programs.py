@@ -6,6 +6,7 @@ ends up as shards, replicas or both follows from the routes that were drawn.
 
 A reply is an event, too, so a client may store it or send a new request at once.  An outbox table
 and a timer each give a new event.  Any message may pass a gateway, so two may take two routes.
+A write may test the row's own values, and stand beside a counter.  An output may be final.
 
 Every event has the same columns: `who` is the node at which the request began, `id` names the
 request, and `key` and `n` are its values.
@@ -15,6 +16,7 @@ from __future__ import annotations
 
 import random
 from dataclasses import dataclass, field
+from itertools import count
 
 HEAD = """from bloomish import *
 from bloomish import _
@@ -26,6 +28,9 @@ PATHS = ("order", "turn", "commit", "seal", "whole", "voice_alpha", "stream_keys
 """Names for a module of the user that look like those of inserted modules."""
 LARGE = 2**53
 """From here on, two ints may be one float."""
+MOST_RULES = 11
+"""How many rules a small program has at most, apart from facts, places and gateways.  Larger ones
+take three times as long to plan, and most of their plans are not green."""
 
 
 @dataclass
@@ -84,8 +89,16 @@ class Generated:
 
 
 def generated(seed, basic=False):
-    """Return the program of a seed.  A `basic` one has only requests, relays and shown replies."""
-    return _Composer(seed, basic).compose()
+    """Return the program of a seed.  A `basic` one has only requests, relays and shown replies.
+
+    A large program is drawn again, unless it has a transaction or its seed ends with the digit 2.
+    """
+    for attempt in count():
+        composer = _Composer(f"{seed}/{attempt}" if attempt else seed, basic)
+        program = composer.compose()
+        may_be_large = basic or seed % 10 == 2 or "together" in program.features
+        if may_be_large or composer.count_rules() <= MOST_RULES:
+            return program
 
 
 class _Composer:
@@ -113,6 +126,17 @@ class _Composer:
         self.gateway = Role("gateway", self.flow.choice((1, 1, 2)))
         self.detours = 0 if self.is_basic else self.flow.choice((0, 0, 0, 0.4))
         """The share of messages that pass the gateway."""
+        self.twists = random.Random(f"twist/{seed}")
+
+    def has_twist(self, feature, share):
+        """Draw whether a part gets a form that a planner easily overlooks."""
+        is_drawn = not self.is_basic and self.twists.random() < share
+        self.features.update([feature] * is_drawn)
+        return is_drawn
+
+    def count_rules(self):
+        rules = (rule for role in (*self.servers, self.client) for rule in role.rules)
+        return sum("<= [" not in rule and "index(" not in rule for rule in rules)
 
     def pick(self, **weights):
         (name,) = self.chance.choices([*weights], [*weights.values()])
@@ -151,6 +175,10 @@ class _Composer:
         for role in self.servers:
             if role.tables and (self.is_batch or self.maybe(0.25)):
                 self.view(role, chance.choice(role.tables))
+            if role.tables and self.has_twist("final lookup", 0.05):
+                self.final_lookup(role, self.twists.choice(role.tables))
+            if role.tables and self.has_twist("timed final", 0.03):
+                self.timed_final(role, self.twists.choice(role.tables))
         mechanism = "" if self.is_batch else chance.choice(("",) * 8 + ("paxos", "2pc"))
         shards = 2 if self.maybe(0.2) else 1
         if not mechanism and "all" in self.features and self.client.size == 1 and self.maybe(0.3):
@@ -276,8 +304,14 @@ class _Composer:
     def reply(self, event):
         if not event.role.tables:
             self.store(event)
-        self.answer(event, is_signed=self.flow.random() < 0.15)
-        self.use(self.events[-1])
+        is_signed = self.flow.random() < 0.15
+        self.answer(event, is_signed)
+        answered = self.events[-1]
+        if is_signed and self.has_twist("tested signer", 0.6):
+            signers = self.nodes(self.client, event.role)
+            first = f"{self.place(self.client, event.role)}(0, who)"
+            answered.atom += f" & {self.twists.choice((f'{signers}(who)', first))}"
+        self.use(answered)
 
     def two_routes(self, event):
         """Let an event reach one role both directly and through the gateway."""
@@ -463,6 +497,11 @@ class _Composer:
     def change(self, event, how, rows=""):
         rows = rows or self.keyed(event.role)
         body = self.body(event)
+        is_part = "pair" in self.features
+        if self.has_twist("value test", 0.2 if is_part else 0.04):
+            body += " & (n < 4)"
+        if self.has_twist("counter", 0.15 if is_part else 0.03):
+            self.counter(event)
         event.role.rules += {
             "overwrite": [f"{rows}(k, n) <+- {body}"],
             "first_wins": [f"{rows}(k, n) <+ {body} & notin({rows}(k, _))"],
@@ -477,6 +516,17 @@ class _Composer:
         if how == "add" and "pair" in self.features and self.maybe(0.3):
             self.features.add("receipt")
             self.receipt(event)
+
+    def counter(self, event):
+        """Count all rows of an event, whatever else becomes of them."""
+        role = event.role
+        rows = self.name("tries")
+        role.declare(f"{rows} = table(one=Key(int), n=int, durable=True)")
+        role.unread.append(Table(rows, "", ""))
+        role.rules += [
+            f"{rows} <= [(0, 0)]",
+            f"{rows}(0, p + 1) <+- {event.atom} & {rows}(0, p)",
+        ]
 
     def collect(self, event):
         body = self.body(event, 0.3)
@@ -562,6 +612,20 @@ class _Composer:
             timer = self.name("timer")
             role.declare(f"{timer} = periodic(1.1)")
             role.rules.append(f"{table.atom} <- {timer}(_) & {table.atom} & (m > 3)")
+
+    def final_lookup(self, role, table):
+        """Let a final output show what an event finds, at its own key or at the next one."""
+        event = self.twists.choice([one for one in self.events if one.role is role])
+        name = self.name("found")
+        lookup = table.atom.replace("k,", self.twists.choice(("k,", "k + 1,")))
+        role.declare(f"{name} = output(id=int, n=int, final=True)")
+        role.rules.append(f"{name}(i, p) <= {event.atom} & {lookup.replace(' m', ' p')}")
+
+    def timed_final(self, role, table):
+        """Let a timer show a final count."""
+        name = self.name("counted")
+        role.declare(f"{name} = output(n=int, final=True)")
+        role.rules.append(f"{name}(count()) <= {self.periodic(role)}(_) & {table.atom}")
 
     def view(self, role, table):
         """Show a table or its totals, or send the totals to the clients."""

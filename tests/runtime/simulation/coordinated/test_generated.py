@@ -21,6 +21,7 @@ FEATURES = {
     *("copies", "varies", "some copies", "together", "apart", "relay", "renamed", "equal rows"),
     *("keyed channel", "decides", "guessed", "reply", "reaction", "client state", "gateway"),
     *("two_routes", "flushed", "retried", "standing", "timer", "numbered_firing"),
+    *("value test", "counter", "tested signer", "final lookup", "timed final"),
 }
 
 
