@@ -16,7 +16,6 @@ from bloomish import ir
 from bloomish.checks.ephemeral_collections import (
     SOURCES,
     ephemeral_collections,
-    is_ephemeral,
     is_volatile,
 )
 from bloomish.ir.python_references import Externals
@@ -468,18 +467,6 @@ class ChangedRole:
     def sending_rules(self) -> Iterator[tuple[ir.Collection, ir.Rule]]:
         """Yield each rule that sends, with its channel."""
         return ((self.declared[rule.head], rule) for rule in self.before.rules if rule.op == "<~")
-
-    @cached_property
-    def repeating_wires(self) -> Set[str]:
-        """The wire names of the channels on which one cause may send the same row many times."""
-        timed = _downstream(
-            self.before, {rule.head for rule in self.before.rules if is_volatile(rule)}
-        )
-        return {
-            wire_name(channel)
-            for channel, rule in self.sending_rules()
-            if not is_ephemeral(self.before, rule) or (self.agreed_time and rule.head in timed)
-        }
 
     def sources_of(self, name: str) -> set[str]:
         """Return the collections of this node on which a collection depends, itself included."""

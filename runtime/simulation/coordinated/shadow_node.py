@@ -218,8 +218,6 @@ class ShadowNode:
                 command = (due_log, due_row)
                 if command not in delivered:
                     self._check_refusal(self._decode_commands([command], gates), given, now)
-        if len(delivered) > 1 and not self._again:
-            self._check_shared_tick(delivered, gates, now)
 
     # ------------------------------------------------------------------ the shadow's ticks
 
@@ -404,51 +402,6 @@ class ShadowNode:
                 self._record_deviation(
                     "lost:", name, refused[name][0], "it was rejected; the original takes it"
                 )
-
-    def _check_shared_tick(
-        self, commands: Sequence[tuple[str, Row]], gates: Rows, now: float
-    ) -> None:
-        """Check that commands in a shared tick have the same effect as in separate ticks."""
-        each = [rows for command in commands if (rows := self._decode_commands([command], gates))]
-        if len(each) < 2:
-            return
-        together = self._trial_effect([self._decode_commands(commands, gates)], now)
-        apart = self._trial_effect(each, now)
-        if together is not None and together != apart:
-            names = sorted(name for name, _ in together ^ apart) if apart else [""]
-            texts = [format_rows(name, tables[name]) for tables in each for name in tables]
-            text = f"{' and '.join(texts)} shared a tick, and end differently one by one"
-            self._record_deviation("false plan:", names[0], None, text)
-
-    def _trial_effect(self, ticks: Sequence[Rows], now: float) -> set[tuple[str, Any]] | None:
-        """Run `ticks` on trial, and then restore the evaluator.
-
-        Return the events, the sent rows and the final rows, or None if a tick fails.
-        """
-        evaluator = self._evaluator
-        found = set[tuple[str, Any]]()
-        start = evaluator.snapshot()
-        try:
-            for given in ticks:
-                for _ in range(STEPS):
-                    tick = self._tick(given, now)
-                    given = {}
-                    for name in tick.events.keys() & self._events:
-                        found.update((name, order_key(row)) for row in tick.events[name])
-                    sends = (
-                        send
-                        for send in evaluator.sends()
-                        if send[1] not in self.role.repeating_wires
-                    )
-                    found.update((wire, order_key(row)) for _, wire, row in sends)
-                    if not tick.again:
-                        break
-            held = ((name, row) for name in self._states for row in evaluator.contents(name))
-            return found.union((name, order_key(row)) for name, row in held)
-        except TickFailed:
-            return None
-        finally:
-            evaluator.restore(start)
 
 
 def rows_only_in(rows: Iterable[Row], others: Iterable[Row]) -> list[Row]:

@@ -237,21 +237,10 @@ class JudgedWorld(ServiceWorld):
         return (shadow for shadow in self.shadows.values() if not shadow.role.has_own_log)
 
     def _open_deviations(self) -> Iterator[Deviation]:
-        """Yield what would be wrong with seals, logs and verdicts if the run ended now."""
+        """Yield what would be wrong with seals and verdicts if the run ended now."""
         sealed = SealedResults(self.shadows)
         self.was_compared |= sealed.has_rows
         yield from sealed.deviations(self.outputs)
-        for role, rounds in self._rounds.items():
+        for role in self._rounds:
             shadows = [self.shadows[node] for node in self.cluster.rosters[role]]
-            yield from _lagging_replicas(shadows, rounds)
             yield from unequal_replicas(shadows, self.outputs, self._is_calm)
-
-
-def _lagging_replicas(shadows: Sequence[ShadowNode], rounds: Rounds) -> Iterator[Deviation]:
-    """Yield an objection for each replica that lacks a round that another replica has applied."""
-    for shadow in shadows:
-        for log, position in rounds:
-            if shadow.applied.get(log, -1) < position:
-                text = "it never applies a round of the log that another replica has applied"
-                yield Deviation("lost:", shadow.node.name, log.rstrip("."), (position,), text)
-                break

@@ -14,6 +14,7 @@ the guarantees, the judge runs the original rules to see whether that makes a di
 - `copy_equality.py`, `timer_rate_checks.py`: do copies act as one node?  Guarantee 4.
 - `atomicity.py`: has a transaction taken effect at all its nodes, or at none?  Guarantee 5.
 - `final_outputs.py`: does a final output have the rows of a run that is sorted by time?
+- `final_lookups.py`: has a row waited for the tables that it looks up for a final output?
 - `run_checks.py`: runs these checks, and says what they cannot judge.
 
 This folder imports nothing from `analysis`, and nothing from the folder above it.

@@ -66,12 +66,15 @@ class AtomicityChecker:
         rules = node.rules
         writers = rules.writers(wire)
         deciding = self._run.intent.tables(node.role, "decides")
-        writers = [rule for rule in writers if rule.head in deciding] or writers
+        named = [rule for rule in writers if rule.head in deciding]
+        writers = named or writers
         if any(rule.name not in node.replayed_rules for rule in writers):
             return "either"
         fired = [rule for rule in writers if rule.name in effect.fired]
         if len(fired) == len(writers):
             return "done"
+        if not (named or self._run.intent.forced) and self._is_only_counted(node, writers, fired):
+            return "refused"
         if any(rules.is_competing(rule) and len(rules.reads(rule)) > 1 for rule in fired):
             return "done"
         if not fired:
@@ -79,6 +82,14 @@ class AtomicityChecker:
         is_record = not any(self._may_be_effect(node, rule) for rule in fired)
         has_other = any(map(rules.is_competing, writers))
         return "refused" if is_record and has_other else "either"
+
+    @staticmethod
+    def _is_only_counted(node: SerialNode, writers: list[ir.Rule], fired: list[ir.Rule]) -> bool:
+        """Return whether a test has kept a part from a table, and the rest happens in any case."""
+        rules = node.rules
+        changed = {rule.head for rule in fired}
+        missed = (rule for rule in writers if rule.head not in changed and rule.op != "<-")
+        return any(map(rules.is_competing, missed)) and all(map(rules.is_unconditional, fired))
 
     @staticmethod
     def _may_be_effect(node: SerialNode, writer: ir.Rule) -> bool:

@@ -9,7 +9,9 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Set
+from itertools import combinations
 
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import (
     Sending,
     TaggedRun,
@@ -63,6 +65,49 @@ def _harm_of_surplus(run: TaggedRun, step: Step, traffic: Traffic) -> str:
     if sendings and all(_is_ordered_by_copies(run, sending) for sending in sendings):
         changed += (name for name, _ in taken.shown - without.shown)
     return min(changed, default="")
+
+
+def find_confused_signers(run: TaggedRun) -> Iterator[Deviation]:
+    """Yield the rows that copies have signed, and whose receiver has not told the senders apart.
+
+    The row of a second copy then changes a table just as a repetition of the first row would.
+    """
+    takes: dict[object, list[Step]] = defaultdict(list)
+    for message, traffic, _ in run.received:
+        if len(traffic.sendings) == 1 and traffic.takes:
+            (sending,) = traffic.sendings.values()
+            step = sending.step
+            if step and run.speaks_for_copies(step) and not run.has_repeated_cause(step):
+                unsigned = _without_signature(message.values, step.node.name)
+                takes[sending.tag, message._replace(values=unsigned)].append(traffic.takes[0])
+    for steps in takes.values():
+        if len(steps) > 1:
+            steps.sort(key=steps[0].node.steps.index)
+        for first, second in combinations(steps, 2):
+            if name := _harm_of_second_signer(first, second):
+                text = f"{second.messages[0]} has changed it again, after {first.messages[0]}"
+                yield Deviation("counted twice:", second.node.name, name, None, text)
+
+
+def _without_signature(values: Row, address: str) -> Row:
+    return tuple(None if value == address else value for value in values)
+
+
+def _harm_of_second_signer(first: Step, second: Step) -> str:
+    """Return a table that both steps have changed, whoever has signed the second row."""
+    node = second.node
+    tables = first.changed.keys() & second.changed.keys()
+    if any(first.seen.number < number < second.seen.number for number in node.restarts):
+        tables &= node.rules.durable_tables
+    if not tables or len(first.rows) != 1 or len(second.rows) != 1:
+        return ""
+    own = node.try_message(second.before, second.seen.time, second.rows)
+    repeated = node.try_message(second.before, second.seen.time, first.rows)
+    if not (own and repeated):
+        return ""
+    without, taken = own
+    tables &= set(taken.differing_tables(without))
+    return min(tables.difference(taken.differing_tables(repeated[1])), default="")
 
 
 def _is_ordered_by_copies(run: TaggedRun, sending: Sending) -> bool:

@@ -154,13 +154,16 @@ class TaggedRun:
         if not (step.rows and sent):
             return sent
         wires = set(node.rules.standing_wires)
-        if any(map(self._is_repeated, step.messages)):
+        if self.has_repeated_cause(step):
             wires |= step.wires_sent_again
         repeated = {message for message in sent if message.wire in wires}
         if self.intent.may_have_log(node.role):
             plain = (message for message in sent if not node.rules.sources[message.wire].durable)
             repeated.update(message for message in plain if names_node(message.values, node.name))
         return repeated
+
+    def has_repeated_cause(self, step: Step) -> bool:
+        return any(map(self._is_repeated, step.messages))
 
     def _is_repeated(self, message: Message) -> bool:
         is_timer = self.nodes[message.receiver].rules.sources[message.wire].kind == "periodic"

@@ -11,7 +11,15 @@ from bloomish.runtime.simulation.coordinated.judge.copy_equality import (
     find_differing_copies,
     find_unstated_differences,
 )
-from bloomish.runtime.simulation.coordinated.judge.exactly_once import LossFinder, find_surplus
+from bloomish.runtime.simulation.coordinated.judge.exactly_once import (
+    LossFinder,
+    find_confused_signers,
+    find_surplus,
+)
+from bloomish.runtime.simulation.coordinated.judge.final_lookups import (
+    find_early_results,
+    find_missed_results,
+)
 from bloomish.runtime.simulation.coordinated.judge.final_outputs import find_wrong_final_outputs
 from bloomish.runtime.simulation.coordinated.judge.input_row_tracking import TaggedRun
 from bloomish.runtime.simulation.coordinated.judge.message_order import (
@@ -146,7 +154,9 @@ class Judge:
             yield from node.objections
             yield from find_fast_timers(node, conditions.seconds)
         yield from find_surplus(run)
+        yield from find_confused_signers(run)
         yield from find_overtaking(run)
+        yield from find_early_results(run)
         if conditions.has_right_clocks:
             yield from find_wrong_times(run)
 
@@ -158,6 +168,7 @@ class Judge:
         yield from find_differing_copies(run, conditions.is_calm)
         for node in run.nodes.values():
             yield from find_slow_timers(node, conditions.is_faultless)
+        yield from find_missed_results(run)
         yield from find_wrong_final_outputs(run, conditions.is_calm)
         if not transactions.is_decided:
             raise CannotJudge("some transactions, because too many of them have equal parts")

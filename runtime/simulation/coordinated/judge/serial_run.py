@@ -7,10 +7,12 @@ tables, events and messages.  By induction over the ticks, the whole run is then
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import combinations, islice, permutations
+from operator import attrgetter
 
 from bloomish.checks.ephemeral_collections import is_volatile
 from bloomish.ir.text import row_text
@@ -316,7 +318,7 @@ class SerialNode:
                 differences.append(difference)
         if not (is_exhaustive and differences):
             return None
-        if len(rows) > 1 and all(self.rules.declared[name].kind == "input" for name, _ in rows):
+        if len(rows) > 1 and self._were_just_inserted(rows, seen):
             return None  # the inputs of one tick may act together, as on one machine
         if self._only_see_each_other(rows, settled, seen.time, real, unfinished):
             return None
@@ -325,6 +327,17 @@ class SerialNode:
         when = "in one tick" if len(rows) > 1 else "before the last row had taken effect"
         text = f"it took {taken} {when}, and no order of single rows ends like that: {how}"
         return Deviation("not one at a time:", self.name, name, None, text)
+
+    def _were_just_inserted(self, rows: Unit, seen: Observation) -> bool:
+        """Return whether clients have inserted all these rows in the tick that takes them."""
+        observations = self.observed.observations
+        place = bisect_left(observations, seen.number, key=attrgetter("number"))
+        earlier = (observations[number] for number in reversed(range(place)))
+        last = next((other for other in earlier if other.what != "rejected"), seen)
+        return last.what == "offered" and all(
+            self.rules.declared[name].kind == "input" and row in last.rows.get(name, ())
+            for name, row in rows
+        )
 
     def _ways_to_split(self, rows: Unit) -> Iterator[list[Unit]]:
         """Yield the rows one by one.  Then let those of FIFO messages and transactions be one."""

@@ -92,6 +92,23 @@ class OriginalRules:
         names = {rule.head for rule in rules}.union(*map(self.reads, rules))
         return names.intersection(self.tables)
 
+    def tables_that_follow(self, changed: Iterable[str]) -> set[str]:
+        """Return the tables that standing rules change because some other tables have changed."""
+        standing = [rule for rule in self.program.rules if self._needs_no_row(rule)]
+        found: set[str] = set()
+        reached = [*changed]
+        for name in reached:  # the list grows while it is read
+            heads = {rule.head for rule in standing if name in self.reads(rule)}
+            reached += heads.intersection(self.tables) - found
+            found |= heads.intersection(self.tables)
+        return found
+
+    def is_unconditional(self, writer: ir.Rule) -> bool:
+        """Return whether a writer only needs its row and its own table, as a counter does."""
+        read = self.reads(writer) - {writer.head}
+        is_direct = all(self.declared[name].kind in SOURCES for name in read)
+        return is_direct and all(map(is_positive, writer.body))
+
     def is_competing(self, writer: ir.Rule) -> bool:
         """Return whether a writer overwrites or deletes a row, or adds one if none is there."""
         if writer.op in ("<+-", "<-"):

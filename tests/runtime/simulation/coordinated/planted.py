@@ -96,6 +96,14 @@ def one_node_misses_its_parts(rule):
 
 
 @in_rules
+def one_replica_gets_no_commands(rule):
+    if rule.head in ("order.due", "order.deliver"):
+        is_last = ir.Method("endswith", ir.Here(), (ir.Const("-2"),))
+        return replace(rule, body=(*rule.body, ir.Condition(ir.Unary("not", is_last))))
+    return rule
+
+
+@in_rules
 def the_agreed_time_stands_still(rule):
     return replace(rule, args=(ir.Const(1.0),)) if rule.head == "agreed_time" else rule
 

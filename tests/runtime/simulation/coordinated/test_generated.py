@@ -90,7 +90,7 @@ FAULTS = {
     "a verdict hides the node's address": ({"all", "signed"}, "lies", "false verdict"),
     "an outbox is in memory": ({"all", "durable"}, planted.outbox_in_memory, "lost: Wire."),
     "a restore deletes nothing": ({"all", "delete"}, planted.snapshots_delete_nothing, "invented"),
-    "rivals share a tick": ({"float key"}, planted.all_commands_share_a_tick, "false plan"),
+    "rivals share a tick": ({"float key"}, planted.all_commands_share_a_tick, "one at a time"),
     "a commit is torn": ({"pair"}, planted.one_node_misses_its_parts, "torn transaction"),
     "no channel is FIFO": ({"fifo", "by key"}, planted.no_channel_is_fifo, "out of order"),
     "a seal does not count": ({"sent_total"}, planted.seals_do_not_count, "invented"),

@@ -77,6 +77,8 @@ def report(
     row=lambda n: (n % 2, n + 1),
     faults="duplicate=0.2,reorder=0.5",
     pause=900,
+    seeds=4,
+    ticks=20_000,
 ):
     target = Case("", target, {}).cluster() if isinstance(target, str) else target
     made = coordinate(target, mechanism)
@@ -88,7 +90,7 @@ def report(
     ]
     rates = parse_rates(faults)
     return run_seeds(
-        SimulationSettings(cluster, rates, 20_000, inserts=inserts), range(4), None
+        SimulationSettings(cluster, rates, ticks, inserts=inserts), range(seeds), None
     ).report
 
 
@@ -130,6 +132,75 @@ def test_a_message_for_a_durable_table_must_arrive():
 
 def test_a_row_that_is_only_added_may_arrive_twice():
     assert not objection(NOTES, spoil=without_coordination(NOTES), faults="duplicate=0.5")
+
+
+COUNTED_PART = """  server:
+    value <= [(0, 99)]
+    other <= [(0, 0)]
+    other(0, n + 1) <+- a(_, _, _) & other(0, n)
+    value(0, n - 1) <+- a(_, _, v) & value(0, n) & (v < 3)
+  bank:
+    value <= [(0, 99)]
+    value(0, n - 1) <+- b(_, _, _) & value(0, n) & (n > 0)
+  client * 2:
+    a(x, k, v) <~ put(k, v) & servers(x)
+    b(x, k, v) <~ put(k, v) & banks(x)
+    assume("together", a, b)
+"""
+SIGNED = """  wire:
+    signed = channel(to=Address, node=Address, v=int)
+  server * 3:
+    assume("copies", value)
+    value(k, v) <+- a(_, k, v)
+    signed(x, here, v) <~ a(_, _, v) & sinks(x)
+  sink:
+    other <= [(0, 0)]
+    other(0, n + v) <+- signed(_, x, v) & other(0, n) & servers(x)
+  client * 2:
+    a(x, k, v) <~ put(k, v) & servers(x)
+"""
+LOOKUP = """  server:
+    other <= [(0, 0)]
+    other(0, n + 1) <+- a(_, _, _) & other(0, n)
+    seen(v, k) <= a(_, k, v)
+    result(v, k) <= a(_, _, v) & seen(v + 1, k)
+  client * 2:
+    a(x, k, v) <~ put(k, v) & servers(x)
+"""
+RELAYED_LOOKUP = LOOKUP.replace(
+    "result(v, k) <= a(_, _, v) & seen(v + 1, k)",
+    "b(x, v, k) <~ a(_, _, v) & seen(v + 1, k) & sinks(x)\n  sink:\n    result(k, v) <= b(_, k, v)",
+)
+TIMED_COUNT = """  server:
+    seen(k, v) <= a(_, k, v)
+    total(0, count()) <= beat(_) & seen(_, _)
+  client * 2:
+    a(x, k, v) <~ put(k, v) & servers(x)
+"""
+OPEN_NEEDS = {
+    "a counter hides a refusal": (
+        COUNTED_PART,
+        "torn transaction:",
+        ("other <= [(0, 0)]", 'other <= [(0, 0)]; assume("decides", value)'),
+    ),
+    "each signer is counted": (
+        SIGNED,
+        "counted twice: other",
+        ("servers(x)\n  c", '(x == "server-0")\n  c'),
+    ),
+    "a lookup does not wait": (LOOKUP, "lost: result(", ("seen(v + 1, k)", "seen(v, k)")),
+    "nor does one for a reply": (RELAYED_LOOKUP, "lost: Wire.b(", ("seen(v + 1, k)", "seen(v, k)")),
+    "a timer reads a count": (TIMED_COUNT, "not final: total(", ("total(", "done(")),
+}
+"""A program whose plan breaks a guarantee, the objection, and a change that removes the fault."""
+
+
+@pytest.mark.parametrize("name", OPEN_NEEDS)
+def test_the_judge_sees_in_a_run_what_the_audit_leaves_open(name):
+    text, words, repair = OPEN_NEEDS[name]
+    options = {"faults": "none", "pause": SECOND // 10, "seeds": 1, "ticks": 1_000}
+    assert objection(text, **options).startswith(words)
+    assert not objection(text.replace(*repair), **options)
 
 
 def test_the_judge_says_what_it_cannot_judge():

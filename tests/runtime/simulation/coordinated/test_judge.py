@@ -200,10 +200,11 @@ LOSSY = "; ".join(f"oneway server-{number}>client-0 0.7-1.2" for number in range
 FAULTS = {
     "outbox_in_memory": ("replicas", ALONE, "lost:", "it would change values"),
     "snapshots_lack_the_tables": ("replicas", CUT, "lost:", "it lacks values("),
-    "all_commands_share_a_tick": ("shards", "", "false plan:", "end differently one by one"),
+    "all_commands_share_a_tick": ("shards", "", "not one at a time:", "in one tick, and no"),
     "commands_are_for_all_nodes": ("shards with a log", "", "invented:", "nobody has sent it"),
     "repetitions_count": ("replicas", LOSSY, "invented:", "it was sent once, and taken"),
     "one_node_misses_its_parts": ("bank", "", "torn transaction:", "was never taken"),
+    "one_replica_gets_no_commands": ("shards with a log", "", "lost:", "it would change owners"),
     "the_agreed_time_stands_still": ("leases", "", "false plan:", "its agreed time is"),
     "seals_do_not_wait": ("totals", "", "false verdict:", "the row was taken back"),
     "seals_do_not_count": ("totals", DROPPED, "invented:", "unlike the original with all rows"),
@@ -278,7 +279,7 @@ def test_sim_says_if_no_row_has_passed_through_the_coordination():
 @pytest.mark.slow
 def test_sim_prints_an_objection_with_its_replay(spoiled):
     status, text = simulated("--coordinate", "--rows", "12")
-    assert status == 1 and "false plan: owners of server-" in text and "\nreplay: " in text
+    assert status == 1 and "not one at a time: owners of server-" in text and "\nreplay: " in text
 
 
 def test_simulate_raises_an_objection(spoiled):
@@ -287,7 +288,7 @@ def test_simulate_raises_an_objection(spoiled):
         run.insert("client-0", "ask", (1, 0, 0), (2, 0, 0))
         run.quiet()
 
-    with pytest.raises(AssertionError, match=r"(?s)false plan: owners .* shared a tick.*replay"):
+    with pytest.raises(AssertionError, match=r"(?s)not one at a time: owners .* one tick.*replay"):
         test()
 
 
