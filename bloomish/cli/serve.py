@@ -48,7 +48,7 @@ def serve(
 
     The server has the routes of `bloomish run --api`, without the console. It keeps no state and
     does not need the program. So any number of servers may run, and they keep running during an
-    upgrade.
+    upgrade. A server that starts before the replicas waits for them, and answers with status 503.
     """
     file = ClusterFile.read(cluster_file)
     options = api_cert, api_cert_key, api_authorize, api_caller

@@ -14,6 +14,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
+from copy import copy
 from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
@@ -111,6 +112,8 @@ class RemoteNode(SharedState):
         self.origin = Origin.from_handshake(welcome)
         self.clock: float | None = welcome.get("clock")
         """What the node's clock showed when the connection began."""
+        self.was_founding: bool = welcome.get("founding", False)
+        """Whether the node's log had yet to begin when the connection began."""
         self.program: str = welcome["program"]
         self.evaluator: str = welcome["evaluator"]
         self.collections = collections_from_welcome(welcome)
@@ -613,6 +616,18 @@ class connect(Opening[RemoteNode]):
                     said = str(fault)
                     log.warning("%s; trying again for %.0f s", said, end - loop.time())
             await asyncio.sleep(RETRY)
+
+
+def without_retries(opening: connect) -> connect:
+    """Return a `connect` that makes only one attempt each time that it is opened."""
+    once = copy(opening)
+    once._wait = False
+    return once
+
+
+def is_hopeless(opening: connect) -> bool:
+    """Return whether the last attempt has failed with an error that a retry would only repeat."""
+    return opening._dialer.hopeless
 
 
 def _split_into_messages(rows: Sequence[Sequence[object]]) -> Iterable[Sequence[Sequence[object]]]:

@@ -5,6 +5,7 @@
     GET  /NAME/watch    sends the answer of a query whenever it has changed
     POST /watch.events  does the same for a list of queries, on one stream
     GET  /openapi.json  describes the routes of each operation and query
+    GET  /ready.txt     says whether the API reaches a replica
 
 The routes come from the node, so they follow an upgrade of the service.
 """
@@ -12,12 +13,12 @@ The routes come from the node, so they follow an upgrade of the service.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Iterable, Mapping
 from contextlib import asynccontextmanager, suppress
 from typing import Any
 
 from starlette.middleware.cors import CORSMiddleware
-from starlette.responses import Response
+from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Router
 from starlette.types import ASGIApp, Receive, Scope, Send
 
@@ -51,6 +52,15 @@ from bloomish.runtime.web.api.watch_streams import (
 
 SHARED = "watch.events"
 """The route of a stream with several watches.  No query can have this name."""
+READY = "ready.txt"
+"""The route for a load balancer.  It needs no authorization, and no query can have this name."""
+
+
+async def readiness_response(links: Iterable[ServiceConnection]) -> Response:
+    """Return the response of the route `READY`: whether all links reach a replica."""
+    if all(await asyncio.gather(*(link.reaches_a_replica() for link in links))):
+        return PlainTextResponse("ready\n")
+    return PlainTextResponse("not ready\n", 503)
 
 
 class Api(Application):
@@ -91,9 +101,9 @@ class Api(Application):
 
     @asynccontextmanager
     async def lifespan(self, app: object = None) -> AsyncIterator[None]:
-        """Connect at the start of a web server, and disconnect at its end."""
+        """Begin to connect at the start of a web server, and disconnect at its end."""
         try:
-            await self._link.node()
+            await self._link.start()
             yield
         finally:
             self.end_streams()
@@ -107,6 +117,8 @@ class Api(Application):
     async def _handle_request(self, scope: Scope, receive: Receive) -> Reply:
         root = scope.get("root_path", "")
         path = path_below_root(scope)
+        if path == READY:
+            return await readiness_response([self._link])
         name, _, rest = path.partition("/")
         request = StrictRequest({**scope, "path_params": {"name": name}}, receive, self._max_body)
         if path == SHARED and request.method == "POST":

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import AsyncIterator, Collection, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from functools import partial
 
-from starlette.responses import PlainTextResponse
 from starlette.routing import Mount, Router
 from starlette.types import ASGIApp, Receive, Scope, Send
 
@@ -16,39 +16,23 @@ from bloomish.runtime.client.client import connect
 from bloomish.runtime.client.dialer import declared_roles
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.web.api.authorization import Authorizer
-from bloomish.runtime.web.api.routes import Api
+from bloomish.runtime.web.api.routes import READY, Api, readiness_response
 from bloomish.runtime.web.api.server import WebServer
 from bloomish.runtime.web.api.service_connection import ServiceConnection
 
-READY = "/ready.txt"
-"""The route for a load balancer.  It needs no authorization, and no query can have this name."""
-READINESS_TIMEOUT = 5.0
-"""Seconds that a replica may take to answer for that route."""
+log = logging.getLogger("bloomish.api")
 
 
 def with_readiness_route(app: ASGIApp, links: Collection[ServiceConnection]) -> ASGIApp:
     """Return an application that also answers `READY`: whether all links reach a replica."""
 
     async def answering(scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] != "http" or scope["path"] != READY:
+        if scope["type"] != "http" or scope["path"] != f"/{READY}":
             return await app(scope, receive, send)
-        is_ready = all(await asyncio.gather(*map(_reaches_a_replica, links)))
-        answer = PlainTextResponse(*(("ready\n", 200) if is_ready else ("not ready\n", 503)))
+        answer = await readiness_response(links)
         await answer(scope, receive, send)
 
     return answering
-
-
-async def _reaches_a_replica(link: ServiceConnection) -> bool:
-    """Return whether the API reaches a replica.
-
-    That replica need not reach the log: without a majority it still answers queries and free calls.
-    """
-    with suppress(BloomishError, TimeoutError):
-        async with asyncio.timeout(READINESS_TIMEOUT):
-            await (await link.node()).status()  # a replica that has not begun gives no status
-            return True
-    return False
 
 
 @asynccontextmanager
@@ -84,6 +68,17 @@ async def serve_apis(
 
     try:
         async with server.serving(with_readiness_route(app, links.values()), end_streams):
+            await _start_connecting(links.values())
             yield [f"{server.url}{path}/" for path in apis]
     finally:
         await asyncio.gather(*(link.close() for link in links.values()))
+
+
+async def _start_connecting(links: Collection[ServiceConnection]) -> None:
+    """Report each role that can never be served.  Raise the error if no other role is left."""
+    outcomes = await asyncio.gather(*(link.start() for link in links), return_exceptions=True)
+    faults = [outcome for outcome in outcomes if outcome is not None]
+    if faults and len(faults) == len(links):
+        raise faults[0]
+    for fault in faults:
+        log.error("%s", fault)
