@@ -154,6 +154,8 @@ class ServiceStatus(TypedDict):
     """For each operation: why its `due` rule fails."""
     rights: NotRequired[Sequence[RightsStatus]]
     commits: NotRequired[CommitsStatus | None]
+    drains: NotRequired[bool]
+    """Whether the replica sends its free calls through the log, as it does before an upgrade."""
     migrating: NotRequired[bool]
     missing_migrations: NotRequired[Sequence[str]]
     hidden: NotRequired[Sequence[HiddenStatus]]

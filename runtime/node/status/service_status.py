@@ -47,10 +47,12 @@ def service_status(evaluator: Evaluator, running: Mapping[str, int] | None = Non
             still_due[operation] = (rows + 1, max(most, calls))
     errors = dict(serving_rows(evaluator, "last_error"))
     pending = len(serving_rows(evaluator, "pending_call"))
+    has_free_calls = any(is_free for _, _, is_free in serving_rows(evaluator, "operations"))
     rights = _escrow_rights(evaluator)
     commits = _cross_group_commit_status(evaluator)
     return {
         "pending": pending,
+        "drains": has_free_calls and bool(serving_rows(evaluator, "closed")),
         "lost": [id_ for _, id_, _ in serving_rows(evaluator, "lost")],
         "still_due": still_due,
         "last_errors": {name: error for name, error in errors.items() if name in still_due},

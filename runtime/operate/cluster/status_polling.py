@@ -255,6 +255,33 @@ def pending_upgrades(statuses: Statuses) -> Iterator[str]:
                     f"upgrade: {', '.join(names)} will use version {version} of the program when "
                     f"{', '.join(missing)} {'has' if len(missing) == 1 else 'have'} it, too"
                 )
+    yield from _suspended_free_calls(statuses)
+
+
+def _suspended_free_calls(statuses: Statuses) -> Iterator[str]:
+    """Yield which replicas answer no free call at once, because of an upgrade.
+
+    After an upgrade is undone, a replica without a majority cannot resume its free calls.
+    """
+    upgrading = []
+    cut_off = []
+    for name, status in statuses.items():
+        if isinstance(status, str) or not service_status_of(status).get("drains"):
+            continue
+        if any(log["newest"] != log["version"] for log in status["logs"]):
+            upgrading.append(name)
+        elif not all(log["quorum"] for log in status["logs"]):
+            cut_off.append(name)
+    if upgrading:
+        yield (
+            f"upgrade: free calls at {', '.join(upgrading)} now need a majority, until all "
+            "replicas have switched"
+        )
+    if cut_off:
+        yield (
+            f"free calls at {', '.join(cut_off)} now need a majority, because an upgrade, a "
+            "removal or an edit had begun there"
+        )
 
 
 def log_collection_name(log: LogStatus, collection: str) -> str:
