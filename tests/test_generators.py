@@ -52,7 +52,7 @@ OF_PROGRAMS = {
 OF_SERVICES = {
     *_words(ir.Operation, "kind"),
     *"set cascade position late ordered first counter escrow partition time_limit".split(),
-    *"caller stale change_feed secret first(several) refuse(status)".split(),
+    *"caller stale survives_restart change_feed secret first(several) refuse(status)".split(),
     *"limits(seconds) limits(attempts) limits(concurrency)".split(),
 }
 
@@ -114,6 +114,7 @@ def _own(node):
                 "partition": partition,
                 "time_limit": seconds,
                 "stale": stale,
+                "survives_restart": node.survives_restart,
                 "change_feed": feed,
             }
     return {}

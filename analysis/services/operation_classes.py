@@ -22,7 +22,7 @@ from bloomish.analysis.services.plan_lock_file import (
     read_locked_decisions,
     service_digest,
 )
-from bloomish.analysis.services.stale_reads import stale_reads, stale_writes
+from bloomish.analysis.services.stale_reads import stale_reads, stale_writes, survives_restart
 from bloomish.ir.service_structure import Written, is_uncompiled_service
 from bloomish.notation.elaborate import Compiled
 
@@ -131,7 +131,9 @@ def classify_operation(prover: Prover, name: str) -> Decision:
         return Decision("ordered", obstacle_text(obstacle))
     stale = stale_reads(prover.written, name)
     parts = ["answered at once", *["it may take effect after its answer"] * operation.late]
-    parts += (f"{table} may be {seconds:g} s old" for table, seconds in stale.items())
+    parts += (f"{table} may be {seconds:.9g} s old" for table, seconds in stale.items())
+    if survives_restart(prover.written, name):
+        parts.append("also after a restart")
     return Decision("free", "; ".join(parts))
 
 

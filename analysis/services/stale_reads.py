@@ -46,6 +46,12 @@ def stale_reads(service: Written, operation: str) -> dict[str, float]:
     return {table: seconds for table, seconds in service.service.stale if table in read}
 
 
+def survives_restart(service: Written, operation: str) -> bool:
+    """Return whether a call reads stale tables, and the bounds of all of them survive a restart."""
+    tables = stale_reads(service, operation).keys()
+    return bool(tables) and tables <= {*service.service.survives_restart}
+
+
 def revocation_warnings(service: Written, early: Set[str]) -> Iterator[Diagnostic]:
     """Yield a warning for each table of permissions that a query may read at any age.
 

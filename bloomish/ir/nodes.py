@@ -668,6 +668,8 @@ class Service:
     them."""
     erase_hours: float = field(default=0.0, repr=False, kw_only=True)
     """How soon the bytes of a deleted row leave the disks, or 0 for ten minutes."""
+    survives_restart: tuple[str, ...] = field(default=(), repr=False, kw_only=True)
+    """The stale tables whose bound goes on after a restart, measured by the wall clock."""
 
 
 @frozen

@@ -82,6 +82,7 @@ FEATURE_TABLES = frozenset(
         *("legal", "numbers", "bundle", "pending", "last_edit", "floors"),
         *("lost", "lost_stamp", "overtaken"),
         *("rights", "recalled", "yielded", "failure_count", "lapsed"),
+        *("stored_time", "stored_clock"),
         *("changes", "feed_origin", "change_span", "secret_key"),
     )
 )
@@ -97,6 +98,10 @@ LOST_CALLS, LOST_STAMPS, OVERTAKEN_CALLS = (
 """The tables about the free calls that a replica has answered, and that its log can never take."""
 LAPSED = f"{SERVING}.lapsed"
 """The table of the operations whose stale tables are older than their bound at this replica."""
+STORED_TIME = f"{SERVING}.stored_time"
+"""The table that says as of when a replica is current, for bounds that survive a restart."""
+FOLDER_ORIGIN = f"{SERVING}.folder_origin"
+"""The input that tells a replica with such a bound in which data folder it starts."""
 GROUPS = f"{SERVING}.groups"
 """The const with the role of each group.  Only the nodes of a partitioned service have it."""
 

@@ -36,13 +36,22 @@ from bloomish.notation.source_locations import fail, span_of_frame, user_frame
 from bloomish.notation.terms import Term, lift
 
 P = TypeVar("P", bound="type[Any]")
-DAY = 86_400
+MONTH = 31 * 86_400
 
 
 class Collection(DeclaredCollection, Operand):
     """A declared collection; called with columns it is a literal or a rule's head."""
 
-    __slots__ = ("_data", "_declared", "_is_public", "_lattices", "_path", "_root", "_stale")
+    __slots__ = (
+        "_data",
+        "_declared",
+        "_is_public",
+        "_lattices",
+        "_path",
+        "_root",
+        "_stale",
+        "_survives_restart",
+    )
 
     def __init__(
         self,
@@ -58,6 +67,7 @@ class Collection(DeclaredCollection, Operand):
         self._root = root  # the class body that assigned the first name of the path
         self._lattices = lattices
         self._stale = 0.0
+        self._survives_restart = False
         self._is_public = False
 
     @property
@@ -110,20 +120,31 @@ class Collection(DeclaredCollection, Operand):
         omitted = tuple(name for name in names if name not in by_name)
         return Atom(self, tuple(exprs), uses, omitted, is_short=is_short)
 
-    def stale(self, *, seconds: float) -> Self:
-        """Let a replica of a service answer from rows of this table up to `seconds` old."""
+    def stale(self, *, seconds: float, survives_restart: bool = False) -> Self:
+        """Let a replica of a service answer from rows of this table up to `seconds` old.
+
+        After a restart, a replica must first reach a majority.  With `survives_restart`, it trusts
+        the clock of its machine instead, and goes on until the bound is over.
+        """
         is_number = type(seconds) in (int, float)
         if (
             self._root is not None
             or self.kind != "table"
-            or not (is_number and 1 <= seconds <= DAY)
+            or not (is_number and 1 <= seconds <= MONTH)
         ):
             fail(
                 "SRV09",
-                f"`stale` belongs to the declaration of a table, with 1 to {DAY:,} seconds",
+                f"`stale` belongs to the declaration of a table, with 1 to {MONTH:,} seconds",
                 "write `members = table(user=Key(str)).stale(seconds=10)`",
             )
+        if not isinstance(survives_restart, bool):
+            fail(
+                "SRV09",
+                f"`survives_restart` is {survives_restart!r}, not True or False",
+                f"write `.stale(seconds={seconds}, survives_restart=True)`",
+            )
         self._stale = float(seconds)
+        self._survives_restart = survives_restart
         return self
 
     def public(self) -> Self:

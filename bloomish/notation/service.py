@@ -499,6 +499,8 @@ def service_of(cls: type[Any]) -> ir.Service:
     service = replace(service, feed=feed, feed_hours=hours, public=public)
     service = replace(service, retired=tuple(sorted(_retired_migrations(cls))))
     service = replace(service, erase_hours=getattr(cls, _ERASE, 0.0))
+    surviving = (table for table in filter(_is_stale, declared) if table._survives_restart)
+    service = replace(service, survives_restart=tuple(table.name for table in surviving))
     return replace(service, partition=split, seconds=seconds, stale=stale)
 
 

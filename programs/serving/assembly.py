@@ -33,6 +33,7 @@ CORE = (
 FEATURES = {
     "Trials": ("core.trials:TrialRules",),
     "StaleReads": ("core.stale_reads:StaleReadRules",),
+    "StoredBounds": ("core.stored_bounds:StoredBoundRules",),               # needs StaleReads
     "Feeds": ("core.feeds:FeedRules",),
     "Secrets": ("core.secrets:SecretRules",),
     "FreeCalls": (

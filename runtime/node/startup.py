@@ -28,7 +28,7 @@ from bloomish import ir
 from bloomish.analysis.load_with_coordination import CannotBeCoordinated, load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.memoization import once_per_program
-from bloomish.ir.service_structure import DRAWN_KEY
+from bloomish.ir.service_structure import DRAWN_KEY, FOLDER_ORIGIN
 from bloomish.programs.log.interface import (
     ADOPTED,
     FOUNDED,
@@ -73,6 +73,7 @@ from bloomish.runtime.node.replica.command_retention import (
     copied_own_tables,
     lost_rows_warning,
 )
+from bloomish.runtime.node.replica.folder_origin import folder_origin
 from bloomish.runtime.node.replica.log_bootstrap import RETRY, LogBootstrap
 from bloomish.runtime.node.replica.log_discovery import (
     log_collections_named,
@@ -247,6 +248,8 @@ def make_node(
     if any(collection.name == DRAWN_KEY for collection in program.collections):
         evaluator.insert(DRAWN_KEY, [(new_key(),)])
         context.log.addFilter(redact_log_record)
+    if store and any(collection.name == FOLDER_ORIGIN for collection in program.collections):
+        evaluator.insert(FOLDER_ORIGIN, [(folder_origin(store.path),)])
     if version is not newest:
         context.log.info(
             "this replica goes on with the old rules until all replicas have the new version (%s)",

@@ -29,6 +29,7 @@ from bloomish.ir.service_structure import (
     PENDING_CALLS,
     SECRET_KEY,
     SERVING,
+    STORED_TIME,
     VERSION,
 )
 from bloomish.ir.text import row_text
@@ -79,7 +80,7 @@ def export_rows(
         store.close()
     has_key = any(collection.name == SECRET_KEY for collection in program.collections)
     for table in _exported_tables(program, own):
-        if table.name == SECRET_KEY:
+        if table.name in (SECRET_KEY, STORED_TIME):
             continue
         for row in tables.get(table.name, ()):
             cells = {

@@ -186,7 +186,8 @@ class Writer(Expressions):
                 return "Default(int, 1)"
             return f'Renamed({type_}, "old{place}")' if self.happens(0.05) else type_
 
-        stale = ".stale(seconds=1)" * (not self.has_groups and self.happens(0.06))
+        options = ", survives_restart=True" * (len(table.types) % 2)
+        stale = f".stale(seconds=1{options})" * (not self.has_groups and self.happens(0.06))
         return self.declare(table, f"table({table.declared(wrap)}){stale}")
 
     def options(self):

@@ -178,7 +178,8 @@ def _together(services):
     def joined(wholes, *names):
         return {name: tuple(x for one in wholes for x in getattr(one, name)) for name in names}
 
-    declared = joined([one.service for one in programs], "operations", "counters", "stale", "feed")
+    fields = ("operations", "counters", "stale", "survives_restart", "feed")
+    declared = joined([one.service for one in programs], *fields)
     service = replace(programs[0].service, **declared, feed_hours=24.0)
     python = {
         name: tuple({one.name: one for one in some}.values())

@@ -96,9 +96,14 @@ class CallCompiler:
             )
         self.refusals: list[tuple[ir.Rule, ir.Atom]] = []
         """Each `refuse` rule, with an atom that matches the calls which it refuses."""
-        self._add_refusal_rules()
+        self._add_stages(early, early or bool(commit))
+
+    def _add_stages(self, early: bool, reports: bool) -> None:
+        head = part_name(self._operation.name, REFUSE)
+        written = (rule for rule in self._rules if rule.head == head)
+        self._add_refusal_rules([*self._implicit_refusals(head), *written])
         self._add_answer_rules()
-        self.writes = self._add_write_rules(early, early or bool(commit))
+        self.writes = self._add_write_rules(early, reports)
         for scratch in self._own:
             self._operation_scratch(scratch)
 
@@ -145,13 +150,8 @@ class CallCompiler:
 
     # --- refusals
 
-    def _add_refusal_rules(self) -> None:
+    def _add_refusal_rules(self, rules: list[ir.Rule]) -> None:
         """Add the `refuse` rules, in order.  Only a rule that can fail starts a new stage."""
-        head = part_name(self._operation.name, REFUSE)
-        rules = [
-            *self._implicit_refusals(head),
-            *(rule for rule in self._rules if rule.head == head),
-        ]
         columns = (ir.Column("rank", INT), ir.Column("reason", STR))
         refused = None
         for rank, rule in enumerate(rules):
@@ -378,3 +378,16 @@ class CallCompiler:
             self._evaluation_atom("evidence", CALL, _REASON, _ROW), rows(CALL, _REASON, _ROW)
         )
         return [negated_atom(rows(CALL, WILD, WILD))]
+
+
+class ValidationCompiler(CallCompiler):
+    """Adds only some `refuse` rules of an operation.  Their calls are named `run`."""
+
+    def __init__(
+        self, reader: BodyRewriter, name: str, evaluation: str, run: str, refusals: list[ir.Rule]
+    ) -> None:
+        self._chosen_refusals = refusals
+        super().__init__(reader, name, evaluation, True, run)
+
+    def _add_stages(self, early: bool, reports: bool) -> None:
+        self._add_refusal_rules(self._chosen_refusals)

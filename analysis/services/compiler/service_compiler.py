@@ -14,7 +14,7 @@ from bloomish.analysis.services.compiler.base_and_pending_state import (
     net_changes,
 )
 from bloomish.analysis.services.compiler.call_conflict_keys import add_conflict_key_rules
-from bloomish.analysis.services.compiler.call_rules import CallCompiler
+from bloomish.analysis.services.compiler.call_rules import CallCompiler, ValidationCompiler
 from bloomish.analysis.services.compiler.change_feeds import add_feed
 from bloomish.analysis.services.compiler.escrow import (
     add_spending_rules,
@@ -38,7 +38,7 @@ from bloomish.analysis.services.compiler.program_builder import (
 from bloomish.analysis.services.compiler.sets_in_any_columns import AS_SENT
 from bloomish.analysis.services.compiler.slow_operations import may_take_long
 from bloomish.analysis.services.compiler.view_materialization import ViewProperties
-from bloomish.analysis.services.stale_reads import collections_read, stale_reads
+from bloomish.analysis.services.stale_reads import collections_read, stale_reads, survives_restart
 from bloomish.ir.python_references import Externals
 from bloomish.ir.service_structure import (
     DUE,
@@ -57,6 +57,8 @@ from bloomish.programs.serving.records import AUDIT, EDIT
 
 LOGGED = protocol_collection_name("logged")
 LOCAL = protocol_collection_name("local")
+VALIDATION = "validation__"
+"""The part of an operation's name under which a replica tries only the refusals of arguments."""
 
 
 def compile_service(
@@ -76,9 +78,15 @@ def compile_service(
         if name in free or operation.kind == "query"
     )
     bounds = [(name, min(read.values())) for name in early if (read := stale_reads(service, name))]
+    surviving = [(name,) for name, _ in bounds if survives_restart(service, name)]
     final = [rule for name in free for rule in _refusals_of_arguments(service, name)]
     protocol = replication_protocol_binding.select_protocol(
-        service, FreeCalls=free, Escrow=escrow, StaleReads=bounds, FinalRefusals=final
+        service,
+        FreeCalls=free,
+        Escrow=escrow,
+        StaleReads=bounds,
+        StoredBounds=surviving,
+        FinalRefusals=final,
     )
     externals = replication_protocol_binding.replica_externals(source, protocol)
     start = replication_protocol_binding.initial_program(
@@ -91,6 +99,7 @@ def compile_service(
     replication_protocol_binding.add_inputs(out, service)
     replication_protocol_binding.add_facts(out, service, free)
     out.state("stale_bound", *bounds)
+    out.state("surviving_operation", *surviving)
     replication_protocol_binding.add_snapshots(out, service, protocol)
     return Compiled(out.program(), externals)
 
@@ -255,7 +264,13 @@ class _ServiceCompiler:
 
     def add_final_refusals(self, name: str, calls: CallCompiler) -> None:
         """Tell the protocol which calls of a free operation no attempt can make succeed."""
-        final = {rule.name for rule in _refusals_of_arguments(self.service, name)}
+        rules = _refusals_of_arguments(self.service, name)
+        if rules:
+            run = part_name(name, VALIDATION)
+            reader = self.body_rewriter(self.base, f"viewed.{run}", LOCAL)
+            ValidationCompiler(reader, name, LOCAL, run, rules)
+            self.out.state("validated_operation", (name, run))
+        final = {rule.name for rule in rules}
         for rule, refused in calls.refusals:
             if rule.name in final:
                 self.out.add_rule(

@@ -22,6 +22,8 @@
 | `migrations.py` | tries a migration before the version changes |
 | `history.py` | remembers past versions, and notices a migration that this one lacks |
 | `hidden.py` | keeps the tables and columns that a rollback has hidden |
+| `stale_reads.py` | bounds the age of stale tables; only services with such tables have it |
+| `stored_bounds.py` | lets such a bound survive a restart; only services that ask for it have it |
 | `feeds.py` | keeps the changes of tables for clients; only services with a feed have it |
 | `secrets.py` | agrees on the key of secrets; only services that make a secret have it |
 """

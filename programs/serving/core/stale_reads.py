@@ -3,8 +3,8 @@
 A replica sends a *barrier*, a command that does nothing, through the log. Once the replica has
 applied that barrier, it has every change that was answered before the barrier was sent. So it is
 *current* as of that moment. A heartbeat would not prove that. The replica sends three barriers
-within the shortest bound. If a stale table is older than its bound, a call goes to the log, and a
-query is turned away.
+within the shortest bound, and at least one in a minute. If a stale table is older than its bound, a
+call goes to the log, and a query is turned away.
 """
 
 from bloomish import (
@@ -28,6 +28,10 @@ steps of the clock.
 """
 PATIENCE = 1.0
 """If a barrier has no result after this many seconds, the replica sends another one."""
+LONGEST_PAUSE = 60.0
+"""The most seconds between two barriers. So a replica that is cut off has nearly all of a long
+bound left.
+"""
 NOT_CURRENT = "this replica has not yet learnt whether its stale tables are current"
 
 
@@ -37,6 +41,11 @@ class StaleReads(Program):
     # The operations whose stale tables were older than their bound at the last beat. The table is
     # durable, so that watches notice when it changes.
     lapsed_operation = known_as("lapsed", table(name=str, durable=True))
+    # This replica has all changes from before this time.
+    current_time = table(one=Key(int), time=float)
+    shortest_bound = scratch(seconds=float)             # the shortest bound of all operations
+    # An operation whose bound this tick must test.
+    tested_operation = scratch(name=str, seconds=float)
 
     # --- accepts
 
@@ -45,6 +54,7 @@ class StaleReads(Program):
     # The wall clock has been set back. The runtime notices that by comparing it with a monotonic
     # clock that keeps running during a suspend.
     backward_step = input(yes=bool)
+    current_operation = scratch(name=str)  # a tested operation that is within its bound
 
 
 class StaleReadRules(Replies, Requests, Sessions, StaleReads, LogPort):
@@ -52,17 +62,14 @@ class StaleReadRules(Replies, Requests, Sessions, StaleReads, LogPort):
 
     # A barrier that has no result yet, and the time at which it was sent.
     open_barrier = table(request=str, time=float)
-    # This replica has all changes from before this time.
-    current_time = table(one=Key(int), time=float)
-    shortest_bound = scratch(seconds=float)             # the shortest bound of all operations
     recent_barrier = scratch(yes=bool)                  # at a beat: no new barrier is needed yet
     new_barrier = scratch(request=str)                  # a barrier that this tick sends
 
-    shortest_bound(min_(seconds)) <= StaleReads.stale_bound(_, seconds)
+    StaleReads.shortest_bound(min_(seconds)) <= StaleReads.stale_bound(_, seconds)
     recent_barrier(True) <= LogPort.beat(_) & open_barrier(_, time) & (now() - time < PATIENCE)
     recent_barrier(True) <= (
-        LogPort.beat(_) & current_time(_, time) & shortest_bound(seconds)
-        & (now() - time < seconds / 3)
+        LogPort.beat(_) & StaleReads.current_time(_, time) & StaleReads.shortest_bound(seconds)
+        & (now() - time < seconds / 3) & (now() - time < LONGEST_PAUSE)
     )
     new_barrier(key_of((BARRIER, me, now()))) <= (
         LogPort.beat(_) & LogPort.serving_epoch(_) & LogPort.sender(me) & notin(recent_barrier(_))
@@ -83,36 +90,40 @@ class StaleReadRules(Replies, Requests, Sessions, StaleReads, LogPort):
 
     void_barrier = table(request=str)       # an open barrier from before the clock was set back
 
-    current_time(0, max_(time)) <+- (
+    StaleReads.current_time(0, max_(time)) <+- (
         Replies.logged_result(request, result) & (result.outcome == OK)
         & open_barrier(request, time) & notin(void_barrier(request))
     )
     void_barrier(request) <= StaleReads.backward_step(_) & open_barrier(request, _)
     void_barrier(request) <- void_barrier(request) & Replies.ending_request(request, _, _, _)
-    current_time(0, time) <- StaleReads.backward_step(_) & current_time(0, time)
+    StaleReads.current_time(0, time) <- (
+        StaleReads.backward_step(_) & StaleReads.current_time(0, time)
+    )
 
     # --- turn calls away
 
-    # An operation whose bound this tick must test.
-    tested_operation = scratch(name=str, seconds=float)
-    current_operation = scratch(name=str)  # a tested operation that is within its bound
-
-    tested_operation(name, seconds) <= LogPort.beat(_) & StaleReads.stale_bound(name, seconds)
-    tested_operation(call.operation, seconds) <= (
+    StaleReads.tested_operation(name, seconds) <= (
+        LogPort.beat(_) & StaleReads.stale_bound(name, seconds)
+    )
+    StaleReads.tested_operation(call.operation, seconds) <= (
         Sessions.ready_request(_, call) & StaleReads.stale_bound(call.operation, seconds)
     )
-    current_operation(name) <= (
-        tested_operation(name, seconds) & current_time(_, time) & notin(StaleReads.backward_step(_))
-        & (now() - time < seconds - MARGIN)
+    StaleReads.current_operation(name) <= (
+        StaleReads.tested_operation(name, seconds) & StaleReads.current_time(_, time)
+        & notin(StaleReads.backward_step(_)) & (now() - time < seconds - MARGIN)
     )
-    Requests.outdated_operation(name) <= tested_operation(name, _) & notin(current_operation(name))
+    Requests.outdated_operation(name) <= (
+        StaleReads.tested_operation(name, _) & notin(StaleReads.current_operation(name))
+    )
     Replies.local_result(request, Result(RETRY, OUTDATED, ())) <= (
         Requests.ready_query(request, call) & Requests.outdated_operation(call.operation)
-        & current_time(_, _)
+        & StaleReads.current_time(_, _)
     )
     Replies.local_result(request, Result(RETRY, NOT_CURRENT, ())) <= (
         Requests.ready_query(request, call) & Requests.outdated_operation(call.operation)
-        & notin(current_time(_, _))
+        & notin(StaleReads.current_time(_, _))
     )
     StaleReads.lapsed_operation(name) <+ LogPort.beat(_) & Requests.outdated_operation(name)
-    StaleReads.lapsed_operation(name) <- current_operation(name) & StaleReads.lapsed_operation(name)
+    StaleReads.lapsed_operation(name) <- (
+        StaleReads.current_operation(name) & StaleReads.lapsed_operation(name)
+    )

@@ -35,6 +35,8 @@ class Submissions(Program):
     # --- accepts
 
     local_outcome = scratch(id=str, result=Result)  # a fresh call ends here, without a command
+    # A request that waits for a command gets this result instead, unless the log has one by now.
+    late_outcome = scratch(request=str, result=Result)
     returned_call = scratch(id=str)         # a submitted call has its result in this round
     # A call whose command is in this round, but which has no result yet.
     unfinished_call = scratch(id=str)
@@ -110,6 +112,8 @@ class SubmissionRules(
     # The stored result for a request whose call was already run by another command.
     stored_result = scratch(request=str, result=Result)
     abandoned_waiter = scratch(request=str)  # a request that can expect no result any more
+    # A row of `late_outcome` whose request has no other reply.
+    lone_result = scratch(request=str, result=Result)
     finished_waiter = scratch(request=str)              # a request that gets its reply in this tick
 
     new_waiter(request, call.id) <= (
@@ -139,6 +143,14 @@ class SubmissionRules(
         abandoned_waiter(request)
     )
 
+    lone_result(request, result) <= (
+        Submissions.late_outcome(request, result) & waiter(request, _, _)
+        & notin(stored_result(request, _)) & notin(Replies.logged_result(request, _))
+        & notin(abandoned_waiter(request))
+    )
+    Replies.local_result <= lone_result
+
+    finished_waiter(request) <= lone_result(request, _)
     finished_waiter(request) <= stored_result(request, _)
     finished_waiter(request) <= Replies.logged_result(request, _)
     finished_waiter(request) <= abandoned_waiter(request)

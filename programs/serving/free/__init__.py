@@ -11,8 +11,8 @@
 | `polls.py` | lets a query with `latest=True` wait for the free calls of all replicas |
 | `generations.py` | keeps the edits of an operator apart from free calls |
 
-`refusals.py` makes some refusals of repeated calls final. Only a service with a `refuse` rule that
-reads nothing but the arguments of a free operation has it.
+`refusals.py` makes refusals of arguments final, and gives them without a majority.
+Only a service with a `refuse` rule that reads nothing but the arguments of a free operation has it.
 
 Only a service with escrow has these two:
 

@@ -1,8 +1,8 @@
 """Runs a fresh call of a free operation on the view, and answers it at once if it succeeds.
 
 The answered call is then *pending* until the log has it. With any other outcome the call goes to
-the log, because only the log may refuse a call. But a call that exceeds a limit fails here, so that
-it cannot stop the other replicas.
+the log, because the view may lack rows that allow it: `refusals.py` has the exception. But a call
+that exceeds a limit fails here, so that it cannot stop the other replicas.
 """
 
 from bloomish import (

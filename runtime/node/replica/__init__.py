@@ -11,6 +11,7 @@ The log and its members:
 - `learners.py`: lets a replica follow a log before it has a vote.
 - `member_rosters.py`: lets rosters follow the members of the log.
 - `sender_sessions.py`: gives the senders of a node with an empty disk a new session.
+- `folder_origin.py`: tells a data folder from its copies.
 - `stalled_commands.py`: decides when a replica stalls in a command.
 - `admission_control.py`: refuses calls that add rows while a member lacks memory.
 

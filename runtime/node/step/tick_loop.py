@@ -28,7 +28,7 @@ from typing import Protocol
 from bloomish.runtime.evaluate.evaluator import Refusal, RejectedRow, Row, Series, Tick, TickFailed
 from bloomish.runtime.network.connection_context import ConnectionContext
 from bloomish.runtime.network.framing import START_OF_DURABLE, START_OF_ROWS, channels_in_frame
-from bloomish.runtime.node.status.clock_status import TrustedClock, uptime
+from bloomish.runtime.node.status.clock_status import OVERLOOKED, TrustedClock, uptime
 from bloomish.runtime.node.status.event_reporter import EventReporter
 from bloomish.runtime.node.status.latency_histograms import Histogram
 from bloomish.runtime.node.step.commit_schedule import CommitSchedule
@@ -131,8 +131,13 @@ class TickLoop:
 
     def time_of_tick(self) -> float:
         """Return the time for the next tick, and tell the rules if the clock has gone back."""
-        steady = uptime()
-        now = self.clock.read(time.time(), steady)
+        # If the process is paused between the two readings, the clock would seem to have jumped.
+        while True:
+            steady = uptime()
+            wall = time.time()
+            if uptime() - steady < OVERLOOKED / 2:
+                break
+        now = self.clock.read(wall, steady)
         self._core.clock_steps.watch(now, steady)
         return now
 

@@ -48,6 +48,8 @@ class ReplicaView:
     """What `now()` returned."""
     moment: float = 0.0
     """The true time of the answer, if it is known."""
+    setback: float = 0.0
+    """By how many seconds the replica's clock has been set back while its process was down."""
 
 
 @dataclass(frozen=True)
@@ -90,6 +92,8 @@ class ClientCall:
     """The state that the replica read for its answer.  None if the log gave the answer, or if the
     answer was remembered from an earlier attempt.
     """
+    refused_alone: bool = False
+    """Whether a replica without a majority has refused the call, by its arguments alone."""
     lost_session: bool = False
     """Whether the call's session has given up earlier calls that only an unreachable replica
     has.

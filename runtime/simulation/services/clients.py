@@ -338,6 +338,7 @@ class SimulatedClients:
             return
         if call.attempts.signature.is_query or exchange.call.id in early:
             exchange.sight = self.replicas.replica_view(exchange.node)
+        exchange.refused_alone = self.replicas.has_refused_alone(exchange.node, reply[0])
         self._end_call(call, outcome)
 
     def _simulate_task_attempt(self, node: str, key: str, task: str, row: tuple[Any, ...]) -> None:

@@ -4,6 +4,7 @@
 - A query equals the replay up to its replica's position, followed by the pending calls there.
 - A session sees all that it has done or seen.  A `latest` query sees all that was answered.
 - No answer rests on old rows of a stale table for longer than its bound.
+- A replica that refuses alone names the first matching rule that reads only the arguments.
 - A feed has each change of the replay, once and in order.
 - The successes are linearizable.  Only times, timers and the ends of late calls come from the log.
 
@@ -261,6 +262,9 @@ class _LogReplay:
             if self.history.is_partitioned and (is_query or exchange.has_failed):
                 # the call has no place in the log; `check_strict_serializability` finds one
                 continue
+            if exchange.refused_alone:
+                yield from self._check_lone_refusal(exchange, answer)
+                continue
             runs = self.runs.get(id, [])
             if exchange.sight is not None:
                 outcomes = [self._run_in_view(exchange.call, exchange.sight)]
@@ -273,8 +277,24 @@ class _LogReplay:
             elif not is_query:
                 yield from self._check_answer_is_final(exchange, answer)
 
+    def _check_lone_refusal(
+        self, exchange: ClientCall, answer: RecordedAnswer
+    ) -> Iterator[ServiceViolation]:
+        """Check a refusal that the log has not decided: no state may allow the call."""
+        outcome = self.machine.refusal_of_arguments(exchange.call)
+        if outcome is None or not answer.is_explained_by(outcome):
+            said = f"its arguments alone give {outcome or 'no refusal'}"
+            yield ServiceViolation("a wrong answer", f"{exchange}, but {said}")
+        elif exchange.call.id in self.done:
+            yield ServiceViolation("a refusal was not final", f"{exchange}, but it took effect")
+
     def check_staleness(self) -> Iterator[ServiceViolation]:
-        """Check that no answer used rows of a stale table that were older than its bound allows."""
+        """Check that no answer used rows of a stale table that were older than its bound allows.
+
+        A bound that survives a restart trusts the clock while the replica is down.
+        """
+        service = self.machine.program.service
+        assert service is not None
         for exchange in self.history.exchanges:
             if not exchange.answer:
                 continue
@@ -282,14 +302,14 @@ class _LogReplay:
                 continue
             due = self.history.moments.items()
             for table, seconds in self.machine.stale_tables(exchange.call.operation).items():
-                last = max(
-                    (position for position, moment in due if moment + seconds < sight.moment),
-                    default=0,
-                )
+                oldest = sight.moment - seconds
+                if table in service.survives_restart:
+                    oldest -= sight.setback
+                last = max((position for position, moment in due if moment < oldest), default=0)
                 states = (self._state_at(position) for position in (sight.position, last))
                 seen, wanted = (state.tables[table].ordered() for state in states)
                 if last > sight.position and seen != wanted:
-                    text = f"{exchange} read {table} as it was over {seconds:g} s before"
+                    text = f"{exchange} read {table} as it was over {seconds:.9g} s before"
                     yield ServiceViolation("stale rows were too old", text)
 
     def _check_answer_is_final(
@@ -349,6 +369,8 @@ class _LogReplay:
 
         Return None if the answer may be the remembered answer of an earlier attempt.
         """
+        if exchange.refused_alone:
+            return None  # it has read no table
         if exchange.sight is not None:
             return self._succeeded_ids(exchange.sight.position) | {
                 call.id for call in exchange.sight.pending

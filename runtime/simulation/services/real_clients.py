@@ -170,6 +170,10 @@ class RealServiceClients:
         exchange.logged = time.time()
         exchange.abandoned = attempts.unanswered
         exchange.answer = recorded_answer(self.machine, call, outcome)
+        if exchange.answer is not None and call.operation in self._history.free:
+            # A client cannot see whether its replica had a majority.
+            refusal = self.machine.refusal_of_arguments(call)
+            exchange.refused_alone = bool(refusal and exchange.answer.is_explained_by(refusal))
         if signature.is_query and exchange.answer is not None:
             self._queries[attempts.request] = exchange
         elif isinstance(outcome, Ok):

@@ -347,16 +347,40 @@ class Machine:
             return CallOutcome("failed", state, reason=str(failure))
         return replace(outcome, may_fail=outcome.may_fail or reading.may_fail)
 
+    def refusal_of_arguments(self, call: MachineCall) -> CallOutcome | None:
+        """Return the refusal of the first matching rule that reads neither a table nor the time."""
+        name = call.operation
+        reading = _StateEvaluation(self, self.first, call.time)
+        self._set_call(reading, call)
+        for rule in (self.rules[rule] for rule in self.operations[name].rules):
+            below = self._add_view_rules([rule.rule])
+            reads_state = self._tables_read_by(below) or any(
+                mentions(read, ir.Now) for read in below
+            )
+            if rule.rule.head == f"{name}.refuse" and not reads_state:
+                try:
+                    reasons = reading.derive_rows(rule)
+                except (TickFailed, KeyConflict, ValueTypeError):
+                    return None
+                if reasons:
+                    return _refusal_by_rule(self.first, rule.rule, reasons)
+        return None
+
+    def _set_call(self, reading: _StateEvaluation, call: MachineCall) -> None:
+        name = call.operation
+        reading.set_input(name, call.args)
+        if self.operations[name].kind != "query":
+            reading.set_input(f"{name}.id", (call.id,))
+            if f"{name}.secret" in self.schemas:
+                reading.set_input(f"{name}.secret", (_generated_key(HASHED, call.id),))
+
     def _run_call(
         self, state: MachineState, call: MachineCall, reading: _StateEvaluation
     ) -> CallOutcome:
         name = call.operation
         operation = self.operations[call.operation]
-        reading.set_input(name, call.args)
+        self._set_call(reading, call)
         if operation.kind != "query":
-            reading.set_input(f"{name}.id", (call.id,))
-            if f"{name}.secret" in self.schemas:
-                reading.set_input(f"{name}.secret", (_generated_key(HASHED, call.id),))
             keys = (
                 (state.tables[table], position, _generated_key(text, call.id))
                 for table, position, text in self._minted
@@ -368,9 +392,7 @@ class Machine:
         rules = [self.rules[rule] for rule in operation.rules]
         for rule in rules:
             if rule.rule.head == f"{name}.refuse" and (reasons := reading.derive_rows(rule)):
-                reason = min(str(row[0]) for row in reasons)
-                status = rule.rule.status or REFUSED_STATUS
-                return CallOutcome("refused", state, reason=reason, status=status)
+                return _refusal_by_rule(state, rule.rule, reasons)
         answer: list[Row] = list(self.facts.get(f"{name}.answer", ()))
         writes: Writes = {}
         for rule in rules:
@@ -598,6 +620,11 @@ def _generated_key(prefix: str, id_: str) -> str:
 def _atoms_of(rule: ir.Rule, collection: str, negated: bool) -> list[ir.Atom]:
     atoms = (literal for literal in rule.body if isinstance(literal, ir.Atom))
     return [atom for atom in atoms if (atom.collection, atom.negated) == (collection, negated)]
+
+
+def _refusal_by_rule(state: MachineState, rule: ir.Rule, reasons: list[Row]) -> CallOutcome:
+    reason = min(str(row[0]) for row in reasons)
+    return CallOutcome("refused", state, reason=reason, status=rule.status or REFUSED_STATUS)
 
 
 class _StateEvaluation:

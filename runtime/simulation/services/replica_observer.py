@@ -79,6 +79,10 @@ class ReplicaObserver:
         self._events = 0
         self._early: dict[tuple[str, str], dict[str, MachineCall]] = {}
         """The calls that were answered early, by node and disk."""
+        self._last_clocks: dict[str, tuple[int, int]] = {}
+        """For each node: its incarnation and its clock's offset at its last tick."""
+        self._setbacks = dict.fromkeys(self.nodes, 0.0)
+        """For each node: by how many seconds its clock has gone back while it was down."""
 
     def next_event_number(self) -> int:
         """Return the number of an event that happens now."""
@@ -120,8 +124,16 @@ class ReplicaObserver:
     def replica_view(self, node: str) -> ReplicaView | None:
         """Return the log position, pending calls and time that a node saw in its last tick."""
         time = self._protocol_value(node, "local.now", 0.0)
-        moment = self.world.now / SECOND
-        return ReplicaView(self._log_position(node), self._pending_calls(node), time, moment)
+        position = self._log_position(node)
+        pending = self._pending_calls(node)
+        return ReplicaView(position, pending, time, self._true_time(node), self._setbacks[node])
+
+    def _true_time(self, node: str) -> float:
+        return (self.world.now + self.world.nodes[node].skipped) / SECOND
+
+    def has_refused_alone(self, node: str, request: str) -> bool:
+        """Return whether the last tick of a node has refused a request that waited for the log."""
+        return any(row[0] == request for row in self._free_call_rows(node, "lone_result"))
 
     def query_state(self, node: str) -> MachineState:
         """Return the state in which a node would run a query."""
@@ -142,6 +154,7 @@ class ReplicaObserver:
 
     def on_tick(self, node: str) -> None:
         """Note the turn of the log that the last tick of a node has run, if any."""
+        self._note_setback(node)
         for (position,) in self.rows(node, "round_end"):
             agreed = self._protocol_value(node, "logged.now", 0.0)
             self.agreed = max(self.agreed, agreed)
@@ -163,11 +176,18 @@ class ReplicaObserver:
                     ServiceViolation("logs differ", f"position {position} has {text}")
                 )
             self.history.reached.setdefault(position, self.next_event_number())
-            self.history.moments.setdefault(position, self.world.now / SECOND)
+            self.history.moments.setdefault(position, self._true_time(node))
             tables = self._tables(node)
             self.history.bases.append((node, position - 1, tables))
             if self._has_rights:
                 self._check_escrow_rights(node, tables)
+
+    def _note_setback(self, node: str) -> None:
+        state = self.world.nodes[node]
+        incarnation, offset = self._last_clocks.get(node, (state.incarnation, 0))
+        if incarnation != state.incarnation:
+            self._setbacks[node] += max(0, offset - state.clock_offset) / SECOND
+        self._last_clocks[node] = (state.incarnation, state.clock_offset)
 
     def _check_escrow_rights(self, node: str, tables: Mapping[str, list[Any]]) -> None:
         """Report escrow rights that exceed their counter, even if no client uses them all."""

@@ -10,7 +10,7 @@ from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass, field, replace
 
 from bloomish.checks.ephemeral_collections import has_standing_sends, multi_tick_command_collections
-from bloomish.ir.service_structure import DRAWN_KEY
+from bloomish.ir.service_structure import DRAWN_KEY, FOLDER_ORIGIN
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tick, TickFailed
 from bloomish.runtime.network.framing import START_OF_DURABLE
 from bloomish.runtime.node.step.core import Core, SyncPolicy
@@ -54,6 +54,8 @@ class SimulatedNode:
     """How often the node has been started."""
     clock_offset: int = 0
     """How far the node's clock is ahead."""
+    folder_origin: str = "original"
+    """Tells the node's data folder from a copy of it."""
     skipped: int = 0
     """How much time has passed without events: see `SimulatedRun.jump`."""
     next_tick: int = -1
@@ -82,11 +84,13 @@ class SimulatedNode:
         self.ever_suspended: dict[str, TickFailed] = {}
         """The views that the node has suspended at some time, each with its first failure."""
         self._fresh = self.evaluator.snapshot()
-        self._insert_test_key()
+        self._insert_start_rows()
 
-    def _insert_test_key(self) -> None:
-        if any(collection.name == DRAWN_KEY for collection in self.member.program.collections):
-            self.evaluator.insert(DRAWN_KEY, [(TEST_KEY,)])
+    def _insert_start_rows(self) -> None:
+        values = {DRAWN_KEY: TEST_KEY, FOLDER_ORIGIN: self.folder_origin}
+        for collection in self.member.program.collections:
+            if collection.name in values:
+                self.evaluator.insert(collection.name, [(values[collection.name],)])
 
     def _new_core(self) -> None:
         self.core = core_class(self.evaluator)(
@@ -183,4 +187,4 @@ class SimulatedNode:
         self._new_core()
         if not self._disk.is_new:
             self.core.load(self._disk.stored_rows(self.member.program), self.clock(now))
-        self._insert_test_key()
+        self._insert_start_rows()

@@ -95,7 +95,7 @@ def test_the_bound_holds_under_all_faults(seed):
     assert not result.violations and result.services[0].decided
 
 
-@pytest.mark.parametrize("seconds", [0, 0.5, True, "10", 10**6])
+@pytest.mark.parametrize("seconds", [0, 0.5, True, "10", 31 * 86400 + 1])
 def test_a_bound_is_a_number_of_seconds(seconds):
     with pytest.raises(ProgramError, match="SRV09"):
 

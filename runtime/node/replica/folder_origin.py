@@ -1,0 +1,29 @@
+"""Tells a data folder from its copies, for `programs/serving/core/stored_bounds.py`.
+
+An empty file lies beside the store. Its `ctime` is the *origin* of the folder. Only the kernel sets
+that time, so no copy keeps it. The store's own files would not do: each write changes their time.
+"""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from bloomish.runtime.store.errors import store_error
+from bloomish.runtime.store.private_files import sync_folder
+
+
+def folder_origin(store: Path) -> str:
+    """Return the origin of the folder that has this store.  Create its file if that is missing."""
+    marker = store.with_suffix(".origin")
+    try:
+        descriptor = os.open(marker, os.O_RDONLY | os.O_CREAT, 0o600)
+        try:
+            os.fsync(descriptor)
+            origin = os.fstat(descriptor).st_ctime_ns
+        finally:
+            os.close(descriptor)
+        sync_folder(store.parent)
+    except OSError as fault:
+        raise store_error(store, fault) from fault
+    return str(origin)
